@@ -276,7 +276,7 @@ TEST_F(Metaservers, WhoCannotBeDialledDialsItself) {
 TEST_F(Metaservers, WhatOneOfThreeStillHasIsNotLost) {
   for (const size_t i : {0, 1, 2}) start(i, list({0, 1, 2}), true);
   ASSERT_TRUE(goes_on());
-  const Index last = running_[0]->status().applied;
+  const std::vector<std::string> before = running_[0]->committed();
   running_.erase(0);
   for (const size_t i : {1, 2}) {
     lose(i);
@@ -290,7 +290,12 @@ TEST_F(Metaservers, WhatOneOfThreeStillHasIsNotLost) {
   start(0, list({0, 1, 2}));
   ASSERT_TRUE(voters_are({0, 1, 2}));
   ASSERT_TRUE(goes_on());
-  for (const size_t i : {1, 2}) EXPECT_GT(running_[i]->status().applied, last);
+  for (const size_t i : {1, 2}) {
+    std::vector<std::string> now = running_[i]->committed();
+    EXPECT_GT(now.size(), before.size());
+    now.resize(before.size());
+    EXPECT_EQ(now, before);
+  }
 }
 
 // It would neither take part nor say why.

@@ -93,10 +93,13 @@ class Metaservers : public testing::Test {
   // More is committed, and all that run have the same. (Some proposals may fail.)
   bool goes_on() {
     TestMember& first = *running_.begin()->second;
-    const size_t before = first.committed().size();
+    // By number, not by count: one that has just started commits its old commands once more.
+    const auto is_new = [from = load_.next.load()](const std::string& command) {
+      return std::stoul(command) >= from;
+    };
     const bool more = eventually([&] {
       load_.end = load_.next + 8;
-      return first.committed().size() >= before + 10;
+      return std::ranges::count_if(first.committed(), is_new) >= 10;
     });
     load_.end = 0;
     return more && eventually([&] {
