@@ -21,18 +21,22 @@ struct LogDamage : SimulatedSpine {
     for (uint64_t chunk = 0; chunk < 24; ++chunk)
       ASSERT_EQ(io(client::IoType::kWrite, chunk * kChunkBytes, data), Code::kOk);
   }
-  // A bit in the middle one of the appends of a store that is stopped: where it is.
-  std::byte* damage_log(int i) {
-    sim::VirtualFile* log = disk_of(i).find(directory / std::to_string(i) / "wal");
-    std::vector<std::byte*> appends;
-    for (uint64_t page = 0; page < log->page_count(); ++page) {
-      std::byte* content = log->page(page);
+  sim::VirtualFile& log_of(int i) {
+    return *disk_of(i).find(directory / std::to_string(i) / "wal");
+  }
+  void flip_bit(int i, uint64_t log_page) { log_of(i).make_page(log_page)[100] ^= std::byte{4}; }
+  // A bit in the middle one of the appends of a store that is stopped: in which page it is.
+  uint64_t damage_log(int i) {
+    sim::VirtualFile& log = log_of(i);
+    std::vector<uint64_t> appends;
+    for (uint64_t page = 0; page < log.page_count(); ++page) {
+      const std::byte* content = log.page(page);
       if (content && std::memcmp(content, &wal::kAppendMagic, sizeof wal::kAppendMagic) == 0)
-        appends.push_back(content);
+        appends.push_back(page);
     }
     EXPECT_GT(appends.size(), 10u);
-    std::byte* const damaged = &appends[appends.size() / 2][100];
-    *damaged ^= std::byte{4};
+    const uint64_t damaged = appends[appends.size() / 2];
+    flip_bit(i, damaged);
     return damaged;
   }
   void start_again(int i) {
@@ -53,13 +57,13 @@ struct LogDamage : SimulatedSpine {
 struct FreshLog : LogDamage {
   FreshLog() { options.checkpoint_idle_ns = options.wal.idle_publish_ns = 600 * kSecond; }
   // Where the log of a store that is stopped has appends that say that there is a replica.
-  std::set<std::byte*> group_records(int i, const StoreId& id) {
-    std::set<std::byte*> appends;
+  std::set<uint64_t> group_records(int i, const StoreId& id) {
+    std::set<uint64_t> appends;
     const std::string path = directory / std::to_string(i) / "wal";
     const auto log = wal::Wal::inspect(loop_of(i), pool, path, id, [&](const auto& record) {
       if (record.type != wal::RecordType::kGroup) return;
       const uint64_t position = wal::Wal::place_position(record.place);
-      appends.insert(disk_of(i).find(path)->page((wal::kDataOffset + position) / sim::kPageBytes));
+      appends.insert((wal::kDataOffset + position) / sim::kPageBytes);
     });
     EXPECT_TRUE(log) << log.error().message;
     return appends;
@@ -118,15 +122,15 @@ TEST_F(FreshLog, SaysWhatWasKeptOfIt) {
 TEST_F(FreshLog, ThatIsDamagedAnywhereHasAllReplicas) {
   const StoreId id = servers[0]->store_id();
   stop_server(0);
-  const std::set<std::byte*> appends = group_records(0, id);
+  const std::set<uint64_t> appends = group_records(0, id);
   ASSERT_GE(appends.size(), 2u);
-  for (std::byte* const append : appends) {
-    append[100] ^= std::byte{4};
+  for (const uint64_t append : appends) {
+    flip_bit(0, append);
     open_server(0);
     EXPECT_TRUE(servers[0]->status(false).wal_damaged);
     EXPECT_EQ(servers[0]->status(true).copysets.size(), size_t{kCopysets});
     stop_server(0);
-    append[100] ^= std::byte{4};
+    flip_bit(0, append);
   }
 }
 
@@ -188,7 +192,7 @@ TEST_F(OneReplica, HoldsUpOnlyWhoNeedsWhatItCannotRead) {
 TEST_F(FreshLog, ThatHasLostItsReplicasGetsThemAgain) {
   const StoreId id = servers[0]->store_id();
   stop_server(0);
-  for (std::byte* const append : group_records(0, id)) append[100] ^= std::byte{4};
+  for (const uint64_t append : group_records(0, id)) flip_bit(0, append);
   open_server(0);
   ASSERT_EQ(servers[0]->status(true).copysets.size(), 0u);
   introduce(0);
@@ -221,7 +225,7 @@ TEST_F(LogDamage, IsForgottenOnceItsPeersHaveFilledIt) {
 // read again, it has what its peers have.
 TEST_F(LogDamage, ThatTheDeviceTakesBackBringsNothingBack) {
   stop_server(0);
-  std::byte* const damaged_byte = damage_log(0);
+  const uint64_t damaged_page = damage_log(0);
   start_again(0);
   run_until([] {}, [&] { return damaged(0) == 0; });
   write_all();
@@ -229,7 +233,7 @@ TEST_F(LogDamage, ThatTheDeviceTakesBackBringsNothingBack) {
   run_until([] {},
             [&] { return servers[0]->status(false).counters.checkpoints >= checkpoints + 2; });
   stop_server(0);
-  *damaged_byte ^= std::byte{4};
+  flip_bit(0, damaged_page);
   open_server(0);
   int compared = 0;
   for (const CopysetStatus& status : servers[0]->status(true).copysets) {

@@ -1,15 +1,16 @@
 # The simulated world (an implementation of native/io/io.h), and the simulation of the whole data plane on it.
 
+curve_library(sim_content SOURCES progression.cc page.cc)
 curve_library(io_sim
   SOURCES world.cc loop.cc standalone.cc disk.cc virtual_file.cc network.cc
-  DEPS base io)
+  DEPS base io sim_content)
 
 curve_test(world_test SOURCES world_test.cc ../io/loop_order_test.cc DEPS io_sim base)
-curve_test(sim_disk_test SOURCES disk_test.cc DEPS io_sim base)
+curve_test(sim_disk_test SOURCES disk_test.cc page_test.cc DEPS io_sim base)
 curve_test(sim_network_test SOURCES network_test.cc DEPS io_sim base)
 
 # Checkers and workload know nothing of the system under test.
-curve_library(sim_checkers SOURCES register_checker.cc DEPS base)
+curve_library(sim_checkers SOURCES register_checker.cc DEPS base sim_content)
 curve_test(register_checker_test SOURCES register_checker_test.cc DEPS sim_checkers)
 
 # The simulation of the data plane; it appears once the parts that it runs are there.

@@ -20,34 +20,28 @@
 #include <vector>
 
 #include "native/io/io.h"
+#include "native/sim/page.h"
 #include "native/sim/world.h"
 
 namespace curve::sim {
-
-inline constexpr uint32_t kPageBytes = 4096;
-inline constexpr uint32_t kPartBytes = 512;  // the unit of tearing
-
-using Page = std::array<std::byte, kPageBytes>;
 
 struct VirtualFile {
   // Pages that are neighbours, in one piece of memory.
   static constexpr uint64_t kPagesPerExtent = 16;
   static constexpr uint64_t kExtentBytes = kPagesPerExtent * kPageBytes;
-  struct Extent {
-    uint16_t present = 0;  // by page; the bytes of the others mean nothing
-    std::array<std::byte, kExtentBytes> bytes;
-  };
+  using Extent = std::array<std::optional<Page>, kPagesPerExtent>;
   struct Write {
     uint64_t sequence = 0;
     uint64_t offset = 0;
     uint64_t bytes = 0;
     bool must_keep = false;  // durable: above older unstable ones, never lost
-    bool zeros = false;      // discard; `data` is empty
-    std::vector<std::byte> data;
+    std::vector<Page> data;  // one for each page that it touches; none: zeros (a discard)
+    // `count` of its bytes, from `file_offset` on, into the one page that they belong to.
+    void copy_to(std::optional<Page>& page, uint64_t file_offset, uint64_t count) const;
   };
   struct Stable {
-    std::unique_ptr<Page> page;  // null: zeros
-    uint32_t writes = 0;         // unstable ones that touch the page
+    std::optional<Page> page;  // none: zeros
+    uint32_t writes = 0;       // unstable ones that touch the page
   };
   std::string path;
   uint64_t size = 0, last_write = 0;  // its offset
@@ -57,6 +51,7 @@ struct VirtualFile {
   io::LoopBackend* locked_by = nullptr;
 
   uint64_t page_count() const { return extents.size() * kPagesPerExtent; }
+  // To read or change it in place, until it is written again.
   std::byte* page(uint64_t index);       // null: absent
   std::byte* make_page(uint64_t index);  // zeros where it was absent
   void drop_page(uint64_t index);
@@ -73,7 +68,10 @@ struct VirtualFile {
 
  private:
   void add_unstable(Write write);
-  std::byte* page_for_write(uint64_t index, bool whole);  // whole: the caller writes all of it
+  // So many bytes of it, from `offset` in the file, become visible.
+  void put_again(const Write& write, uint64_t offset, uint64_t bytes);
+  const Page* find(uint64_t index) const;  // null: absent
+  std::optional<Page>& slot(uint64_t index);
 };
 
 // What may go wrong beside crashes. All off by default.

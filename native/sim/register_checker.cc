@@ -1,9 +1,10 @@
 #include "native/sim/register_checker.h"
 
 #include <algorithm>
-#include <array>
 #include <cstdio>
 #include <cstring>
+
+#include "native/sim/progression.h"
 
 namespace curve::sim {
 namespace {
@@ -15,9 +16,11 @@ std::string seconds(uint64_t ns) {
   return text;
 }
 
-bool is_zero(std::span<const std::byte> bytes) {
-  static constexpr std::array<std::byte, kUnitBytes> kZeros{};
-  return std::memcmp(bytes.data(), kZeros.data(), kUnitBytes) == 0;
+// Write 0 is zeros.
+Progression content_of(uint64_t write, uint64_t unit) {
+  static_assert(Progression::kBytes == kUnitBytes);
+  constexpr uint64_t kStep = 0x9e3779b97f4a7c15ull;
+  return write ? Progression{write, mix64(mix64(write) ^ unit) + kStep, kStep} : Progression{};
 }
 
 constexpr uint32_t kUnitsPerSector = kSectorBytes / kUnitBytes;
@@ -25,28 +28,14 @@ constexpr uint32_t kUnitsPerSector = kSectorBytes / kUnitBytes;
 }  // namespace
 
 void fill_unit(uint64_t write, uint64_t unit, std::span<std::byte> into) {
-  uint64_t words[kUnitBytes / 8];
-  words[0] = write;
-  const uint64_t value = mix64(mix64(write) ^ unit);
-  for (size_t i = 1; i < kUnitBytes / 8; ++i) words[i] = value + i * 0x9e3779b97f4a7c15ull;
-  std::memcpy(into.data(), words, kUnitBytes);
-}
-
-RegisterChecker::Unit& RegisterChecker::unit_at(uint64_t number) {
-  const uint64_t page = number / kUnitsPerPage;
-  if (page >= units_.size()) units_.resize(page + 1);
-  if (!units_[page]) units_[page] = std::make_unique<UnitPage>();
-  return (*units_[page])[number % kUnitsPerPage];
+  content_of(write, unit).fill(into.data());
 }
 
 uint64_t RegisterChecker::begin_write(uint64_t first_unit, uint64_t count, bool zeros,
                                       uint64_t now_ns, const std::string& who) {
   if (names_.empty() || names_.back() != who) names_.push_back(who);
   writes_.push_back({first_unit, count, zeros, false, false, now_ns, kForever, names_.size() - 1});
-  const uint64_t number = writes_.size();
-  for (uint64_t unit = first_unit; unit < first_unit + count; ++unit)
-    unit_at(unit).clusters.push_back({number, {}});
-  return number;
+  return writes_.size();
 }
 
 void RegisterChecker::end_write(uint64_t write, uint64_t now_ns, bool sent_again) {
@@ -75,40 +64,30 @@ std::optional<std::string> RegisterChecker::read(uint64_t first_unit,
                                                  const std::string& who) {
   std::vector<uint64_t> values;
   const uint64_t count = bytes.size() / kUnitBytes;
+  values.reserve(count);
   for (uint64_t i = 0; i < count; ++i) {
     const uint64_t number = first_unit + i;
     const auto part = bytes.subspan(i * kUnitBytes, kUnitBytes);
     ++units_read_;
-    if (is_zero(part)) {
-      values.push_back(0);
-      Unit& unit = unit_at(number);
-      // A long run of reads of zeros between two writes says no more than its first and last.
-      unit.zero_reads.push_back({begin_ns, end_ns});
-      continue;
-    }
     uint64_t write;
     std::memcpy(&write, part.data(), 8);
     auto where = [&] {
       return "read by " + who + " of unit " + std::to_string(number) + " [" + seconds(begin_ns) +
              ", " + seconds(end_ns) + "]: ";
     };
-    std::array<std::byte, kUnitBytes> expected;
-    fill_unit(write, number, expected);
-    if (write == 0 || write > writes_.size() ||
-        std::memcmp(expected.data(), part.data(), kUnitBytes) != 0) {
+    if (write > writes_.size() || !content_of(write, number).matches(part.data())) {
       return where() + "bytes that nobody wrote there (they begin with " + std::to_string(write) +
              ")";
     }
-    const Write& item = writes_[write - 1];
-    if (item.zeros || number < item.first || number >= item.first + item.count) {
-      return where() + "bytes of another place: " + describe(write);
+    if (write != 0) {
+      const Write& item = writes_[write - 1];
+      if (item.zeros || number < item.first || number >= item.first + item.count) {
+        return where() + "bytes of another place: " + describe(write);
+      }
+      if (item.begin > end_ns) return where() + "a value from the future: " + describe(write);
     }
-    if (item.begin > end_ns) return where() + "a value from the future: " + describe(write);
-    Unit& unit = unit_at(number);
-    auto at = std::lower_bound(
-        unit.clusters.begin(), unit.clusters.end(), write,
-        [](const Cluster& cluster, uint64_t value) { return cluster.write < value; });
-    at->reads.push_back({begin_ns, end_ns});
+    if (i == 0 || values.back() != write) reads_.push_back({number, 0, write, begin_ns, end_ns});
+    ++reads_.back().count;
     values.push_back(write);
   }
   return check_torn(first_unit, values, who);
@@ -136,32 +115,37 @@ std::optional<std::string> RegisterChecker::check_torn(uint64_t first_unit,
   return std::nullopt;
 }
 
-void RegisterChecker::add_zones(const Cluster& cluster, std::vector<Zone>& forward,
-                                std::vector<Zone>& backward) const {
-  const Write& item = writes_[cluster.write - 1];
-  if (!item.acknowledged && cluster.reads.empty()) return;  // need not have happened
+void RegisterChecker::add_zones(uint64_t write, std::span<const Read> reads,
+                                std::vector<Zone>& forward, std::vector<Zone>& backward) const {
+  const Write& item = writes_[write - 1];
+  if (!item.acknowledged && reads.empty()) return;  // need not have happened
   uint64_t first_end = item.end, last_begin = item.begin;
-  for (const Interval& read : cluster.reads) {
+  for (const Read& read : reads) {
     if (item.once) first_end = std::min(first_end, read.end);
     last_begin = std::max(last_begin, read.begin);
   }
   if (first_end < last_begin) {
-    forward.push_back({first_end, last_begin, cluster.write});
+    forward.push_back({first_end, last_begin, write});
   } else if (item.once) {
-    backward.push_back({last_begin, first_end, cluster.write});
+    backward.push_back({last_begin, first_end, write});
   } else if (item.acknowledged) {
-    backward.push_back({item.begin, item.end, cluster.write});
+    backward.push_back({item.begin, item.end, write});
   }
   if (item.once) return;
-  for (const Interval& read : cluster.reads) {  // current at some time in each of them
+  for (const Read& read : reads) {  // current at some time in each of them
     const uint64_t low = std::max(read.begin, item.begin);
-    if (low < item.end) backward.push_back({low, read.end, cluster.write});
+    if (low < item.end) backward.push_back({low, read.end, write});
   }
 }
 
 std::optional<std::string> RegisterChecker::check_unit(uint64_t number, const Unit& unit) const {
   std::vector<Zone> forward, backward;
-  for (const Cluster& cluster : unit.clusters) add_zones(cluster, forward, backward);
+  auto next = std::ranges::upper_bound(unit.reads, 0u, {}, &Read::write);
+  for (const uint64_t write : unit.writes) {
+    const auto first = next;
+    while (next != unit.reads.end() && next->write == write) ++next;
+    add_zones(write, {first, next}, forward, backward);
+  }
   const std::string where = "unit " + std::to_string(number) + ": ";
   std::sort(forward.begin(), forward.end(),
             [](const Zone& a, const Zone& b) { return a.low < b.low; });
@@ -190,21 +174,23 @@ std::optional<std::string> RegisterChecker::check_unit(uint64_t number, const Un
 
 std::optional<std::string> RegisterChecker::check_zero_reads(uint64_t number,
                                                              const Unit& unit) const {
-  if (unit.zero_reads.empty()) return std::nullopt;
+  const std::span zero_reads(unit.reads.begin(),
+                             std::ranges::upper_bound(unit.reads, 0u, {}, &Read::write));
+  if (zero_reads.empty()) return std::nullopt;
   // latest_begin(t): among writes acknowledged before t, the latest begin. A zero that ended before
   // that is gone at t.
   std::vector<std::pair<uint64_t, uint64_t>> ended;  // end, begin
   std::vector<std::pair<uint64_t, uint64_t>> zeros;  // begin, end
   zeros.emplace_back(0, 0);                          // a new volume
-  for (const Cluster& cluster : unit.clusters) {
-    const Write& item = writes_[cluster.write - 1];
+  for (const uint64_t write : unit.writes) {
+    const Write& item = writes_[write - 1];
     if (item.acknowledged) ended.emplace_back(item.end, item.begin);
     if (item.zeros) zeros.emplace_back(item.begin, item.end);
   }
   std::sort(ended.begin(), ended.end());
   for (size_t i = 1; i < ended.size(); ++i)
     ended[i].second = std::max(ended[i].second, ended[i - 1].second);
-  for (const Interval& read : unit.zero_reads) {
+  for (const Read& read : zero_reads) {
     auto at =
         std::lower_bound(ended.begin(), ended.end(), std::pair<uint64_t, uint64_t>(read.begin, 0));
     const uint64_t latest_begin = at == ended.begin() ? 0 : std::prev(at)->second;
@@ -221,20 +207,45 @@ std::optional<std::string> RegisterChecker::check_zero_reads(uint64_t number,
 }
 
 std::vector<uint64_t> RegisterChecker::touched_units() const {
+  std::vector<std::pair<uint64_t, uint64_t>> ranges;  // first, count
+  for (const Write& write : writes_) ranges.emplace_back(write.first, write.count);
+  for (const Read& read : reads_) {
+    if (read.write == 0) ranges.emplace_back(read.first, read.count);
+  }
+  std::ranges::sort(ranges);
   std::vector<uint64_t> out;
-  for (size_t page = 0; page < units_.size(); ++page) {
-    for (size_t i = 0; units_[page] && i < kUnitsPerPage; ++i) {
-      const Unit& unit = (*units_[page])[i];
-      if (!unit.clusters.empty() || !unit.zero_reads.empty())
-        out.push_back(page * kUnitsPerPage + i);
-    }
+  uint64_t next = 0;
+  for (const auto& [first, count] : ranges) {
+    for (next = std::max(next, first); next < first + count; ++next) out.push_back(next);
   }
   return out;
 }
 
+// From the first unit to the last. Where no write and no read begins or ends, a unit has the
+// history of the one before it.
 std::optional<std::string> RegisterChecker::check() const {
-  for (uint64_t number : touched_units()) {
-    const Unit& unit = (*units_[number / kUnitsPerPage])[number % kUnitsPerPage];
+  std::vector<std::pair<uint64_t, uint64_t>> writes;  // first unit, number
+  for (const Write& write : writes_) writes.emplace_back(write.first, writes.size() + 1);
+  std::ranges::sort(writes);
+  std::vector<Read> reads = reads_;
+  std::ranges::stable_sort(reads, {}, &Read::first);
+  auto write = writes.begin();
+  auto read = reads.begin();
+  Unit unit;
+  for (uint64_t number = 0, next; number != UINT64_MAX; number = next) {
+    for (; write != writes.end() && write->first == number; ++write)
+      unit.writes.insert(std::ranges::upper_bound(unit.writes, write->second), write->second);
+    for (; read != reads.end() && read->first == number; ++read)
+      unit.reads.insert(std::ranges::upper_bound(unit.reads, read->write, {}, &Read::write), *read);
+    next = std::min(write != writes.end() ? write->first : UINT64_MAX,
+                    read != reads.end() ? read->first : UINT64_MAX);
+    const auto has_ended = [&](const auto& range) {
+      const uint64_t end = range.first + range.count;
+      if (end > number) next = std::min(next, end);
+      return end <= number;
+    };
+    std::erase_if(unit.writes, [&](uint64_t each) { return has_ended(writes_[each - 1]); });
+    std::erase_if(unit.reads, has_ended);
     if (auto bad = check_unit(number, unit)) return bad;
     if (auto bad = check_zero_reads(number, unit)) return bad;
   }

@@ -16,9 +16,7 @@
 // (torn sector). Knows nothing of the system under test. Plain data; one thread.
 #pragma once
 
-#include <array>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -66,34 +64,29 @@ class RegisterChecker {
     uint64_t begin = 0, end = kForever;  // end: answered, or the bound, or forever
     size_t who = 0;                      // in names_
   };
-  struct Interval {
+  struct Read {  // the units of a read, in a row, that had the value of one write
+    uint64_t first, count;
+    uint64_t write;  // 0: zeros
     uint64_t begin, end;
   };
-  struct Cluster {  // a write and its reads, in one unit
-    uint64_t write = 0;
-    std::vector<Interval> reads;
-  };
-  struct Unit {
-    std::vector<Cluster> clusters;  // by write number
-    std::vector<Interval> zero_reads;
+  struct Unit {                    // all that happened to it
+    std::vector<uint64_t> writes;  // numbers, rising
+    std::vector<Read> reads;       // by the number of their write
   };
   struct Zone {
     uint64_t low, high, write;
   };
-  void add_zones(const Cluster& cluster, std::vector<Zone>& forward,
+  void add_zones(uint64_t write, std::span<const Read> reads, std::vector<Zone>& forward,
                  std::vector<Zone>& backward) const;
   std::optional<std::string> check_unit(uint64_t number, const Unit& unit) const;
   std::optional<std::string> check_zero_reads(uint64_t number, const Unit& unit) const;
   std::optional<std::string> check_torn(uint64_t first_unit, const std::vector<uint64_t>& values,
                                         const std::string& who) const;
   std::string describe(uint64_t write) const;
-  Unit& unit_at(uint64_t number);
 
-  static constexpr uint64_t kUnitsPerPage = 1024;
-  using UnitPage = std::array<Unit, kUnitsPerPage>;
   std::vector<std::string> names_;  // of clients, in the order in which they took turns
   std::vector<Write> writes_;       // number - 1
-  std::vector<std::unique_ptr<UnitPage>> units_;
+  std::vector<Read> reads_;
   uint64_t units_read_ = 0;
 };
 

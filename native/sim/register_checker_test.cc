@@ -4,6 +4,9 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <array>
+
 #include "native/sim/random.h"
 
 namespace curve::sim {
@@ -198,6 +201,47 @@ TEST(RegisterChecker, AcceptsEveryHistoryOfARealRegister) {
     }
     EXPECT_FALSE(h.checker.check()) << seed << " " << *h.checker.check();
   }
+}
+
+// The naive twin of the sweep over ranges: a checker of its own for each unit.
+TEST(RegisterChecker, JudgesRangesLikeEachOfTheirUnits) {
+  constexpr uint64_t kUnits = 12;
+  size_t accepted = 0, refused = 0;
+  for (uint64_t seed = 1; seed <= 500; ++seed) {
+    Random random(seed);
+    History whole;
+    std::array<History, kUnits> single;
+    struct Value {
+      uint64_t in_whole = 0, in_single = 0;
+    };
+    std::vector<std::vector<Value>> values(kUnits, {Value{}});
+    for (uint64_t begin = 1; begin < 120; begin += 10) {
+      const uint64_t end = begin + random.between(1, 15);
+      const uint64_t first = random.below(kUnits), count = random.between(1, kUnits - first);
+      if (random.chance(0.5)) {
+        const bool zeros = random.chance(0.2);
+        const uint64_t number = whole.write(begin, end, first, count, zeros);
+        for (uint64_t unit = first; unit < first + count; ++unit) {
+          const Value value{number, single[unit].write(begin, end, 0, 1, zeros)};
+          values[unit].push_back(zeros ? Value{} : value);
+        }
+        continue;
+      }
+      std::vector<std::byte> bytes(count * kUnitBytes);
+      for (uint64_t i = 0; i < count; ++i) {
+        const auto& had = values[first + i];
+        const Value seen = random.chance(0.1) ? had[random.below(had.size())] : had.back();
+        fill_unit(seen.in_whole, first + i, std::span(bytes).subspan(i * kUnitBytes));
+        single[first + i].read(seen.in_single, begin, end);
+      }
+      whole.checker.read(first, bytes, begin, end, "r");
+    }
+    const bool good = std::ranges::all_of(single, &History::good);
+    ASSERT_EQ(whole.good(), good) << seed;
+    ++(good ? accepted : refused);
+  }
+  EXPECT_GT(accepted, 100u);
+  EXPECT_GT(refused, 100u);
 }
 
 }  // namespace

@@ -100,11 +100,13 @@ void ReplicaChecker::look(uint32_t store, raft::Group& group, uint64_t local_now
   for (Index index = std::max(seen.looked + 1, group.first_index()); index <= commit; ++index) {
     const Term term = group.term_at(index);
     if (term == 0) continue;
-    const auto [at, fresh] = committed_.try_emplace({id, index}, term);
-    if (!fresh && at->second != term) {
+    std::vector<Term>& terms = committed_[id];
+    if (index >= terms.size()) terms.resize(index + 1);
+    if (terms[index] == 0) terms[index] = term;
+    if (terms[index] != term) {
       verdict_.fail("log matching",
                     "copyset " + std::to_string(id) + " index " + std::to_string(index) +
-                        ": committed in term " + std::to_string(at->second) + ", and in term " +
+                        ": committed in term " + std::to_string(terms[index]) + ", and in term " +
                         std::to_string(term) + " on store " + std::to_string(store));
       return;
     }

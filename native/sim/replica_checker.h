@@ -16,6 +16,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "native/raft/group.h"
 #include "native/sim/verdict.h"
@@ -43,7 +44,6 @@ class ReplicaChecker {
   // After each restart, for every group: what it had acknowledged and was committed is still there
   // (R2, R3), unless it says itself that it is damaged.
   void recovered(const StoreId& store, const raft::Group& group);
-  uint64_t committed_entries() const { return committed_.size(); }
 
  private:
   // A replica as it was when it was last looked at.
@@ -61,7 +61,7 @@ class ReplicaChecker {
   void look_at_leader(uint32_t store, raft::Group& group, uint64_t local_now_ns);
   Verdict& verdict_;
   std::map<std::pair<CopysetId, Term>, uint32_t> leaders_;
-  std::map<std::pair<CopysetId, Index>, Term> committed_;
+  std::map<CopysetId, std::vector<Term>> committed_;  // by index; 0: not seen yet
   std::map<std::pair<CopysetId, uint32_t>, Seen> seen_;
   std::map<CopysetId, Index> acknowledged_;
   std::map<CopysetId, std::map<Index, raft::Config>> configs_;  // committed

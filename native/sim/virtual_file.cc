@@ -9,10 +9,15 @@
 namespace curve::sim {
 namespace {
 
-bool all_zero(std::span<const std::byte> bytes) {
-  static constexpr std::array<std::byte, kPageBytes> kZeros{};
-  return bytes.size() <= kZeros.size() &&
-         std::memcmp(bytes.data(), kZeros.data(), bytes.size()) == 0;
+constexpr PageBytes kZeros{};
+
+// An absent page stays so where it gets only zeros.
+void write_to(std::optional<Page>& page, uint64_t within, std::span<const std::byte> part) {
+  if (!page) {
+    if (std::memcmp(part.data(), kZeros.data(), part.size()) == 0) return;
+    page.emplace();
+  }
+  page->write(within, part);
 }
 
 // Calls fn(page index, offset in page, offset in the range, bytes).
@@ -28,32 +33,40 @@ void each_page(uint64_t offset, uint64_t bytes, Fn fn) {
 
 }  // namespace
 
+void VirtualFile::Write::copy_to(std::optional<Page>& page, uint64_t file_offset,
+                                 uint64_t count) const {
+  PageBytes buffer{};
+  const auto part = std::span(buffer).first(count);
+  const uint64_t within = file_offset % kPageBytes;
+  if (!data.empty()) data[file_offset / kPageBytes - offset / kPageBytes].read(within, part);
+  write_to(page, within, part);
+}
+
+const Page* VirtualFile::find(uint64_t index) const {
+  const uint64_t at = index / kPagesPerExtent;
+  if (at >= extents.size() || !extents[at]) return nullptr;
+  const std::optional<Page>& found = (*extents[at])[index % kPagesPerExtent];
+  return found ? &*found : nullptr;
+}
+
+std::optional<Page>& VirtualFile::slot(uint64_t index) {
+  const uint64_t at = index / kPagesPerExtent;
+  if (at >= extents.size()) extents.resize(at + 1);
+  if (!extents[at]) extents[at] = std::make_unique<Extent>();
+  return (*extents[at])[index % kPagesPerExtent];
+}
+
 std::byte* VirtualFile::page(uint64_t index) {
-  const uint64_t at = index / kPagesPerExtent, within = index % kPagesPerExtent;
-  if (at >= extents.size() || !extents[at] || !(extents[at]->present >> within & 1)) return nullptr;
-  return extents[at]->bytes.data() + within * kPageBytes;
+  return find(index) ? slot(index)->unpack() : nullptr;
 }
 
 void VirtualFile::drop_page(uint64_t index) {
-  if (!page(index)) return;
-  Extent& extent = *extents[index / kPagesPerExtent];
-  extent.present = static_cast<uint16_t>(extent.present & ~(1u << index % kPagesPerExtent));
+  if (find(index)) slot(index).reset();
 }
 
-std::byte* VirtualFile::make_page(uint64_t index) { return page_for_write(index, false); }
-
-std::byte* VirtualFile::page_for_write(uint64_t index, bool whole) {
-  const uint64_t at = index / kPagesPerExtent, within = index % kPagesPerExtent;
-  if (at >= extents.size()) extents.resize(at + 1);
-  if (!extents[at]) {
-    extents[at] = std::make_unique_for_overwrite<Extent>();
-    extents[at]->present = 0;
-  }
-  Extent& extent = *extents[at];
-  std::byte* const bytes = extent.bytes.data() + within * kPageBytes;
-  if (!whole && !(extent.present >> within & 1)) std::memset(bytes, 0, kPageBytes);
-  extent.present = static_cast<uint16_t>(extent.present | 1u << within);
-  return bytes;
+std::byte* VirtualFile::make_page(uint64_t index) {
+  if (!find(index)) slot(index).emplace();
+  return page(index);
 }
 
 void VirtualFile::resize(uint64_t bytes) {
@@ -62,31 +75,19 @@ void VirtualFile::resize(uint64_t bytes) {
 }
 
 void VirtualFile::read(uint64_t offset, std::span<std::byte> into) const {
-  for (uint64_t done = 0; done < into.size();) {
-    const uint64_t from = offset + done, at = from / kExtentBytes, within = from % kExtentBytes;
-    const uint64_t rest = std::min<uint64_t>(kExtentBytes - within, into.size() - done);
-    const Extent* extent = at < extents.size() ? extents[at].get() : nullptr;
-    // Pages alike are taken together.
-    uint64_t page = within / kPageBytes;
-    const bool there = extent && (extent->present >> page & 1);
-    while (++page < kPagesPerExtent && extent && (extent->present >> page & 1) == there) {
-    }
-    const uint64_t count = extent ? std::min(rest, page * kPageBytes - within) : rest;
-    if (there) {
-      std::memcpy(into.data() + done, extent->bytes.data() + within, count);
+  each_page(offset, into.size(), [&](uint64_t index, uint64_t within, uint64_t at, uint64_t count) {
+    if (const Page* found = find(index)) {
+      found->read(within, into.subspan(at, count));
     } else {
-      std::memset(into.data() + done, 0, count);
+      std::memset(&into[at], 0, count);
     }
-    done += count;
-  }
+  });
 }
 
 void VirtualFile::put(uint64_t offset, std::span<const std::byte> from) {
   size = std::max(size, offset + from.size());
   each_page(offset, from.size(), [&](uint64_t index, uint64_t within, uint64_t at, uint64_t count) {
-    const auto part = from.subspan(at, count);
-    if (!page(index) && all_zero(part)) return;
-    std::memcpy(page_for_write(index, count == kPageBytes) + within, part.data(), count);
+    write_to(slot(index), within, from.subspan(at, count));
   });
   if (page_count() * kPageBytes < size) resize(size);
 }
@@ -110,10 +111,7 @@ void VirtualFile::add_unstable(Write write) {
   each_page(write.offset, write.bytes, [&](uint64_t index, uint64_t, uint64_t, uint64_t) {
     auto [at, fresh] = stable.try_emplace(index);
     ++at->second.writes;
-    const std::byte* const now = fresh ? page(index) : nullptr;
-    if (!now) return;
-    at->second.page = std::make_unique_for_overwrite<Page>();
-    std::memcpy(at->second.page->data(), now, kPageBytes);
+    if (fresh && find(index)) at->second.page = slot(index);
   });
   unstable.push_back(std::move(write));
 }
@@ -124,7 +122,12 @@ void VirtualFile::write(uint64_t sequence, uint64_t offset, std::span<const std:
   // A durable write on a page without unstable writes is stable at once; else it keeps its place in
   // the order.
   if (!durable || touches_unstable(offset, from.size())) {
-    add_unstable({sequence, offset, from.size(), durable, false, {from.begin(), from.end()}});
+    std::vector<Page> data;
+    data.reserve((offset % kPageBytes + from.size() + kPageBytes - 1) / kPageBytes);
+    each_page(offset, from.size(), [&](uint64_t, uint64_t within, uint64_t at, uint64_t count) {
+      data.emplace_back().write(within, from.subspan(at, count));
+    });
+    add_unstable({sequence, offset, from.size(), durable, std::move(data)});
   }
   put(offset, from);
 }
@@ -132,51 +135,35 @@ void VirtualFile::write(uint64_t sequence, uint64_t offset, std::span<const std:
 void VirtualFile::discard(uint64_t sequence, uint64_t offset, uint64_t bytes) {
   bytes = offset >= size ? 0 : std::min(bytes, size - offset);
   if (bytes == 0) return;
-  add_unstable({sequence, offset, bytes, false, true, {}});
+  add_unstable({sequence, offset, bytes, false, {}});
   put_zeros(offset, bytes);
 }
 
-namespace {
-
-void apply_part(std::unique_ptr<Page>& page, uint64_t within, std::span<const std::byte> part) {
-  if (!page) {
-    if (all_zero(part)) return;
-    page = std::make_unique<Page>();
-  }
-  std::memcpy(page->data() + within, part.data(), part.size());
+void VirtualFile::put_again(const Write& write, uint64_t offset, uint64_t bytes) {
+  if (write.data.empty()) return put_zeros(offset, bytes);
+  each_page(offset, bytes, [&](uint64_t index, uint64_t, uint64_t at, uint64_t count) {
+    write.copy_to(slot(index), offset + at, count);
+  });
 }
-
-constexpr std::array<std::byte, kPageBytes> kZeroPage{};
-
-}  // namespace
 
 void VirtualFile::stabilize(uint64_t through_sequence) {
   while (!unstable.empty() && unstable.front().sequence <= through_sequence) {
     const Write& write = unstable.front();
-    each_page(write.offset, write.bytes,
-              [&](uint64_t page, uint64_t within, uint64_t at, uint64_t count) {
-                const auto found = stable.find(page);
-                assert(found != stable.end());
-                if (--found->second.writes == 0) {
-                  stable.erase(found);  // the visible content is the stable one
-                } else {
-                  apply_part(found->second.page, within,
-                             write.zeros ? std::span(kZeroPage).first(count)
-                                         : std::span(write.data).subspan(at, count));
-                }
-              });
+    each_page(write.offset, write.bytes, [&](uint64_t page, uint64_t, uint64_t at, uint64_t count) {
+      const auto found = stable.find(page);
+      assert(found != stable.end());
+      if (--found->second.writes == 0) {
+        stable.erase(found);  // the visible content is the stable one
+      } else {
+        write.copy_to(found->second.page, write.offset + at, count);
+      }
+    });
     unstable.pop_front();
   }
 }
 
 void VirtualFile::lose_power(Random& random) {
-  for (auto& [index, saved] : stable) {
-    if (saved.page) {
-      std::memcpy(page_for_write(index, true), saved.page->data(), kPageBytes);
-    } else {
-      drop_page(index);
-    }
-  }
+  for (auto& [index, saved] : stable) slot(index) = std::move(saved.page);
   stable.clear();
   // Devices differ in how much they had written back; sometimes all or nothing.
   const uint64_t mood = random.below(10);
@@ -192,19 +179,11 @@ void VirtualFile::lose_power(Random& random) {
         if (prefix ? part >= cut : random.chance(0.5)) continue;
         const uint64_t at = part * kPartBytes,
                        count = std::min<uint64_t>(kPartBytes, write.bytes - at);
-        if (write.zeros) {
-          put_zeros(write.offset + at, count);
-        } else {
-          put(write.offset + at, std::span(write.data).subspan(at, count));
-        }
+        put_again(write, write.offset + at, count);
       }
       continue;
     }
-    if (write.zeros) {
-      put_zeros(write.offset, write.bytes);
-    } else {
-      put(write.offset, write.data);
-    }
+    put_again(write, write.offset, write.bytes);
   }
   unstable.clear();
 }

@@ -350,7 +350,7 @@ TEST(Anchor, NoneIsRefusedWithASentence) {
 TEST(Anchor, AnAnchorOlderThanTheLogIsRefused) {  // the device lost the writes of both slots
   Chain log(3);
   log.crash(sim::CrashKind::kKill);
-  sim::Page before[2];
+  sim::PageBytes before[2];
   for (int i = 0; i < 2; ++i) log.file().read(kAnchorOffsets[i], before[i]);
   ASSERT_TRUE(log.start());
   log.append_and_settle(4);

@@ -15,7 +15,7 @@ using namespace curve;
 // The pages of a file that hold anything: where patches go.
 struct UsedPage {
   uint64_t index;
-  sim::Page bytes;
+  sim::PageBytes bytes;
 };
 using Pages = std::vector<UsedPage>;
 
@@ -27,7 +27,7 @@ Pages used_pages(sim::VirtualFile& file) {
     UsedPage& used = out.emplace_back();
     used.index = index;
     std::memcpy(used.bytes.data(), page, sim::kPageBytes);
-    if (used.bytes == sim::Page{}) out.pop_back();
+    if (used.bytes == sim::PageBytes{}) out.pop_back();
   }
   return out;
 }
@@ -58,7 +58,7 @@ Image make_image() {
 }
 
 // The CRC of whatever structure the page begins with.
-void repair(sim::Page& page) {
+void repair(sim::PageBytes& page) {
   wal::AppendHeader append;
   std::memcpy(&append, page.data(), sizeof(append));
   if (append.magic == wal::kAppendMagic) {
@@ -101,14 +101,14 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const int which = kind & 1;
     const size_t chosen = (data[at + 1] << 8 | data[at + 2]) % used[which]->size();
     const uint64_t place = (*used[which])[chosen].index * sim::kPageBytes;
-    sim::Page page;
+    sim::PageBytes page;
     files[which]->read(place, page);
     const size_t offset = (data[at + 3] << 8 | data[at + 4]) % sim::kPageBytes;
     const size_t count =
         std::min<size_t>({size_t{1} + data[at + 5] % 16, sim::kPageBytes - offset, size - at - 6});
     std::memcpy(page.data() + offset, data + at + 6, count);
     if (kind & 2) repair(page);
-    if (kind & 4) page = sim::Page{};
+    if (kind & 4) page = sim::PageBytes{};
     files[which]->put(place, page);
     at += 6 + count;
   }
