@@ -25,13 +25,17 @@ foreach(language IN ITEMS C CXX)
 endforeach()
 
 add_compile_options(-fno-omit-frame-pointer)
+# Nobody replaces our functions at load time. Unless it is told so, gcc inlines none that is visible
+# outside of its file into position-independent code.
+add_compile_options(-fno-semantic-interposition)
 # A seed of the simulation is the same run on every machine, also where a processor could multiply
 # and add in one step with one rounding.
 add_compile_options(-ffp-contract=off)
 # Only the baseline that every x86-64 server of the last decade has; faster paths (CRC32C) are
 # chosen at run time.
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|AMD64)$")
-  add_compile_options(-march=x86-64-v2)
+  set(CURVE_MARCH x86-64-v2 CACHE STRING "Instruction set; 'native' for what stays on this machine")
+  add_compile_options(-march=${CURVE_MARCH})
 endif()
 
 # Warnings of our own targets; curve_library() and its like add them, generated code is left alone.

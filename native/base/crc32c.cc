@@ -82,11 +82,12 @@ uint64_t load64(const std::byte* data) {
   return value;
 }
 
-CURVE_CRC_TARGET inline uint32_t step8(uint32_t crc, uint64_t value) {
+// 64 bits wide, as the instruction has it: to narrow it would be a step more between each two.
+CURVE_CRC_TARGET inline uint64_t step8(uint64_t crc, uint64_t value) {
 #if defined(__x86_64__)
-  return static_cast<uint32_t>(_mm_crc32_u64(crc, value));
+  return _mm_crc32_u64(crc, value);
 #else
-  return CURVE_CRC_ARM8(crc, value);
+  return CURVE_CRC_ARM8(static_cast<uint32_t>(crc), value);
 #endif
 }
 
@@ -109,7 +110,7 @@ bool have_instruction() {
 constexpr Shift kShiftLong = make_shift(kLaneBytesLong);
 constexpr Shift kShiftShort = make_shift(kLaneBytesShort);
 
-inline uint32_t shifted(const Shift& shift, uint32_t crc) {
+inline uint32_t shifted(const Shift& shift, uint64_t crc) {
   return shift[0][crc & 255] ^ shift[1][crc >> 8 & 255] ^ shift[2][crc >> 16 & 255] ^
          shift[3][crc >> 24];
 }
@@ -120,14 +121,13 @@ CURVE_CRC_TARGET inline uint32_t three_lanes(const Shift& shift, const std::byte
                                              size_t& bytes, uint32_t crc) {
   static_assert(kLaneBytes % 8 == 0);
   while (bytes >= 3 * kLaneBytes) {
-    uint32_t second = 0, third = 0;
+    uint64_t first = crc, second = 0, third = 0;
     for (size_t at = 0; at < kLaneBytes; at += 8) {
-      crc = step8(crc, load64(data + at));
+      first = step8(first, load64(data + at));
       second = step8(second, load64(data + kLaneBytes + at));
       third = step8(third, load64(data + 2 * kLaneBytes + at));
     }
-    crc = shifted(shift, crc) ^ second;
-    crc = shifted(shift, crc) ^ third;
+    crc = static_cast<uint32_t>(shifted(shift, shifted(shift, first) ^ second) ^ third);
     data += 3 * kLaneBytes;
     bytes -= 3 * kLaneBytes;
   }
@@ -137,7 +137,7 @@ CURVE_CRC_TARGET inline uint32_t three_lanes(const Shift& shift, const std::byte
 CURVE_CRC_TARGET uint32_t update_instruction(const std::byte* data, size_t bytes, uint32_t crc) {
   crc = three_lanes<kLaneBytesLong>(kShiftLong, data, bytes, crc);
   crc = three_lanes<kLaneBytesShort>(kShiftShort, data, bytes, crc);
-  for (; bytes >= 8; data += 8, bytes -= 8) crc = step8(crc, load64(data));
+  for (; bytes >= 8; data += 8, bytes -= 8) crc = static_cast<uint32_t>(step8(crc, load64(data)));
   for (; bytes > 0; ++data, --bytes) crc = step1(crc, *data);
   return crc;
 }

@@ -403,8 +403,8 @@ Outcome State::heal_root(const FoundRoot& root, uint64_t offset) {
 Outcome State::read_pages() {
   uint32_t end = geometry.pages;
   while (end > 0 && !names[end - 1].used()) --end;
-  Aligned bytes(kScanBytes);
   constexpr uint32_t kPerRead = kScanBytes / kStructBytes;
+  Aligned bytes(size_t{std::clamp(end, 1u, kPerRead)} * kStructBytes);
   for (uint32_t slot = 0; slot < 2; ++slot) {
     for (uint32_t first = 0; first < end; first += kPerRead) {
       uint32_t from = first, to = std::min(end, first + kPerRead);
