@@ -12,7 +12,7 @@ namespace curve::raft {
 namespace {
 
 // Proposals beyond this many bytes that are not committed are refused (kBusy).
-constexpr uint64_t kUncommittedWindows = 8;
+constexpr uint64_t kUncommittedWindows = 4;
 
 }  // namespace
 

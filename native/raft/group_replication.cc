@@ -9,7 +9,7 @@ namespace {
 
 constexpr uint32_t kProbeBytesMax =
     64 * 1024;                        // entries that go with a guess, or in spite of others
-constexpr uint64_t kPeerWindows = 8;  // all groups to one peer together, in windows of one group
+constexpr uint64_t kPeerWindows = 4;  // all groups to one peer together, in windows of one group
 
 }  // namespace
 

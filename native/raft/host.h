@@ -20,9 +20,11 @@ struct HostOptions {
   uint64_t lease_ns = 300'000'000;
   uint64_t election_min_ns = 20'000'000;  // after the lease ran out: random in [min, max]
   uint64_t election_max_ns = 170'000'000;
-  uint32_t drift_ppm = 10'000;             // bound on the difference of clock rates: 1 %
-  uint32_t append_bytes_max = 1u << 20;    // of one message
-  uint64_t inflight_bytes_max = 8u << 20;  // per follower and group
+  uint32_t drift_ppm = 10'000;           // bound on the difference of clock rates: 1 %
+  uint32_t append_bytes_max = 1u << 20;  // of one message
+  // Per follower and group. One stream of large writes goes to one group, and only what is in
+  // flight together can share a flush of the follower's device.
+  uint64_t inflight_bytes_max = 16u << 20;
   uint32_t inflight_messages_max = 256;
   // a leader that is not preferred hands over when the preferred one is caught up so long; 0: never
   uint64_t prefer_after_ns = 3'000'000'000;
