@@ -113,8 +113,8 @@ bool run_simulation(const Simulation& simulation, const RunnerOptions& runner, u
 }
 
 int run_part(const RunnerOptions& options, uint64_t part) {
-  std::signal(SIGABRT, note_crash);
-  std::signal(SIGSEGV, note_crash);
+  for (const int signal : {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGXCPU})
+    std::signal(signal, note_crash);
   for (const Simulation& simulation : chosen(options)) {
     if (!run_simulation(simulation, options, part)) return 1;
   }
