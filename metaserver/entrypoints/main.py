@@ -52,8 +52,11 @@ def _check_directory(settings: MetaserverSettings) -> None:
     so.
     """
     directory = settings.data_dir
-    # wal.new is what a first start leaves that was cut off: it was no member yet.
-    used = directory.is_dir() and any(entry.name != "wal.new" for entry in directory.iterdir())
+    # wal.new is what a first start leaves that was cut off: it was no member yet. lost+found is at
+    # the root of every new ext4.
+    used = directory.is_dir() and any(
+        entry.name not in ("wal.new", "lost+found") for entry in directory.iterdir()
+    )
     if used and settings.beginning:
         raise ConfigError(
             f"{directory} is not empty: this metaserver was started before.",

@@ -310,6 +310,16 @@ def test_an_empty_metaserver_starts_only_by_bootstrap_or_join(
         assert f"without {flag}" in error
 
 
+def test_the_root_of_a_new_file_system_is_empty(
+    config: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    path = config.with_name("meta.toml")
+    path.write_text(metaserver_toml(config.parent))
+    (config.parent / "meta" / "lost+found").mkdir(parents=True)
+    assert metaserver_main.main(["--config", str(path)]) == 1
+    assert "was never set up" in capsys.readouterr().err
+
+
 def test_services_fail_with_a_sentence(config: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert chunkserver_main.main(["--config", str(config.with_name("none.toml"))]) == 1
     assert "There is no configuration file" in capsys.readouterr().err
