@@ -5,6 +5,7 @@
 #include <cassert>
 
 #include "native/base/log.h"
+#include "native/base/mutant.h"
 #include "native/client/state.h"
 #include "native/wire/codec.h"
 
@@ -259,6 +260,11 @@ void VolumeClientState::look_for_silence() {
          piece = link->inflight.next(piece)) {
       Copyset* copyset = piece->copyset;
       if (now - copyset->probed_ns >= kWatchNs) probe_all(copyset);
+      // A store that has left the copyset meanwhile is asked, too: only who owes an answer can be
+      // found silent, and nothing else takes the piece back from it.
+      if (!owes_answer(*link) && !replica_of(copyset, link->store) &&
+          !CURVE_MUTANT("liveness_former_replica_is_not_asked"))
+        probe(copyset, link.get());
     }
   }
   if (any) loop.arm(&watch, now + kWatchNs);

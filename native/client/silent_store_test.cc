@@ -66,6 +66,26 @@ TEST_F(SilentStore, AConnectionThatIsDeadWithoutAResetIsReplaced) {
   EXPECT_GT(stores[0]->highest_counter, before);
 }
 
+// Its last word was the answer to a read, so it owes none; and the map loses it before anybody
+// wonders about the write.
+TEST_F(SilentStore, ThatHasLeftTheCopysetKeepsNoWrite) {
+  open();
+  ASSERT_EQ(run(IoType::kWrite, 0, 4096, 1), Code::kOk);
+  stores[0]->decide = [](const FakeStore::Request& r) {
+    return FakeStore::Decision{r.type == wire::FrameType::kRead ? Answer::kNormal
+                                                                : Answer::kSilent};
+  };
+  Io& io = start(IoType::kWrite, 0, 4096, 2);
+  ASSERT_EQ(run(IoType::kRead, 8192, 4096), Code::kOk);
+  lead_everything(2, 2);
+  VolumeMap without = map(2);
+  for (CopysetRoute& route : without.copysets) route = {{1, 2}, 1};
+  client->update_map(std::move(without));
+  loop.run_for(5000 * kMillisecond);
+  ASSERT_TRUE(io.finished);
+  EXPECT_TRUE(holds(0, 4096, 2));
+}
+
 // The network was cut and is whole again, but the old connections wait for TCP's next
 // retransmission; and the leader has not come back.
 TEST_F(SilentStore, ConnectionsThatAreDeadAreFoundByProbesToo) {
