@@ -217,6 +217,8 @@ void StoreServer::State::reserve_recovered(Copyset& copyset) {
 
 Outcome StoreServer::check_reservations() const {
   for (const auto& [id, copyset] : state_->copysets) {
+    // Removed: it has forgotten which volumes were deleted, and the next pass gives all back.
+    if (copyset->drop == Copyset::Drop::kWanted) continue;
     for (const auto& [chunk, block] : copyset->reserved_blocks) {
       const BlockKey page{chunk, block / chunkstore::kBlocksPerPage};
       if (copyset->fences.deleted(chunk.volume) || has_page(*state_, *copyset, page)) continue;
