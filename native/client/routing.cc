@@ -198,9 +198,12 @@ void VolumeClientState::learn(Copyset* copyset, Link* link, Term term) {
   copyset->leader = link;
   copyset->term = term;
   if (higher) {
-    // What waits for the old leader goes to the new one: R13 (b), see state.h.
-    for (Link* old : copyset->replicas) {
-      if (old == link) continue;
+    // What waits for the old leader goes to the new one: R13 (b), see state.h. The old one may
+    // have left the copyset since, and nobody would ask it any more.
+    for (const auto& old : links) {
+      if (old.get() == link) continue;
+      if (CURVE_MUTANT("liveness_former_replica_keeps_writes") && !replica_of(copyset, old->store))
+        continue;
       for (Piece* piece = old->inflight.front(); piece;) {
         Piece* next = old->inflight.next(piece);
         if (piece->copyset == copyset && piece->sent_term < term) {
@@ -260,11 +263,6 @@ void VolumeClientState::look_for_silence() {
          piece = link->inflight.next(piece)) {
       Copyset* copyset = piece->copyset;
       if (now - copyset->probed_ns >= kWatchNs) probe_all(copyset);
-      // A store that has left the copyset meanwhile is asked, too: only who owes an answer can be
-      // found silent, and nothing else takes the piece back from it.
-      if (!owes_answer(*link) && !replica_of(copyset, link->store) &&
-          !CURVE_MUTANT("liveness_former_replica_is_not_asked"))
-        probe(copyset, link.get());
     }
   }
   if (any) loop.arm(&watch, now + kWatchNs);
