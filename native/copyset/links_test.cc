@@ -38,6 +38,21 @@ TEST_F(Links, AnOutageIsOverWhenItIsOver) {
   EXPECT_LT(world->now_ns() - healed_ns, 3 * kSecond);
 }
 
+// Store 3 has no replica, so no beats go to it; it gives the connection up while nobody hears it.
+TEST_F(Links, WhoDialsAndHasNothingToSayLearnsThatTheOtherHasGivenUp) {
+  open_server(3);
+  introduce(3);
+  const auto link = [&] { return servers[3]->replica().peer_connection(servers[0]->store_id()); };
+  run_until([] {}, [&] { return link() != nullptr; });
+  wait(kSecond / 2);
+  world->network().cut(3, 0);
+  run_until([&] { link()->send(wire::FrameType::kPeerMessage, 0, {}); },
+            [&] { return link() == nullptr; });
+  world->network().heal_all();
+  wait(3 * kSecond);
+  EXPECT_NE(link(), nullptr);
+}
+
 // A store that is in no table any more is not dialled (its address may be another store's).
 TEST_F(Links, WhoIsForgottenIsLeftAlone) {
   struct Door : io::Listener {

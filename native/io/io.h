@@ -129,6 +129,9 @@ struct Address {
   bool operator==(const Address&) const = default;
 };
 
+// Of a stream that was not told otherwise: see Stream::keep_alive.
+inline constexpr uint64_t kKeepAliveNs = 30'000'000'000;
+
 // A connected TCP or unix stream. At most one receive and one send in flight. TCP_NODELAY is set.
 class Stream {
  public:
@@ -147,6 +150,11 @@ class Stream {
   // stopped, as long as that one's receive buffer has room.) Otherwise a stream outlives a minute
   // of lost packets, and retransmits less and less often. Unix sockets: no effect.
   void limit_unacknowledged(uint64_t ns);
+  // From now on, when nothing has come for so long (whole seconds, at least one) and nothing is on
+  // its way, the kernel asks the other host whether it still has the stream (TCP's keep-alive, RFC
+  // 9293 3.8.4). If not, operations fail with -ECONNRESET; a question without answer is
+  // unacknowledged like anything else. Neither process is woken up for it. Unix sockets: no effect.
+  void keep_alive(uint64_t ns);
   // Peer address for logs.
   std::string peer() const;
   StreamBackend* backend = nullptr;

@@ -104,6 +104,18 @@ TEST_F(StreamTest, BothEndsSendAtOnceAndNoticeALostPeer) {
   }
 }
 
+TEST_F(StreamTest, KeepAliveFindsThatTheOtherHostHasForgottenTheStream) {
+  auto [here, there] = connected();
+  const int on = 1;  // a socket under repair is closed without a word; needs root
+  if (setsockopt(there->backend->fd, IPPROTO_TCP, TCP_REPAIR, &on, sizeof on) != 0)
+    GTEST_SKIP() << "TCP_REPAIR: " << std::strerror(errno);
+  there->close();
+  here->keep_alive(1'000'000'000);
+  std::vector<std::byte> in(1);
+  EXPECT_EQ(receive(here, in, false), -ECONNRESET);
+  here->close();
+}
+
 TEST_F(StreamTest, ReceiveAllFillsOrTellsWhatCameBeforeTheEnd) {
   auto [here, there] = connected();
   std::vector<std::byte> in(10);

@@ -19,7 +19,7 @@ namespace {
 
 constexpr uint64_t kAcceptRetryNs = 100'000'000;
 constexpr int kBacklog = 1024;
-constexpr int kKeepAliveSeconds = 30;
+constexpr int kKeepAliveSeconds = kKeepAliveNs / 1'000'000'000;
 constexpr int kConnectSlot =
     1;  // Op::backend of a ConnectOp: the stream while the kernel connects it
 

@@ -158,6 +158,11 @@ void Stream::limit_unacknowledged(uint64_t ns) {
   const auto ms = static_cast<unsigned>(ns / 1'000'000);
   setsockopt(backend->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms);
 }
+void Stream::keep_alive(uint64_t ns) {
+  const int seconds = std::max(static_cast<int>(ns / 1'000'000'000), 1);
+  setsockopt(backend->fd, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof seconds);
+  setsockopt(backend->fd, IPPROTO_TCP, TCP_KEEPINTVL, &seconds, sizeof seconds);
+}
 std::string Stream::peer() const { return backend->peer; }
 
 }  // namespace curve::io

@@ -93,6 +93,8 @@ bool Replica::peer_accepted(wire::Connection* connection) {
     machine_.peer_closed(peer.store);
   }
   connection->limit_unacknowledged(kUnacknowledgedMaxNs);
+  if (dialled && !CURVE_MUTANT("liveness_idle_link_is_believed"))
+    connection->keep_alive(kKeepAliveNs);
   connection->user = &peer;
   peer.connection = connection;
   peer.dialled = dialled;

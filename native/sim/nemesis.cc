@@ -340,7 +340,6 @@ void Nemesis::stop() {
       world_.crash(node, CrashKind::kKill);
     revive(node);
   }
-  world_.after(kSecond, [this] { world_.network().end_half_open(); });
 }
 
 }  // namespace curve::sim

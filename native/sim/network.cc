@@ -40,6 +40,14 @@ uint64_t Network::delay() {
   return ns;
 }
 
+// Calls fn(end) then, if its connection is still there.
+template <class Fn>
+void Network::at(uint64_t time_ns, Endpoint* end, Fn fn) {
+  world_.at(time_ns, [this, id = end->connection, end, fn] {
+    if (connections_.contains(id)) fn(end);
+  });
+}
+
 // --- cuts ---
 
 void Network::cut(uint32_t from, uint32_t to) {
@@ -101,18 +109,6 @@ void Network::stall_connections(uint32_t from, uint32_t to, uint64_t until_ns) {
       if (end.node == from && end.other->node == to && !end.error) end.stalled_until = until_ns;
     }
   }
-}
-
-void Network::end_half_open() {
-  std::vector<Endpoint*> gone;
-  for (auto& [id, connection] : connections_) {
-    for (Endpoint& end : connection->ends) {
-      const bool held = end.other->loop && !end.other->error && !end.other->end_arrived;
-      if (!end.loop && held && end.wire.empty() && world_.node(end.node).host_up)
-        gone.push_back(&end);
-    }
-  }
-  for (Endpoint* end : gone) reset_from(end);
 }
 
 void Network::break_connections_at(uint32_t at, uint32_t other) {
@@ -225,12 +221,14 @@ io::Stream* Network::establish(io::LoopBackend* from, io::LoopBackend* to, io::L
     end.node = end.loop->node->id;
     end.connection = id;
     end.other = &connection->ends[1 - side];
+    end.heard_ns = world_.now_ns();
     end.window = random_.between(options_.window_bytes_min, options_.window_bytes_max);
     end.peer_name =
         side == 0 ? address : from->node->name + ":" + std::to_string(40000 + id % 20000);
   }
   Connection* made = connection.get();
   connections_.emplace(id, std::move(connection));
+  for (Endpoint& end : made->ends) plan_keep_alive(&end);
   world_.trace(to->node, "accept", id, from->node->id);
   to->ready.push_back({nullptr, listener, &made->ends[1].stream});
   to->wake(world_.now_ns());
@@ -311,32 +309,51 @@ void Network::watch_unacknowledged(Endpoint* end) {
   if (!end->unacknowledged_ns_max || end->unacknowledged_since || !end->loop || !unheard(*end))
     return;
   const uint64_t since = end->unacknowledged_since = world_.now_ns();
-  const uint64_t id = end->connection;
-  const int side = end == &connections_.at(id)->ends[0] ? 0 : 1;
-  world_.after(end->unacknowledged_ns_max, [this, id, side, since] {
-    const auto at = connections_.find(id);
-    if (at == connections_.end()) return;
-    Endpoint* end = &at->second->ends[side];
+  at(since + end->unacknowledged_ns_max, end, [this, since](Endpoint* end) {
     if (end->unacknowledged_since != since) return;
     end->unacknowledged_since = 0;
     if (!end->loop || end->error || !unheard(*end)) return;
-    world_.trace(end->loop->node, "unacknowledged", id);
+    world_.trace(end->loop->node, "unacknowledged", end->connection);
     break_end(end, ETIMEDOUT);
   });
+}
+
+void Network::keep_alive(Endpoint* end, uint64_t ns) {
+  end->keep_alive_ns = ns;
+  plan_keep_alive(end);
+}
+
+void Network::plan_keep_alive(Endpoint* end) {
+  const uint64_t due = end->heard_ns + end->keep_alive_ns, now = world_.now_ns();
+  end->keep_alive_at = due > now ? due : now + end->keep_alive_ns;
+  at(end->keep_alive_at, end, [this](Endpoint* end) { look_at_idle(end); });
+}
+
+// Stream::keep_alive. Question and answer take no time; the other kernel gives it, not its process.
+void Network::look_at_idle(Endpoint* end) {
+  const uint64_t now = world_.now_ns();
+  if (now != end->keep_alive_at || !end->loop || end->error) return;
+  Endpoint* other = end->other;
+  if (now >= end->heard_ns + end->keep_alive_ns && end->wire.empty() && other->wire.empty()) {
+    if (unheard(*end)) {
+      watch_unacknowledged(end);
+    } else if (other->loop && !other->error) {
+      end->heard_ns = now;
+    } else if (!end->end_arrived) {
+      world_.trace(end->loop->node, "half_open", end->connection);
+      reset_from(other);
+    }
+  }
+  plan_keep_alive(end);
 }
 
 void Network::plan_delivery(Endpoint* end) {
   if (end->deliver_planned || end->held || end->wire.empty()) return;
   end->deliver_planned = true;
-  const uint64_t id = end->connection;
-  const int side = end == &connections_.at(id)->ends[0] ? 0 : 1;
-  world_.at(end->wire.front().arrival, [this, id, side] { deliver(id, side); });
+  world_.at(end->wire.front().arrival, [this, end] { deliver(end); });  // collect() waits for it
 }
 
-void Network::deliver(uint64_t connection, int side) {
-  const auto at = connections_.find(connection);
-  if (at == connections_.end()) return;
-  Endpoint* end = &at->second->ends[side];
+void Network::deliver(Endpoint* end) {
   end->deliver_planned = false;
   if (is_cut(end->node, end->other->node)) {
     end->held = true;  // heal() goes on
@@ -355,7 +372,7 @@ void Network::deliver(uint64_t connection, int side) {
     deliver_segment(end->other, std::move(segment));
   }
   plan_delivery(end);
-  collect(connection);
+  collect(end->connection);
 }
 
 void Network::deliver_segment(Endpoint* to, io::StreamBackend::Segment segment) {
@@ -384,6 +401,7 @@ void Network::deliver_segment(Endpoint* to, io::StreamBackend::Segment segment) 
   }
   if (to->error == ETIMEDOUT && from->loop && !from->error) return reset_from(to);
   if (to->error) return;
+  to->heard_ns = world_.now_ns();
   if (segment.end) {
     to->end_arrived = true;
   } else {
@@ -566,6 +584,7 @@ void Stream::close() { backend->network->close(backend); }
 void Stream::limit_unacknowledged(uint64_t ns) {
   backend->network->limit_unacknowledged(backend, ns);
 }
+void Stream::keep_alive(uint64_t ns) { backend->network->keep_alive(backend, ns); }
 std::string Stream::peer() const { return backend->peer_name; }
 
 }  // namespace curve::io

@@ -56,10 +56,13 @@ struct StreamBackend {
   uint64_t held_since = 0;
   uint64_t unacknowledged_ns_max = 0;  // 0: for ever
   uint64_t unacknowledged_since = 0;   // something is, and the other host cannot be heard; 0: no
-  uint64_t stalled_until = 0;          // nothing from this end arrives before
-  size_t window = 0;                   // bytes that may be on the way or unread
-  size_t outstanding = 0;              // of the window
-  size_t late_acks = 0;                // window that a one-way cut holds back
+  uint64_t keep_alive_ns = kKeepAliveNs;
+  uint64_t heard_ns = 0;       // when something came last, if only the answer to a keep-alive
+  uint64_t keep_alive_at = 0;  // of the next look whether it is time to ask
+  uint64_t stalled_until = 0;  // nothing from this end arrives before
+  size_t window = 0;           // bytes that may be on the way or unread
+  size_t outstanding = 0;      // of the window
+  size_t late_acks = 0;        // window that a one-way cut holds back
 };
 }  // namespace curve::io
 
@@ -86,9 +89,6 @@ class Network {
   void stall_connections(uint32_t from, uint32_t to, uint64_t until_ns);
   // The ends at `at` see a reset at once; what they have sent still arrives, and a reset behind it.
   void break_connections_at(uint32_t at, uint32_t other);
-  // TCP's keep-alive: whoever still holds a connection to a process that is gone, on a host that is
-  // up, is told.
-  void end_half_open();
   size_t connections() const { return connections_.size(); }
 
   // Of the implementation of io.h.
@@ -103,6 +103,7 @@ class Network {
   void send(Endpoint* end, io::Op* op, std::span<iovec> iov);
   void close(Endpoint* end);
   void limit_unacknowledged(Endpoint* end, uint64_t ns) { end->unacknowledged_ns_max = ns; }
+  void keep_alive(Endpoint* end, uint64_t ns);
 
  private:
   struct Listening {
@@ -126,13 +127,17 @@ class Network {
   void pump(Endpoint* end);
   void push(Endpoint* end, io::StreamBackend::Segment segment);
   void plan_delivery(Endpoint* end);
-  void deliver(uint64_t connection, int side);
+  void deliver(Endpoint* end);
   void deliver_segment(Endpoint* to, io::StreamBackend::Segment segment);
   void try_receive(Endpoint* end);
   void acknowledge(Endpoint* reader, size_t bytes);
   void break_end(Endpoint* end, int error = ECONNRESET);
   bool unheard(const Endpoint& end) const;
   void watch_unacknowledged(Endpoint* end);
+  void plan_keep_alive(Endpoint* end);
+  void look_at_idle(Endpoint* end);
+  template <class Fn>
+  void at(uint64_t time_ns, Endpoint* end, Fn fn);
   void reset_from(Endpoint* end);
   void collect(uint64_t connection);
   void kill_end(Endpoint* end, bool silent);

@@ -224,6 +224,27 @@ TEST(Network, PowerCutMayLeaveAHalfOpenConnectionUntilTheHostIsBack) {
   EXPECT_GT(silent, 5);
 }
 
+TEST(Network, WhoOnlyListensLearnsByKeepAliveThatTheOtherEndHasGivenUp) {
+  for (const uint64_t keep_alive_ns : {io::kKeepAliveNs, 5 * kSecond}) {
+    Pair p(3);
+    p.join();
+    p.out->keep_alive(keep_alive_ns);
+    Wait receive, send;
+    std::vector<std::byte> buffer(10);
+    iovec iov{buffer.data(), buffer.size()};
+    p.out->receive(&receive, buffer, false);
+    p.world.run_for(3 * keep_alive_ns + kMillisecond);  // while it is there, it answers
+    p.world.network().cut(p.b.id, p.a.id);
+    p.in->limit_unacknowledged(kSecond);
+    p.in->send(&send, {&iov, 1});
+    p.world.run_for(2 * kSecond);
+    p.world.network().heal_all();
+    EXPECT_FALSE(p.finish(receive.finished, keep_alive_ns - 3 * kSecond));
+    ASSERT_TRUE(p.finish(receive.finished, 2 * kSecond));
+    EXPECT_EQ(receive.result, -ECONNRESET);
+  }
+}
+
 TEST(Network, ResetBreaksBothEnds) {
   Pair p(9);
   p.join();

@@ -424,6 +424,10 @@ void Connection::refuse(Code code, std::string_view reason) { state_->refuse(cod
 void Connection::limit_unacknowledged(uint64_t ns) {
   if (state_->phase == Phase::kOpen) state_->stream->limit_unacknowledged(ns);
 }
+
+void Connection::keep_alive(uint64_t ns) {
+  if (state_->phase == Phase::kOpen) state_->stream->keep_alive(ns);
+}
 void Connection::close() { state_->close(Code::kCancelled, 0); }
 
 void Connection::destroy() {

@@ -67,6 +67,7 @@ class Connection : public base::ListHook {
   void resume();
   void refuse(Code code, std::string_view reason);  // sends kRefused, then closes
   void limit_unacknowledged(uint64_t ns);           // io::Stream; once it is open
+  void keep_alive(uint64_t ns);                     // likewise
   void close();  // no frame is handed out any more; closed() is called later, from the loop
   // Only after Loop::abandon(), for every connection whose closed() has not run: deletes it at
   // once, calls nothing.
