@@ -2,8 +2,8 @@
 
 Read from /proc several times a second by a thread and interpolated, so that a span can be chosen
 afterwards (fio starts and ends outside of what counts). All that is not idle counts as busy, so
-that kernel workers and interrupts do; what a hypervisor took (steal) is not ours and does not, nor
-does the user time of what runs niced, since nothing of ours does.
+that kernel workers and interrupts do; what a hypervisor took (steal) is not ours and is counted
+apart; the user time of what runs niced does not count, since nothing of ours does.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from typing import Any
 _PERIOD_SECONDS = 0.1
 _SECTOR_BYTES = 512
 _BUSY = (1, 3, 6, 7)  # user, system, irq, softirq
+_STOLEN = 8
 
 
 @dataclass(slots=True)
@@ -29,6 +30,7 @@ class Usage:
 
     seconds: float = 0.0
     cpu_seconds: float = 0.0  # of the whole machine
+    stolen_seconds: float = 0.0  # in which its processors had work, and the hypervisor ran others
     disk_bytes: float | None = None  # written to the block device; None: the kernel does not tell
     roles: dict[str, float] = field(default_factory=dict)  # processor seconds of processes
     role_bytes: dict[str, float] = field(default_factory=dict)  # what they gave to the disk
@@ -37,6 +39,10 @@ class Usage:
         """Processors that were busy on average with nothing that is measured here."""
         return max(self.cpu_seconds - sum(self.roles.values()), 0.0) / self.seconds
 
+    def stolen_percent(self) -> float:
+        """Of one processor."""
+        return 100 * self.stolen_seconds / self.seconds
+
 
 @dataclass(slots=True)
 class _Snapshot:
@@ -44,10 +50,10 @@ class _Snapshot:
     values: dict[str, float]
 
 
-def parse_stat(text: str) -> float:
-    """Busy ticks of all processors, from /proc/stat."""
+def parse_stat(text: str) -> tuple[float, float]:
+    """Busy and stolen ticks of all processors, from /proc/stat."""
     fields = text.split("\n", 1)[0].split()
-    return float(sum(int(fields[number]) for number in _BUSY))
+    return float(sum(int(fields[number]) for number in _BUSY)), float(fields[_STOLEN])
 
 
 def parse_process_stat(text: str) -> float:
@@ -108,7 +114,8 @@ class Watch:
 
     def _take_alone(self) -> None:
         at = time.time_ns()
-        values = {"cpu": parse_stat(Path("/proc/stat").read_text()) / self._ticks}
+        busy, stolen = parse_stat(Path("/proc/stat").read_text())
+        values = {"cpu": busy / self._ticks, "stolen": stolen / self._ticks}
         written = parse_diskstats(Path("/proc/diskstats").read_text(), self._device)
         if written is not None:
             values["disk"] = written
@@ -132,6 +139,8 @@ class Watch:
             role = rest.partition(":")[0]
             if kind == "disk":
                 usage.disk_bytes = spent
+            elif kind == "stolen":
+                usage.stolen_seconds = spent
             elif not role:
                 usage.cpu_seconds = spent
             else:

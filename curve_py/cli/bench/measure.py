@@ -18,7 +18,7 @@ from curve_py.cli.bench.floor import Floor
 from curve_py.cli.bench.host import Usage, Watch
 from curve_py.cli.bench.report import Result, Sample, summarise
 from curve_py.cli.bench.space import share, volume_counts
-from curve_py.cli.bench.suites import ENGINE, FLOOR, Job, Limit, Suite
+from curve_py.cli.bench.suites import ENGINE, FLOOR, STOLEN, Job, Limit, Suite
 from curve_py.cli.bench.systems import CurveSystem, System
 from curve_py.errors import UnsupportedError
 
@@ -180,6 +180,7 @@ class Bench:
         during = watch.between(begin_ns, end_ns)
         spent = _cpu(during, beside, int(operations))["cpu_us_per_io"]
         measures |= {"cpu_us_per_io": spent, "cpu_drained_us_per_io": spent}
+        measures[STOLEN] = during.stolen_percent()
         budget = recorder.between(begin_ns, end_ns, int(operations)) if recorder else {}
         return Sample(measures, budget=budget)
 
@@ -197,6 +198,7 @@ def _cpu(during: Usage, beside: Usage, ios: int) -> dict[str, float]:
         return {}
     other = beside.others()
     found = {"cpu_us_per_io": _less(during, other) * 1e6 / ios, "other_cpu_percent": 100 * other}
+    found[STOLEN] = during.stolen_percent()
     for role, seconds in sorted(during.roles.items()):
         found[f"{role}_cpu_us_per_io"] = seconds * 1e6 / ios
     if during.roles:

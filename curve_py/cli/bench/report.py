@@ -12,11 +12,12 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-from curve_py.cli.bench.suites import ENGINE, FLOOR, Limit
+from curve_py.cli.bench.suites import ENGINE, FLOOR, STOLEN, Limit
 from curve_py.errors import InvalidError, NotFoundError
 
 VERSION = 1
 ERRORS = "errors"  # I/O errors and stale reads: one is too many, in whichever run it was
+_OTHER_CPU_PERCENT_MAX, _STOLEN_PERCENT_MAX = 25.0, 10.0  # of one processor
 
 
 @dataclass(slots=True)
@@ -126,6 +127,25 @@ def judge(result: Result, limit: Limit) -> Verdict:
         holds(limit.must),
         holds(limit.goal),
     )
+
+
+def disturbances(results: Sequence[Result]) -> list[str]:
+    """Sentences on what else used the machine, or its host, so much that figures say little."""
+    found = []
+    other = max((result.median.get("other_cpu_percent", 0.0) for result in results), default=0.0)
+    if other > _OTHER_CPU_PERCENT_MAX:
+        found.append(
+            f"Other work used up to {other:.0f} % of a processor just before the runs: rates, and "
+            "processor time of the whole machine, say little."
+        )
+    for result in results:
+        stolen = max(median(side, STOLEN) or 0.0 for side in (result.runs, *result.beside.values()))
+        if stolen > _STOLEN_PERCENT_MAX:
+            found.append(
+                f"{result.title}: the hypervisor took {stolen:.0f} % of a processor away during "
+                "the runs. Measure again when the host of this machine has less to do."
+            )
+    return found
 
 
 def missed(

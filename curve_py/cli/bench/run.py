@@ -28,6 +28,7 @@ from curve_py.cli.bench.report import (
     Report,
     Result,
     budget_rows,
+    disturbances,
     limit_rows,
     missed,
     result_row,
@@ -52,8 +53,6 @@ from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
 from curve_py.sizes import parse_size
-
-_OTHER_CPU_PERCENT = 25.0
 
 
 @ended_in_order()
@@ -185,7 +184,8 @@ def run(
                 _add(report, result, json)
     report.host["load_at_end"] = os.getloadavg()[0]
     _print(output, report)
-    _say_other_work(output, report)
+    for sentence in disturbances(report.results):
+        output.note(sentence)
     _save(report, json)
     if html:
         write_html(html, [report])
@@ -332,15 +332,6 @@ def _save(report: Report, json: Path | None) -> None:
             json.write_text(to_json(report))
         except OSError as error:
             raise CurveError(f"{json} cannot be written: {error.strerror}.") from None
-
-
-def _say_other_work(output: Output, report: Report) -> None:
-    other = max((r.median.get("other_cpu_percent", 0.0) for r in report.results), default=0.0)
-    if other > _OTHER_CPU_PERCENT:
-        output.note(
-            f"Other work used up to {other:.0f} % of a processor just before the runs: rates, and "
-            "processor time of the whole machine, say little."
-        )
 
 
 def _print(output: Output, report: Report) -> None:

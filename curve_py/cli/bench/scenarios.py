@@ -14,7 +14,7 @@ from curve_py.cli.bench import failover, restart, slow_follower
 from curve_py.cli.bench.host import Watch
 from curve_py.cli.bench.measure import Settings
 from curve_py.cli.bench.report import Result, Sample, summarise
-from curve_py.cli.bench.suites import SCENARIO, Limit
+from curve_py.cli.bench.suites import SCENARIO, STOLEN, Limit
 from curve_py.cli.bench.systems import CurveSystem
 from curve_py.cli.bench.temporary import temporary_cluster
 from curve_py.cli.local.cluster import service_names
@@ -53,6 +53,7 @@ def _idle(output: Output, settings: Settings) -> list[Sample]:
         usage = watch.between(begin, end)
         shares = {name: 100 * spent / usage.seconds for name, spent in usage.roles.items()}
     measures = {f"{name.replace('-', '_')}_cpu_percent": x for name, x in sorted(shares.items())}
+    measures[STOLEN] = usage.stolen_percent()
     return [Sample({"most_cpu_percent": max(shares.values())} | measures)]
 
 

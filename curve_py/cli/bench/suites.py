@@ -20,6 +20,7 @@ from curve_py.sizes import parse_size
 
 SCENARIO = "scenario:"
 FLOOR, ENGINE = "floor", "engine"
+STOLEN = "stolen_percent"
 HIGHER_IS_BETTER = frozenset({"iops", "mib_per_second"})
 # Of a job; processor time also of each role of processes.
 MEASURES = (
@@ -27,7 +28,7 @@ MEASURES = (
     "mib_per_second",
     *("mean_us", "p50_us", "p90_us", "p99_us", "p999_us", "max_us"),
     "*cpu_us_per_io",
-    "other_cpu_percent",
+    *("other_cpu_percent", STOLEN),
     *("device_bytes_per_byte", "disk_bytes_per_byte"),
     *("wal_left_bytes", "drain_seconds", "drain_cpu_seconds", "cpu_drained_us_per_io"),
 )

@@ -12,7 +12,8 @@ import pytest
 from curve_py.cli.bench import floor, host
 from curve_py.cli.bench.fio import job_file, parse
 from curve_py.cli.bench.host import Usage, Watch, _Snapshot
-from curve_py.cli.bench.measure import _drained
+from curve_py.cli.bench.measure import _cpu, _drained
+from curve_py.cli.bench.report import Result, Sample, disturbances, summarise
 from curve_py.cli.bench.suites import Job
 from curve_py.cli.bench.systems import parse_gauge
 from curve_py.errors import CurveError, InternalError, UnavailableError
@@ -97,7 +98,7 @@ def test_what_the_floor_says() -> None:
 
 
 def test_what_proc_says() -> None:
-    assert host.parse_stat("cpu  10 1000 3 50 60 1 2 900 0 0\ncpu0 1 2\n") == 16.0
+    assert host.parse_stat("cpu  10 1000 3 50 60 1 2 900 0 0\ncpu0 1 2\n") == (16.0, 900.0)
     stat = "123 (a (b) c) S 1 2 3 4 5 6 7 8 9 10 40 2 0 0 20 0 1 0 100\n"
     assert host.parse_process_stat(stat) == 42.0
     disks = " 254 0 vda 1 2 3 4 5 6 700 8 0 9 9\n 254 1 vda1 1 2 3 4 5 6 8 8 0 9 9\n"
@@ -123,6 +124,26 @@ def test_spans_are_interpolated(tmp_path: Path) -> None:
     assert watch.between(0, 2 * second).others() == 1.5  # of 4 s, 1 was the chunkserver's
     whole = watch.between(-second, 9 * second)
     assert (whole.seconds, whole.cpu_seconds) == (4.0, 4.0)
+
+
+def test_a_host_that_takes_processors_away_is_named(tmp_path: Path) -> None:
+    def sample(stolen_seconds: float) -> Sample:
+        watch = Watch(tmp_path)
+        watch._snapshots = [
+            _Snapshot(0, {"cpu": 0.0, "stolen": 7.0}),
+            _Snapshot(2 * 10**9, {"cpu": 1.0, "stolen": 7.0 + stolen_seconds}),
+        ]
+        return Sample(_cpu(watch.between(0, 2 * 10**9), Usage(1.0), 1000))
+
+    calm = Result("reads", "a", "calm", [sample(0.0), sample(0.1), sample(1.0)])  # by the median
+    beside = Result("reads", "b", "its floor", [sample(0.0)], {"floor": [sample(1.5)]})
+    for result in (calm, beside):
+        summarise(result, [])
+    assert calm.median["cpu_us_per_io"] == 1000.0  # what was stolen is not ours
+    assert disturbances([calm, beside, Result("reads", "c", "not measured", [])]) == [
+        "its floor: the hypervisor took 75 % of a processor away during the runs. Measure again "
+        "when the host of this machine has less to do."
+    ]
 
 
 def test_what_is_not_known_is_not_zero(tmp_path: Path) -> None:
