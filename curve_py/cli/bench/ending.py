@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import signal
+import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from curve_py.errors import ConfigError
 
 _SIGNALS = (signal.SIGTERM, signal.SIGHUP)  # SIGHUP: its terminal, or the connection, is gone
 
@@ -28,3 +32,46 @@ def ended_in_order() -> Iterator[None]:
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
+
+
+@contextlib.contextmanager
+def child_process(command: Sequence[str], **options: Any) -> Iterator[subprocess.Popen[str]]:
+    """A program whose output is piped as text, and which is gone afterwards: killed, unless it
+    has ended. `options`: of Popen. Main thread. Raises ConfigError: it cannot be started.
+    """
+    with contextlib.ExitStack() as stack:
+        with _signals_put_off():  # an exception out of Popen() leaves a child that nobody knows of
+            try:
+                child = subprocess.Popen(
+                    command,
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.PIPE,
+                    text=True,
+                    **options,
+                )
+            except OSError as error:
+                raise ConfigError(f"{command[0]} cannot be started: {error.strerror}.") from None
+            stack.enter_context(child)
+            stack.callback(child.kill)
+        yield child
+
+
+@contextlib.contextmanager
+def _signals_put_off() -> Iterator[None]:
+    """By handlers, not by the mask: a child would inherit that, and another thread would take the
+    signal.
+    """
+    came: list[int] = []
+    before = {
+        number: signal.signal(number, lambda number, _: came.append(number))
+        for number in (signal.SIGINT, *_SIGNALS)
+        if callable(signal.getsignal(number))
+    }
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+        if came:
+            signal.raise_signal(came[0])

@@ -14,8 +14,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from curve_py.cli.bench.ending import child_process
 from curve_py.cli.bench.suites import Job
-from curve_py.errors import ConfigError, CurveError, CurveTimeoutError, InternalError
+from curve_py.errors import CurveError, CurveTimeoutError, InternalError
 
 WINDOW_MS = 250  # of the figures over time
 _PERCENTILES = {"50.000000": "p50", "90.000000": "p90", "99.000000": "p99", "99.900000": "p999"}
@@ -100,29 +101,13 @@ def run(
     file = directory / f"{job.name}.fio"
     file.write_text(job_file(job, fio.volumes, size_bytes, seconds))
     command = [str(fio.program), "--output-format=json", str(file)]
-    try:
-        child = subprocess.Popen(
-            command,
-            cwd=directory,
-            env=os.environ | fio.environment,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            text=True,
-        )
-    except OSError as error:
-        raise ConfigError(f"{fio.program} cannot be started: {error.strerror}.") from None
-    with child:
-        limit = (seconds or size_bytes / 1024**2) + _SPARE_SECONDS
+    limit = (seconds or size_bytes / 1024**2) + _SPARE_SECONDS
+    with child_process(command, cwd=directory, env=os.environ | fio.environment) as child:
+        started(child.pid)
         try:
-            started(child.pid)
             output, errors = child.communicate(timeout=limit)
         except subprocess.TimeoutExpired:
-            child.kill()
             raise CurveTimeoutError(f"fio did not end within {limit:.0f} s ({file}).") from None
-        except BaseException:
-            child.kill()
-            raise
     if child.returncode != 0:
         raise CurveError(f"fio ended with {child.returncode}: {_last_words(errors, output)}")
     logs = {kind: _read(directory / f"log_{kind}.log") for kind in ("iops", "lat")}

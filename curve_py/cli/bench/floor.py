@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import json
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
+from curve_py.cli.bench.ending import child_process
 from curve_py.cli.bench.suites import Job
 from curve_py.errors import CurveError, InternalError
 
@@ -40,19 +40,9 @@ class Floor:
         command += ["--op", job.floor, "--depth", str(max(job.depth, FILES if alone else 1))]
         command += ["--block-size", str(job.block_bytes), "--working-set-mib", str(mib)]
         command += ["--seconds", str(max(round(seconds), 1))]
-        with subprocess.Popen(
-            command,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            text=True,
-        ) as child:
-            try:
-                started(child.pid)
-                output, errors = child.communicate(timeout=seconds + _FILL_SECONDS)
-            except BaseException:
-                child.kill()
-                raise
+        with child_process(command) as child:
+            started(child.pid)
+            output, errors = child.communicate(timeout=seconds + _FILL_SECONDS)
         if child.returncode != 0:
             raise CurveError(f"The floor ended with {child.returncode}: {errors.strip()}")
         return parse(output, job.floor_share)

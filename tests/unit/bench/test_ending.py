@@ -1,0 +1,32 @@
+"""A benchmark that is told to end leaves no process."""
+
+from __future__ import annotations
+
+import os
+import signal
+from pathlib import Path
+
+import pytest
+
+from curve_py.cli.bench.ending import child_process, ended_in_order
+from curve_py.errors import ConfigError
+
+
+def test_a_signal_while_a_child_is_started_does_not_leave_it(tmp_path: Path) -> None:
+    def before_exec() -> None:
+        (tmp_path / "pid").write_text(str(os.getpid()))
+        os.kill(os.getppid(), signal.SIGTERM)
+
+    with (
+        pytest.raises(SystemExit) as ended,
+        ended_in_order(),
+        child_process(["sleep", "20"], preexec_fn=before_exec) as child,
+    ):
+        child.wait()
+    assert ended.value.code == 128 + signal.SIGTERM
+    assert not Path("/proc", (tmp_path / "pid").read_text()).exists()
+
+
+def test_a_program_that_is_not_there_is_named() -> None:
+    with pytest.raises(ConfigError, match="/not/there cannot be"), child_process(["/not/there"]):
+        pass
