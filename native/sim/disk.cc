@@ -251,9 +251,14 @@ void Disk::submit(io::LoopBackend* loop, int64_t handle, Kind kind, io::FileOp* 
   world_.after(delay, [this, id] { finish(id); });
 }
 
+void Disk::hurry(uint64_t within_ns) {
+  for (const auto& entry : inflight_)
+    world_.after(within_ns, [this, id = entry.first] { finish(id); });
+}
+
 void Disk::finish(uint64_t id) {
   const auto at = inflight_.find(id);
-  if (at == inflight_.end()) return;  // the loop was abandoned
+  if (at == inflight_.end()) return;  // it was hurried, or the loop was abandoned
   Inflight item = at->second;
   inflight_.erase(at);
   io::LoopBackend::Handle& handle = item.loop->handles[static_cast<size_t>(item.handle)];

@@ -128,6 +128,8 @@ class Disk {
   void slow_until(uint64_t world_ns, uint64_t factor, const std::string& path = {}) {
     slow_until_ = world_ns, slow_factor_ = factor, slow_path_ = path;
   }
+  // What is in flight now ends within that time, however slow the disk was when it began.
+  void hurry(uint64_t within_ns);
   // The `steps`-th *_sync call from now on throws Crash, with its effect torn.
   void crash_in_sync_call(uint64_t steps) { sync_steps_left_ = steps; }
   void cancel_sync_crash() { sync_steps_left_ = 0; }

@@ -324,6 +324,7 @@ void Nemesis::stop() {
   for (uint32_t store : targets_.stores) {
     Disk& disk = *world_.node(store).disk;
     disk.slow_until(0, 1);
+    disk.hurry(kSecond);
     disk.fail_until(0, {});
     disk.refuse_last_until(0, targets_.log_path, 0);
     disk.lose_blocks_until(0, 0, 0);
