@@ -250,6 +250,20 @@ TEST_F(NbdServerTest, MemoryIsBoundedWhenRepliesAreNotRead) {
   EXPECT_LE(device->inflight_max, 16u);
 }
 
+TEST_F(NbdServerTest, RequestsBehindADeepQueueOfReadsDoNotWaitForItsAnswers) {
+  start();
+  Client c(loop, server->address());
+  c.greet();
+  c.go("disk");
+  device->hold = true;
+  for (uint64_t sent = 1; sent <= 40; ++sent) {
+    c.request(nbd::kRead, 0, 512);
+    ASSERT_TRUE(loop.run_until([&] { return device->inflight == sent; }));
+  }
+  c.close();  // while the server pauses
+  device->let_go();
+}
+
 TEST_F(NbdServerTest, OptionsAreNotAnsweredFasterThanRepliesAreRead) {
   struct Asked final : client::BlockDevice {
     void submit(client::IoRequest*) override { ADD_FAILURE(); }

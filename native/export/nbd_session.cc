@@ -14,6 +14,10 @@ namespace {
 constexpr size_t kBufferBytes = 64 * 1024;
 constexpr size_t kOptionRepliesBytesMax = 1 << 20;  // not sent yet; then no option is taken
 constexpr uint64_t kUnreadMaxNs = 60'000'000'000;
+// See moderate_receiving(); chosen by measurement (docs/performance.md).
+constexpr uint32_t kDeepQueueRequests = 16;
+constexpr uint64_t kDeepQueueLastsNs = 10'000'000;
+constexpr uint64_t kReceivePauseNs = 120'000;
 constexpr uint16_t kClientFlagsKnown = nbd::kFixedNewstyle | nbd::kNoZeroes;
 
 }  // namespace
@@ -104,8 +108,23 @@ void NbdSession::end_if_idle() {
 
 // ---- receiving ----
 
+// A client sends each read alone, as it takes the answer to another. Passed on one by one, each
+// wakes this process and a store. So while its queue is deep they gather in the socket for a
+// moment, as packets do under a network card's interrupt moderation. The depth is remembered:
+// answers that it has not read yet are in flight for it, too. Nothing pauses after other requests.
+void NbdSession::moderate_receiving(const NbdRequest& taken) {
+  const uint64_t now_ns = loop_.now_ns();
+  if (inflight_ >= kDeepQueueRequests) deep_until_ns_ = now_ns + kDeepQueueLastsNs;
+  const bool pause = begun_ && taken.command == nbd::kRead && now_ns < deep_until_ns_;
+  receive_from_ns_ = pause ? now_ns + kReceivePauseNs : 0;
+}
+
 void NbdSession::begin_receive() {
   if (receiving_ || phase_ == Phase::kClosed || phase_ == Phase::kDraining) return;
+  if (loop_.now_ns() < receive_from_ns_) {
+    if (!later_timer_.armed()) loop_.arm(&later_timer_, receive_from_ns_);
+    return;
+  }
   receiving_ = true;
   incoming_direct_ = incoming_ && begin_ == end_;
   if (incoming_direct_) return stream_->receive(&receive_op_, incoming_window(), true);

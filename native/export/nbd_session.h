@@ -79,6 +79,7 @@ class NbdSession : public base::ListHook {
   enum class Phase : uint8_t { kClientFlags, kOptions, kTransmission, kDraining, kClosed };
 
   // stream (nbd_session.cc)
+  void moderate_receiving(const NbdRequest& taken);
   void begin_receive();
   void on_received();
   void on_sent();
@@ -130,9 +131,10 @@ class NbdSession : public base::ListHook {
   Phase phase_ = Phase::kClientFlags;
   io::Op receive_op_, send_op_;
   io::TurnHook turn_hook_;
-  io::Timer later_timer_;    // parses again after a stall; ends a closed session
+  io::Timer later_timer_;    // parses again after a stall or a pause; ends a closed session
   io::Timer timeout_timer_;  // of the negotiation
   bool receiving_ = false, sending_ = false, parsing_ = false;
+  uint64_t deep_until_ns_ = 0, receive_from_ns_ = 0;  // see moderate_receiving()
 
   base::Buffer buffer_;
   size_t begin_ = 0, end_ = 0;

@@ -105,6 +105,7 @@ bool NbdSession::take_request() {
   request->session = this;
   request->done = &NbdSession::on_done;
   request->held_bytes = 0;
+  moderate_receiving(*request);
   const uint32_t error = check(*request);
   if (request->command == nbd::kWrite && request->asked_bytes > 0) {
     incoming_ = request;
