@@ -16,6 +16,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from curve_py.cli.bench.ending import child_process
 from curve_py.errors import ConfigError, CurveError
 
 SAMPLES_PER_SECOND = 997  # of each processor
@@ -36,38 +37,27 @@ KERNEL, OWN = "other work of the kernel", "code of"
 
 
 class Recorder:
-    """perf on the whole machine, from `with` on."""
+    """perf on the whole machine, while `recording()` lasts. Main thread."""
 
     def __init__(self, file: Path) -> None:
         program = shutil.which("perf")
         if program is None:
             raise ConfigError("There is no perf here.", "Debian's package is linux-perf.")
         self._program, self._file = program, file
-        self._child: subprocess.Popen[str] | None = None
 
-    def __enter__(self) -> Recorder:
+    @contextlib.contextmanager
+    def recording(self) -> Iterator[None]:
         command = [self._program, "record", "--quiet", "--all-cpus", "--call-graph=fp"]
         command += ["--event=cpu-clock", f"--freq={SAMPLES_PER_SECOND}", "--clockid=mono"]
-        self._child = subprocess.Popen(
-            [*command, f"--output={self._file}"],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.PIPE,
-            text=True,
-        )
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        if self._child is None:
-            return
-        with self._child as child:
+        with child_process([*command, f"--output={self._file}"]) as child:
+            yield
             child.send_signal(signal.SIGINT)
             errors = child.communicate()[1]
         if not self._file.exists():
             raise CurveError(f"perf recorded nothing: {errors.strip()}", "It wants to be root.")
 
     def between(self, begin_ns: int, end_ns: int, ios: int) -> dict[str, float]:
-        """Microseconds per I/O by class. Times are nanoseconds since 1970; after `with`."""
+        """Microseconds per I/O by class. Times are nanoseconds since 1970; after `recording()`."""
         offset_ns = time.time_ns() - time.monotonic_ns()
         span = (begin_ns - offset_ns) / 1e9, (end_ns - offset_ns) / 1e9
         command = [self._program, "script", f"--input={self._file}", "--fields=comm,time,ip,sym"]

@@ -139,7 +139,7 @@ class Bench:
             begin_ns = time.time_ns()
             time.sleep(_BEFORE_SECONDS)
             quiet_ns = time.time_ns()
-            with recorder or contextlib.nullcontext():
+            with recorder.recording() if recorder else contextlib.nullcontext():
                 done = fio.run(
                     reached,
                     job,
@@ -172,7 +172,7 @@ class Bench:
             before_ns = time.time_ns()
             time.sleep(_BEFORE_SECONDS)
             quiet_ns = time.time_ns()
-            with recorder or contextlib.nullcontext():
+            with recorder.recording() if recorder else contextlib.nullcontext():
                 measures, operations, lasted = floor.run(job, seconds)
                 end_ns = time.time_ns()
         beside = watch.between(before_ns, quiet_ns)
