@@ -85,7 +85,8 @@ void Scrub::tick() {
   if (!status_.running) {
     const uint64_t now = server_.loop.wall_ns();
     const uint64_t interval = server_.options.scrub_interval_ns;
-    const bool due = now >= status_.started_ns + interval;
+    // A start in the future: the clock was wrong then or is now, by years perhaps.
+    const bool due = now >= status_.started_ns + interval || now < status_.started_ns;
     if (due && server_.options.scrub_bytes_per_second) {
       // A large store is to be through when the next pass is due.
       const uint64_t bytes = server_.store->usage().blocks_mapped * kBlockBytes;

@@ -174,6 +174,22 @@ TEST_F(SimulatedScrub, WhatAPassLeftWhenItWasCutOffIsNoDamage) {
   EXPECT_TRUE(check().differences.empty());
 }
 
+struct HourlyScrub : SimulatedScrub {
+  HourlyScrub() { options.scrub_interval_ns = 3600 * kSecond; }
+};
+
+// R11: when the last pass began is kept by the wall clock, which may have been wrong.
+TEST_F(HourlyScrub, GoesOnAfterTheClockWasSetBack) {
+  const auto passes = [&] { return servers[0]->status(false).scrub.passes; };
+  wait(61 * kSecond);
+  EXPECT_EQ(passes(), 0u);
+  world->node(0).wall_offset_ns -= 365 * 24 * 3600 * kSecond;
+  wait(61 * kSecond);
+  EXPECT_EQ(passes(), 1u);
+  wait(61 * kSecond);
+  EXPECT_EQ(passes(), 1u);
+}
+
 struct IdleStore : SimulatedScrub {
   IdleStore() { options.checkpoint_idle_ns = options.checkpoint_interval_ns = kSecond; }
 };
