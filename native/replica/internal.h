@@ -18,7 +18,7 @@ inline constexpr uint64_t kDialRetryMaxNs = 500'000'000;
 inline constexpr uint64_t kUnacknowledgedMaxNs = 1'000'000'000;
 // Only one of two stores dials. The other one may have given the connection up during an outage,
 // unheard, and may be the only one that has something to say.
-inline constexpr uint64_t kKeepAliveNs = 1'000'000'000;
+inline constexpr uint64_t kPeerKeepAliveNs = 1'000'000'000;
 inline constexpr uint64_t kCachedBytesMax =
     64u << 20;  // contents of applied entries kept for followers that keep up
 inline constexpr uint64_t kWarmBytesMax = 2u << 20;  // of those, of entries that everybody has

@@ -94,7 +94,7 @@ bool Replica::peer_accepted(wire::Connection* connection) {
   }
   connection->limit_unacknowledged(kUnacknowledgedMaxNs);
   if (dialled && !CURVE_MUTANT("liveness_idle_link_is_believed"))
-    connection->keep_alive(kKeepAliveNs);
+    connection->keep_alive(kPeerKeepAliveNs);
   connection->user = &peer;
   peer.connection = connection;
   peer.dialled = dialled;
