@@ -46,9 +46,9 @@ void Nemesis::attack_by_transfer(uint32_t leader) {
 
 // The leader stops for longer than its lease, with answers to its beats and reads of its disk on
 // the way; when it goes on it is alone with its clients.
-void Nemesis::attack_by_pause(uint32_t leader) {
+bool Nemesis::attack_by_pause(uint32_t leader) {
   Node& node = world_.node(leader);
-  if (node.state != NodeState::kUp) return;
+  if (node.state != NodeState::kUp) return false;
   world_.pause(node);
   const uint64_t stopped =
       targets_.lease_ns + targets_.election_ns + random_.below(targets_.lease_ns);
@@ -59,6 +59,7 @@ void Nemesis::attack_by_pause(uint32_t leader) {
   world_.after(stopped, [this, &node, boots = node.boots] {
     if (node.state == NodeState::kPaused && node.boots == boots) world_.resume(node);
   });
+  return true;
 }
 
 // One follower has heard nothing for a lease; the other, which has promised, is started again. The
@@ -80,9 +81,9 @@ void Nemesis::attack_by_restart(uint32_t leader, uint32_t voter, uint32_t other)
 
 // Two that do not hear of each other want the vote of the third. Its disk is slow, and its power
 // fails about when it has voted.
-void Nemesis::attack_by_forgotten_vote(uint32_t voter, uint32_t a, uint32_t b) {
+bool Nemesis::attack_by_forgotten_vote(uint32_t voter, uint32_t a, uint32_t b) {
   Node& node = world_.node(voter);
-  if (node.state != NodeState::kUp) return;
+  if (node.state != NodeState::kUp) return false;
   tell("attack: " + name(a) + " and " + name(b) + " both want the vote of " + node.name +
        ", whose power fails about when it has voted");
   const uint64_t lease = targets_.lease_ns;
@@ -98,6 +99,7 @@ void Nemesis::attack_by_forgotten_vote(uint32_t voter, uint32_t a, uint32_t b) {
   world_.after(voted, [this, &node] {
     if (running_ && node.state == NodeState::kUp) crash(node, CrashKind::kPower, 50 * kMillisecond);
   });
+  return true;
 }
 
 // Whoever is being filled is interrupted: by a connection that breaks, or by its end; it begins
@@ -188,28 +190,36 @@ bool Nemesis::attack_by_damage(uint32_t leader, const std::vector<uint32_t>& fol
   return true;
 }
 
-void Nemesis::attack() {
-  if (random_.chance(0.7) && attack_by_interrupting()) return void(++verdict_.counts["attacks"]);
-  if (!targets_.leader || !targets_.followers) return;
+bool Nemesis::attack() {
+  if (random_.chance(0.7) && attack_by_interrupting()) return true;
+  if (!targets_.leader || !targets_.followers) return false;
   const uint32_t leader = targets_.leader(random_.next());
   std::vector<uint32_t> followers = targets_.followers(leader);
-  if (followers.size() < 2) return;
+  if (followers.size() < 2) return false;
   random_.shuffle(followers);
   const bool rots = plan_.weight[static_cast<size_t>(Fault::kBitRot)] != 0;
-  if (rots && random_.chance(0.7) && attack_by_damage(leader, followers))
-    return void(++verdict_.counts["attacks"]);
-  ++verdict_.counts["attacks"];
-  if (plan_.late_requests && random_.chance(0.8)) return attack_by_late_requests(leader, followers);
-  if (plan_.overtake && random_.chance(0.7)) return attack_by_starving(leader, followers);
+  if (rots && random_.chance(0.7) && attack_by_damage(leader, followers)) return true;
+  if (plan_.late_requests && random_.chance(0.8)) {
+    attack_by_late_requests(leader, followers);
+    return true;
+  }
+  if (plan_.overtake && random_.chance(0.7)) {
+    attack_by_starving(leader, followers);
+    return true;
+  }
   switch (random_.below(8)) {
     case 0:
-      return attack_by_reset(leader);
+      attack_by_reset(leader);
+      return true;
     case 1:
-      return attack_by_transfer(leader);
+      attack_by_transfer(leader);
+      return true;
     case 2:
-      return attack_by_starving(leader, followers);
+      attack_by_starving(leader, followers);
+      return true;
     case 3:
-      return attack_by_restart(leader, followers[0], followers[1]);
+      attack_by_restart(leader, followers[0], followers[1]);
+      return true;
     case 4:
       return attack_by_forgotten_vote(leader, followers[0], followers[1]);
     default:

@@ -69,7 +69,10 @@ void ContentChecker::compare_copyset(size_t index) {
   size_t reference_store = 0;
   for (size_t number : stores_.copysets()[index]) {
     StoreNode* store = stores_.running(number);
-    if (!store) return;
+    if (!store) {
+      return verdict_.fail("replica equality", "store " + std::to_string(number) + " of copyset " +
+                                                   std::to_string(index) + " is not running");
+    }
     Sectors mine;
     store->server().visit_sectors(
         id, [&](const ChunkKey& chunk, uint32_t sector, copyset::StoreServer::SectorView view) {
@@ -104,9 +107,9 @@ void ContentChecker::compare_copyset(size_t index) {
 }
 
 void ContentChecker::check_space() {
-  for (size_t number = 0; number < stores_.count(); ++number) {
+  for (size_t number = 0; number < stores_.count() && !verdict_.failed(); ++number) {
     StoreNode* store = stores_.running(number);
-    if (!store || verdict_.failed()) return;
+    if (!store) continue;  // lost for good
     if (const Outcome counted = store->server().check(); !counted)
       return verdict_.fail("space",
                            "store " + std::to_string(number) + ": " + counted.error().message);

@@ -279,6 +279,7 @@ void Director::start_client(Volume& volume, Epoch epoch) {
     options.client.request_timeout_ns = random_.chance(0.5) ? 100 * kMillisecond : 2 * kSecond;
   options.halves_percent = volume.shared && random_.chance(0.5) ? 60 : 0;
   options.parity = static_cast<uint32_t>(epoch % 2);
+  options.small_stores = plan_.load.small_stores;
   options.zeroes_percent = plan_.load.zeroes_percent;
   options.large_percent =
       plan_.load.heavy ? plan_.load.large_percent_heavy : plan_.load.large_percent;

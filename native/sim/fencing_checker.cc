@@ -23,8 +23,10 @@ void FencingChecker::answered(uint64_t write, uint64_t begin_ns) {
 
 void FencingChecker::failed(uint64_t write, Code code, uint64_t now_ns) {
   const bool fenced = code == Code::kFenced || code == Code::kNoVolume;
-  if (!(fenced && fence_expected_) && code != Code::kNoSpace && code != Code::kShuttingDown)
-    verdict_.fail("I/O does not fail", name_ + ": " + std::string(code_name(code)));
+  const bool expected = (fenced && fence_expected_) ||
+                        (code == Code::kNoSpace && write != 0 && full_expected_) ||
+                        (code == Code::kShuttingDown && end_expected_);
+  if (!expected) verdict_.fail("I/O does not fail", name_ + ": " + std::string(code_name(code)));
   refused_ |= fenced;
   // The first copyset's refusal ends everything this client has in flight; where the fence has not
   // arrived a write may still happen, until the attach that fences is answered.

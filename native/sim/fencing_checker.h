@@ -2,7 +2,7 @@
 //  - R12: once a fence is complete every answer counts as given before it, and a request that began
 //  later may only fail; a write that was not answered may happen until then, not after it;
 //  - I/O does not fail, but with what block_device.h allows: kFenced and kNoVolume once a fence was
-//  begun, kNoSpace, kShuttingDown.
+//  begun, kNoSpace for a write where stores are small, kShuttingDown once the client is closed.
 // Thread: the world's.
 #pragma once
 
@@ -24,6 +24,8 @@ class FencingChecker {
       : verdict_(verdict), registers_(registers), name_(std::move(name)) {}
 
   void expect_fence() { fence_expected_ = true; }
+  void expect_full_stores() { full_expected_ = true; }
+  void expect_end() { end_expected_ = true; }
   void fenced(uint64_t now_ns);
   void begun(uint64_t write);
   // Of a request that began at `begin_ns`; `write`: its number, 0 if it was none.
@@ -39,7 +41,7 @@ class FencingChecker {
   Verdict& verdict_;
   RegisterChecker& registers_;
   const std::string name_;
-  bool fence_expected_ = false, refused_ = false;
+  bool fence_expected_ = false, full_expected_ = false, end_expected_ = false, refused_ = false;
   uint64_t fence_ns_ = kForever;
   std::set<uint64_t> open_writes_;
 };

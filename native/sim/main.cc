@@ -2,7 +2,7 @@
 //
 //   curve_sim --seeds N [--start S] [--jobs J] [--long] [--only replicas|spine]
 //   curve_sim --seed S [--trace[=all]] [--without FAULT] [--safety-ms N] [--clients N] ...
-//   curve_sim --minimize S --only replicas|spine
+//   curve_sim --minimize S [--only replicas|spine]
 //   curve_sim --mutant NAME --seeds N [--starts K]     (builds with CURVE_MUTANTS only)
 //
 // Exit code: 0 all seeds clean, 1 a seed failed (its number is printed), 2 bad arguments. With
@@ -37,7 +37,7 @@ int usage(const std::string& why) {
       "[--only replicas|spine]\n"
       "       curve_sim --seed S [--trace[=all]] [--without FAULT|transfers|fences]... "
       "[--safety-ms N] [--clients N] [--volumes N] [--depth N]\n"
-      "       curve_sim --minimize S --only replicas|spine\n"
+      "       curve_sim --minimize S [--only replicas|spine]\n"
       "       curve_sim --mutant NAME --seeds N [--starts K]\n",
       why.c_str());
   return 2;
@@ -100,7 +100,6 @@ int main(int count, char** values) {
     }
   }
   if (runner.seeds == 0 || runner.jobs == 0) return usage("--seeds or --seed is needed");
-  if (arguments.minimize && runner.whole && runner.small) return usage("--only replicas or spine");
 #ifdef CURVE_MUTANTS
   if (!arguments.mutant.empty()) curve::base::chosen_mutant = arguments.mutant;
 #else

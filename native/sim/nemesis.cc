@@ -27,8 +27,7 @@ void Nemesis::tick() {
   uint64_t pick = random_.below(total);
   size_t fault = 0;
   while (pick >= plan_.weight[fault]) pick -= plan_.weight[fault++];
-  ++verdict_.counts["faults"];
-  act(static_cast<Fault>(fault));
+  ++verdict_.counts[act(static_cast<Fault>(fault)) ? "faults" : "faults_in_vain"];
   world_.after(random_.below(2 * plan_.interval_ns), [this] { tick(); });
 }
 
@@ -51,14 +50,15 @@ uint32_t Nemesis::random_node() {
                                        : targets_.others[pick - targets_.stores.size()];
 }
 
-void Nemesis::crash(Node& node, CrashKind kind, uint64_t down_ns_max) {
-  if (node.state != NodeState::kUp && node.state != NodeState::kPaused) return;
+bool Nemesis::crash(Node& node, CrashKind kind, uint64_t down_ns_max) {
+  if (node.state != NodeState::kUp && node.state != NodeState::kPaused) return false;
   ++verdict_.counts[kind == CrashKind::kKill ? "kills" : "power_cuts"];
   world_.crash(node, kind);
   const uint64_t down =
       random_.chance(0.5) ? random_.below(300 * kMillisecond) : random_.below(down_ns_max);
   tell(node.name + " stays down for " + in_ms(down));
   revive_later(node, down);
+  return true;
 }
 
 void Nemesis::revive_later(Node& node, uint64_t delay_ns) {
@@ -123,9 +123,9 @@ void Nemesis::heal_later(std::vector<std::pair<uint32_t, uint32_t>> cuts, const 
   });
 }
 
-void Nemesis::pause() {
+bool Nemesis::pause() {
   Node& node = world_.node(random_node());
-  if (node.state != NodeState::kUp) return;
+  if (node.state != NodeState::kUp) return false;
   ++verdict_.counts["pauses"];
   world_.pause(node);
   const uint64_t length = duration();
@@ -133,9 +133,10 @@ void Nemesis::pause() {
   world_.after(length, [this, &node, boots = node.boots] {
     if (node.state == NodeState::kPaused && node.boots == boots) world_.resume(node);
   });
+  return true;
 }
 
-void Nemesis::cut(Fault fault) {
+bool Nemesis::cut(Fault fault) {
   std::vector<std::pair<uint32_t, uint32_t>> cuts;
   std::string what;
   std::vector<uint32_t> all = targets_.stores;
@@ -176,12 +177,15 @@ void Nemesis::cut(Fault fault) {
     }
   }
   ++verdict_.counts["cuts"];
+  const bool parts =
+      std::any_of(cuts.begin(), cuts.end(), [](auto pair) { return pair.first != pair.second; });
   heal_later(std::move(cuts), what);
+  return parts;
 }
 
 // A lost packet that is sent again and again: what one side has sent arrives late. Half of the time
 // the sender gives the connection up meanwhile (a middlebox reset it), and a new one overtakes it.
-void Nemesis::stall() {
+bool Nemesis::stall() {
   const uint32_t store = random_store().id;
   const uint32_t from = targets_.others.empty() || random_.chance(0.15)
                             ? random_store().id
@@ -191,10 +195,12 @@ void Nemesis::stall() {
   const bool broken = random_.chance(0.5);
   tell("what " + name(from) + " has sent to " + name(store) + " stands still for " + in_ms(length) +
        (broken ? ", and " + name(from) + " gives the connection up" : ""));
-  world_.network().stall_connections(from, store, until);
-  if (!broken) return;
-  world_.after(random_.below(30 * kMillisecond),
-               [this, from, store] { world_.network().break_connections_at(from, store); });
+  const bool any = world_.network().stall_connections(from, store, until);
+  if (broken) {
+    world_.after(random_.below(30 * kMillisecond),
+                 [this, from, store] { world_.network().break_connections_at(from, store); });
+  }
+  return any;
 }
 
 void Nemesis::slow_disks(const std::vector<uint32_t>& stores, uint64_t length_ns, uint64_t factor) {
@@ -253,7 +259,7 @@ void Nemesis::lost_writes() {
   node.disk->lose_blocks_until(world_.now_ns() + length, lost, misdirected);
 }
 
-void Nemesis::act(Fault fault) {
+bool Nemesis::act(Fault fault) {
   switch (fault) {
     case Fault::kCrash:
       return crash(random_store(),
@@ -263,9 +269,10 @@ void Nemesis::act(Fault fault) {
       const CrashKind kind =
           random_.chance(plan_.power_chance) ? CrashKind::kPower : CrashKind::kKill;
       ++verdict_.counts["crashes_of_all"];
+      bool any = false;
       for (uint32_t store : targets_.stores)
-        crash(world_.node(store), kind, std::min(plan_.down_ns_max, 2 * kSecond));
-      return;
+        any |= crash(world_.node(store), kind, std::min(plan_.down_ns_max, 2 * kSecond));
+      return any;
     }
     case Fault::kPause:
       return pause();
@@ -286,12 +293,14 @@ void Nemesis::act(Fault fault) {
       ++verdict_.counts["slow_disks"];
       const uint32_t store = random_store().id;
       const uint64_t factor = random_.between(5, 200);
-      return slow_disks({store}, duration(), factor);
+      slow_disks({store}, duration(), factor);
+      break;
     }
     case Fault::kSlowDisks: {
       ++verdict_.counts["slow_disks"];
       const uint64_t length = duration();
-      return slow_disks(targets_.stores, length, random_.between(5, 200));
+      slow_disks(targets_.stores, length, random_.between(5, 200));
+      break;
     }
     case Fault::kDrift: {
       Node& node = world_.node(random_node());
@@ -302,18 +311,25 @@ void Nemesis::act(Fault fault) {
       tell("the clock of " + node.name + " runs at another rate, by " +
            std::to_string(node.clock_drift_ppm) + " ppm, and its wall clock jumps by " +
            in_ms(jump));
-      return world_.jump_clock(node, jump);
+      world_.jump_clock(node, jump);
+      break;
     }
     case Fault::kIoError:
-      return io_errors();
+      io_errors();
+      break;
     case Fault::kBitRot:
       ++verdict_.counts["rotten_bits"];
-      return rot();
+      rot();
+      break;
     case Fault::kLostWrite:
-      return lost_writes();
+      lost_writes();
+      break;
     case Fault::kAttack:
-      return attack();
+      if (!attack()) return false;
+      ++verdict_.counts["attacks"];
+      break;
   }
+  return true;  // disks and clocks are there, also while their machine is down
 }
 
 void Nemesis::stop() {

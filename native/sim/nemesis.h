@@ -56,20 +56,22 @@ class Nemesis {
 
  private:
   void tick();
-  void act(Fault fault);
-  void crash(Node& node, CrashKind kind, uint64_t down_ns_max);
+  // False, here and below: there was nothing to harm (a store that is down, no connection, no
+  // leader). That does not count as one of a run's faults.
+  bool act(Fault fault);
+  bool crash(Node& node, CrashKind kind, uint64_t down_ns_max);
   void revive(Node& node);
   void revive_later(Node& node, uint64_t delay_ns);
-  void pause();
-  void cut(Fault fault);
-  void stall();
+  bool pause();
+  bool cut(Fault fault);
+  bool stall();
   // attacks.cc
-  void attack();
+  bool attack();
   void attack_by_reset(uint32_t leader);
   void attack_by_transfer(uint32_t leader);
-  void attack_by_pause(uint32_t leader);
+  bool attack_by_pause(uint32_t leader);
   void attack_by_restart(uint32_t leader, uint32_t voter, uint32_t other);
-  void attack_by_forgotten_vote(uint32_t voter, uint32_t a, uint32_t b);
+  bool attack_by_forgotten_vote(uint32_t voter, uint32_t a, uint32_t b);
   bool attack_by_interrupting();
   void attack_by_late_requests(uint32_t leader, const std::vector<uint32_t>& followers);
   void attack_by_starving(uint32_t leader, const std::vector<uint32_t>& followers);

@@ -88,7 +88,7 @@ void Network::heal_all() {
   }
 }
 
-void Network::reset_connections(uint32_t a, uint32_t b) {
+bool Network::reset_connections(uint32_t a, uint32_t b) {
   world_.trace(nullptr, "reset", a, b);
   std::vector<Endpoint*> ends;
   for (auto& [id, connection] : connections_) {
@@ -100,15 +100,20 @@ void Network::reset_connections(uint32_t a, uint32_t b) {
     reset_from(end);
     reset_from(end->other);
   }
+  return !ends.empty();
 }
 
-void Network::stall_connections(uint32_t from, uint32_t to, uint64_t until_ns) {
+bool Network::stall_connections(uint32_t from, uint32_t to, uint64_t until_ns) {
   world_.trace(nullptr, "stall", from, to);
+  bool any = false;
   for (auto& [id, connection] : connections_) {
     for (Endpoint& end : connection->ends) {
-      if (end.node == from && end.other->node == to && !end.error) end.stalled_until = until_ns;
+      if (end.node != from || end.other->node != to || end.error) continue;
+      end.stalled_until = until_ns;
+      any = true;
     }
   }
+  return any;
 }
 
 void Network::break_connections_at(uint32_t at, uint32_t other) {

@@ -82,11 +82,11 @@ class Network {
   void heal_all();
   bool is_cut(uint32_t from, uint32_t to) const { return cut_[from * nodes_ + to]; }
   // Breaks every connection between two nodes; both ends see a reset (through cuts only after
-  // healing).
-  void reset_connections(uint32_t a, uint32_t b);
+  // healing). False: they have none.
+  bool reset_connections(uint32_t a, uint32_t b);
   // What `from` has sent and sends to `to` on the connections that they have now arrives at `until`
-  // at the earliest. New connections are not touched.
-  void stall_connections(uint32_t from, uint32_t to, uint64_t until_ns);
+  // at the earliest. New connections are not touched. False: they have none.
+  bool stall_connections(uint32_t from, uint32_t to, uint64_t until_ns);
   // The ends at `at` see a reset at once; what they have sent still arrives, and a reset behind it.
   void break_connections_at(uint32_t at, uint32_t other);
   size_t connections() const { return connections_.size(); }

@@ -44,6 +44,7 @@ void mixed(Plan& plan, Random& random) {
   // Some runs know few kinds of faults, so that each of them also meets an otherwise busy system.
   if (random.chance(0.4)) {
     for (uint32_t& weight : plan.faults.weight) weight = random.chance(0.6) ? 0 : weight;
+    if (!plan.faults.any()) plan.faults.weight = kMixed;
   }
   plan.faults.interval_ns = random.between(100, 800) * kMillisecond;
   plan.faults.leader_chance = random.chance(0.5) ? 0.5 : 0;
@@ -191,6 +192,7 @@ void space(Plan& plan, Random& random) {
   }
   plan.server.checkpoint_interval_ns = random.between(50, 800) * kMillisecond;
   plan.load.heavy = true;
+  plan.load.small_stores = true;
   plan.load.zeroes_percent = 30;
   plan.director.interval_ns_max = random.between(500, 2000) * kMillisecond;
   plan.director.remove = 15;
@@ -262,6 +264,7 @@ void make_longer(Plan& plan) {
 void change(Plan& plan, const PlanChanges& changes) {
   for (Fault fault : changes.without) plan.faults.weight[static_cast<size_t>(fault)] = 0;
   if (changes.longer) make_longer(plan);
+  if (!plan.faults.any()) plan.faults_min = 0;  // all were taken out
   if (changes.safety_ns) plan.safety_ns = changes.safety_ns;
   if (changes.clients) plan.director.clients = std::min(plan.director.clients, changes.clients);
   if (changes.volumes) plan.director.volumes = std::min(plan.director.volumes, changes.volumes);
@@ -282,6 +285,10 @@ std::optional<Fault> find_fault(std::string_view name) {
     if (kNames[i] == name) return static_cast<Fault>(i);
   }
   return std::nullopt;
+}
+
+bool is_theme(std::string_view name) {
+  return std::ranges::find(kThemes, name, &Theme::name) != std::end(kThemes);
 }
 
 uint64_t wal_settled_bytes(const Plan& plan) {

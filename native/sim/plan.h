@@ -79,6 +79,7 @@ struct LoadPlan {
   uint32_t large_percent = 10, large_percent_heavy = 60;  // of requests, of up to a megabyte
   double blocks_chance = 0.1, short_chance = 0.6;  // of the others: whole blocks; few sectors
   uint32_t zeroes_percent = 12;
+  bool small_stores = false;  // they may become full; elsewhere ENOSPC is a failure
 };
 
 struct Plan {
@@ -119,6 +120,7 @@ bool take_change(PlanChanges& changes, std::string_view option, const std::strin
 // was in flight with it was at most half of this, and what is behind that is done.
 uint64_t wal_settled_bytes(const Plan& plan);
 
+bool is_theme(std::string_view name);
 Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes);
 std::string describe(const Plan& plan);
 

@@ -23,6 +23,7 @@ std::string text_of(const PlanChanges& changes) {
 bool take_change(PlanChanges& changes, std::string_view option, const std::string& value) {
   const uint64_t number = std::strtoull(value.c_str(), nullptr, 10);
   if (option == "--theme") {
+    if (!is_theme(value)) return false;
     changes.theme = value;
   } else if (option == "--safety-ms") {
     changes.safety_ns = number * kMillisecond;

@@ -177,8 +177,8 @@ std::optional<std::string> RegisterChecker::check_zero_reads(uint64_t number,
   const std::span zero_reads(unit.reads.begin(),
                              std::ranges::upper_bound(unit.reads, 0u, {}, &Read::write));
   if (zero_reads.empty()) return std::nullopt;
-  // latest_begin(t): among writes acknowledged before t, the latest begin. A zero that ended before
-  // that is gone at t.
+  // latest_begin(t): among writes acknowledged before t, and reads of other bytes that ended before
+  // t, the latest begin. A zero that ended before that is gone at t.
   std::vector<std::pair<uint64_t, uint64_t>> ended;  // end, begin
   std::vector<std::pair<uint64_t, uint64_t>> zeros;  // begin, end
   zeros.emplace_back(0, 0);                          // a new volume
@@ -187,6 +187,8 @@ std::optional<std::string> RegisterChecker::check_zero_reads(uint64_t number,
     if (item.acknowledged) ended.emplace_back(item.end, item.begin);
     if (item.zeros) zeros.emplace_back(item.begin, item.end);
   }
+  for (const Read& read : std::span(unit.reads).subspan(zero_reads.size()))
+    ended.emplace_back(read.end, std::max(read.begin, writes_[read.write - 1].begin));
   std::sort(ended.begin(), ended.end());
   for (size_t i = 1; i < ended.size(); ++i)
     ended[i].second = std::max(ended[i].second, ended[i - 1].second);
@@ -199,8 +201,9 @@ std::optional<std::string> RegisterChecker::check_zero_reads(uint64_t number,
     });
     if (!possible) {
       return "unit " + std::to_string(number) + ": a read [" + seconds(read.begin) + ", " +
-             seconds(read.end) + "] saw zeros, although a write that began at " +
-             seconds(latest_begin) + " was acknowledged before it, after every write of zeros";
+             seconds(read.end) +
+             "] saw zeros, although other bytes were written or read before it, from " +
+             seconds(latest_begin) + " on, after every write of zeros";
     }
   }
   return std::nullopt;

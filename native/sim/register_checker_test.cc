@@ -131,6 +131,17 @@ TEST(RegisterChecker, ZerosAreAllowedAfterADiscardOnly) {
   EXPECT_FALSE(h.good());
 }
 
+TEST(RegisterChecker, WhatWasReadDoesNotTurnToZeros) {
+  History h;
+  const auto unanswered = h.write(1, 0);
+  EXPECT_FALSE(h.read(0, 2, 3));
+  EXPECT_FALSE(h.read(unanswered, 4, 6));
+  EXPECT_FALSE(h.read(0, 5, 7));
+  EXPECT_TRUE(h.good());
+  EXPECT_FALSE(h.read(0, 8, 9));
+  EXPECT_FALSE(h.good());
+}
+
 TEST(RegisterChecker, DiscardedDataDoesNotComeBack) {
   History h;
   const auto a = h.write(1, 2);

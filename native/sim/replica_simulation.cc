@@ -129,9 +129,15 @@ void run_safety_phase(World& world, Verdict& verdict, const Plan& plan,
                       const std::function<uint64_t()>& operations) {
   const uint64_t limit = world.now_ns() + std::max(plan.safety_ns, 3600 * kSecond);
   world.run_until([&] { return verdict.failed(); }, plan.safety_ns);
-  while (!verdict.failed() && world.now_ns() < limit &&
-         (operations() < plan.operations_min || verdict.counts["faults"] < plan.faults_min))
+  while (!verdict.failed() &&
+         (operations() < plan.operations_min || verdict.counts["faults"] < plan.faults_min)) {
+    if (world.now_ns() >= limit) {
+      return verdict.fail("too short", std::to_string(operations()) + " operations and " +
+                                           std::to_string(verdict.counts["faults"]) +
+                                           " faults in an hour");
+    }
     world.run_until([&] { return verdict.failed(); }, kSecond);
+  }
 }
 
 RunResult run_replicas(const RunOptions& options) {

@@ -180,7 +180,10 @@ int hunt_mutant(const std::string& name, const RunnerOptions& options, uint64_t 
 }
 
 int minimize_seed(const RunnerOptions& options) {
-  return minimize(options.whole ? kWhole : kSmall, options.start, options.changes) ? 0 : 1;
+  for (const Simulation& simulation : chosen(options)) {
+    if (minimize(simulation, options.start, options.changes)) return 0;
+  }
+  return 1;
 }
 
 }  // namespace curve::sim

@@ -320,6 +320,9 @@ void StoreNodes::look_at(size_t number, StoreNode& store) {
   Node& at = node(number);
   for (const auto& [id, group] : store.server().replica().groups()) {
     checker_.look(at.id, group->raft(), at.local(world_.now_ns()));
+    // A leader answers what it has applied.
+    if (group->raft().role() == raft::Role::kLeader)
+      checker_.acknowledged(id, group->raft().applied());
     if (group->raft().syncing()) store_checker_.filled(at);
   }
   // Now and then, since status() is not cheap; not a number that would always meet the same store.

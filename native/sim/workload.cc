@@ -35,12 +35,14 @@ Workload::Workload(World& world, Verdict& verdict, io::Loop& loop, VolumeHistory
       fencing_(verdict, history.checker, name_),
       random_(loop.random_u64()),
       client_(client::VolumeClient::open(loop, pool_, std::move(map), secret, options.client)) {
+  if (options.small_stores) fencing_.expect_full_stores();
   timer_.owner = this;
   timer_.fire = [](io::Timer* timer) { static_cast<Workload*>(timer->owner)->tick(); };
   loop_.arm(&timer_, loop_.now_ns() + 1 + random_.below(kMillisecond));
 }
 
 Workload::~Workload() {
+  fencing_.expect_end();
   client_.reset();  // before the memory of its requests
   const std::set<uint64_t>& open = fencing_.open_writes();
   history_.orphans[epoch_].assign(open.begin(), open.end());
@@ -213,6 +215,7 @@ void Workload::finished(Request& request) {
   ++verdict_.counts[code == Code::kOk ? "ops" : "ops_refused"];
   verdict_.counts["no_space"] += code == Code::kNoSpace;
   if (code != Code::kOk) {
+    if (request.sweep) verdict_.fail("final read", name_ + ": " + std::string(code_name(code)));
     fencing_.failed(request.write, code, world_.now_ns());
   } else if (request.io.type != client::IoType::kFlush) {
     fencing_.answered(request.write, request.begin_ns);

@@ -41,6 +41,7 @@ struct WorkloadOptions {
   uint32_t large_percent = 10;                     // so many percent are of up to a megabyte
   double blocks_chance = 0.1, short_chance = 0.6;  // of the others: LoadPlan
   uint32_t zeroes_percent = 12;                    // discards and write-zeroes
+  bool small_stores = false;                       // they may become full
   client::ClientOptions client;
 };
 

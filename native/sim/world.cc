@@ -13,9 +13,9 @@ namespace curve::sim {
 
 uint64_t Node::local(uint64_t world_ns) const {
   const int64_t passed = static_cast<int64_t>(world_ns - clock_base_world);
-  return clock_base_local +
-         static_cast<uint64_t>(passed + static_cast<int64_t>(static_cast<__int128>(passed) *
-                                                             clock_drift_ppm / 1'000'000));
+  const int64_t drift =  // in two parts, so that 64 bits do
+      passed / 1'000'000 * clock_drift_ppm + passed % 1'000'000 * clock_drift_ppm / 1'000'000;
+  return clock_base_local + static_cast<uint64_t>(passed + drift);
 }
 
 uint64_t Node::to_world(uint64_t local_ns) const {
