@@ -20,7 +20,8 @@ uint32_t Background::in_a_turn(uint32_t usual) const { return waited_for() ? 4 *
 // their pages or none (R5): the log behind it does not name them again. False: there are more.
 bool Background::drop_pages() {
   uint32_t left = in_a_turn(kPagesAtOnce);
-  if (CURVE_MUTANT("r8_dropped_pages_stay")) dropping_.clear();
+  if (CURVE_MUTANT("r8_removed_replica_leaks"))
+    std::erase_if(dropping_, [](const Dropped& each) { return !each.volume; });
   while (!dropping_.empty() && left != 0) {
     const auto& [copyset, volume] = dropping_.back();
     const uint32_t dropped = volume ? server_.store->drop_volume(copyset, *volume, left)
