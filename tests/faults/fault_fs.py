@@ -7,7 +7,7 @@ O_DSYNC. One JSON object per connection to the control socket: {"fail": ["write"
 to these operations (read, write, sync), {"delay_ms": N} makes each of them slow, {"cut": SEED} is a
 power cut: every operation fails from now on, and each 4 KiB page that is not stable is kept, lost,
 or torn at 512 bytes, as SEED says; {"heal": true} ends all. The answer says how many pages were
-dirty, lost and torn.
+dirty, lost and torn, or how many operations have been refused so far.
 
 Invariant: the files of DIRECTORY hold what a reader sees; `durable` holds, for each page that is
 not stable, what a power cut may bring back.
@@ -40,12 +40,14 @@ class Disk:
         self.failing: set[str] = set()
         self.delay_seconds = 0.0
         self.powered = True
+        self.refused = 0
 
     def enter(self, operation: str) -> None:
         """Waits, or raises, as the faults say."""
         if self.delay_seconds:
             time.sleep(self.delay_seconds)
         if not self.powered or operation in self.failing:
+            self.refused += 1
             raise FuseOSError(errno.EIO)
 
     def write(self, path: str, handle: int, data: bytes, offset: int, stable: bool) -> int:
@@ -101,7 +103,7 @@ class Disk:
             self.failing, self.delay_seconds, self.powered = set(), 0.0, True
         self.failing = set(order.get("fail", self.failing))
         self.delay_seconds = order.get("delay_ms", self.delay_seconds * 1000) / 1000
-        return {"dirty": len(self.durable)}
+        return {"dirty": len(self.durable), "refused": self.refused}
 
 
 class FaultFs(Operations):

@@ -194,7 +194,8 @@ def test_a_disk_that_cannot_write_takes_its_store_out_of_service(bad: Bad, opera
 def test_reads_that_fail_are_answered_by_others(bad: Bad) -> None:
     with checked_load(bad.servers, "no-read") as loads:
         more(loads, 100)
-        bad.disk.order(fail=["read"])
+        before = bad.disk.order(fail=["read"])["refused"]
         more(loads, 300)
+        assert bad.disk.order()["refused"] > before
         bad.whole_again()
         more(loads, 100)
