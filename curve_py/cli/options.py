@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import functools
 import inspect
+import math
 from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
+
+from curve_py.errors import InvalidError
 
 _DIR_HELP = "Directory of the cluster; by default $CURVE_DIR or ~/.local/state/curve/cluster."
 
@@ -42,6 +45,13 @@ SecretOption = Annotated[
         show_default=False,
     ),
 ]
+
+
+def finite_seconds(seconds: float | None) -> float | None:
+    """Callback of an option: `inf` and `nan` pass for numbers. Raises InvalidError."""
+    if seconds is not None and not math.isfinite(seconds):
+        raise InvalidError(f"'{seconds}' is no time.", "Write a number of seconds, like 10.")
+    return seconds
 
 
 def of_any_cluster(run: Callable[..., None]) -> Callable[..., None]:

@@ -27,7 +27,7 @@ from curve_py.cli.bench.failover import wait_caught_up
 from curve_py.cli.bench.load import Ledger, Reader, Writer
 from curve_py.cli.bench.temporary import temporary_cluster
 from curve_py.cli.local.cluster import LocalCluster
-from curve_py.cli.options import JsonOption
+from curve_py.cli.options import JsonOption, finite_seconds
 from curve_py.cli.output import Output
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.errors import CurveTimeoutError
@@ -43,6 +43,7 @@ _WARM_SECONDS = 2.0
 _FIRST_SECONDS = 1.0  # after the kill, while leaders are elected
 _BOUND_SECONDS = 600.0
 _POLL_SECONDS = 0.1
+_POLL_MEANWHILE_SECONDS = 0.5  # to ask takes processor time from the clients that are measured
 _REBUILD_MIB_MIN = 50.0
 _SHARE_MIN = 0.6
 _LONGEST_MS_MAX = 200.0
@@ -73,7 +74,9 @@ def run(
     data: Annotated[
         str, typer.Option(help="What the clients have written before, as 2GiB.")
     ] = "2GiB",
-    seconds: Annotated[float, typer.Option(min=1, help="Measured before the kill.")] = 10.0,
+    seconds: Annotated[
+        float, typer.Option(min=1, callback=finite_seconds, help="Measured before the kill.")
+    ] = 10.0,
     check: Annotated[
         bool, typer.Option("--check", help="Exit with 1 when a median misses its limit.")
     ] = False,
@@ -191,9 +194,9 @@ def _run(output: Output, pieces: int, seconds: float) -> Run:
         temporary_cluster(output, _CHUNKSERVERS, store_bytes) as local,
         Cluster.connect(local.directory.path) as cluster,
     ):
-        # On all stores, as many volumes would be.
+        # On all stores and with all for leaders, as many volumes would be.
         cluster.volumes().create("data", pieces * _PIECE_BYTES, stripe_count=64)
-        cluster.volumes().create("load", _LOAD_BYTES)
+        cluster.volumes().create("load", _LOAD_BYTES, stripe_count=64)
         with (
             cluster.volumes().open("data") as data,
             cluster.volumes().open("load", AttachMode.SHARED) as writing,
@@ -231,7 +234,11 @@ def _measure(
             os.kill(pid, signal.SIGKILL)
         _until(lambda: cluster.status().recovery.running > 0, "no replica is rebuilt")
         noticed = time.monotonic_ns()
-        _until(lambda: _is_whole(cluster, info.store_id), "there is no full replication again")
+        _until(
+            lambda: _is_whole(cluster, info.store_id),
+            "there is no full replication again",
+            _POLL_MEANWHILE_SECONDS,
+        )
         whole = time.monotonic_ns()
     first = killed + int(_FIRST_SECONDS * 1e9)
     rebuilt_mib = info.used_bytes / _MIB
@@ -247,7 +254,7 @@ def _measure(
         share=during / before,
         first_longest_ms=_longest(loads, killed, first),
         longest_ms=_longest(loads, first, whole),
-        longest_before_ms=_longest(loads, begin, killed),
+        longest_before_ms=_longest_ended(loads, begin, killed),
         errors=[str(load.error) for load in loads if load.error is not None],
     )
 
@@ -280,6 +287,12 @@ def _longest(loads: Sequence[Writer | Reader], begin: int, end: int) -> float:
     return max(inside, default=end - begin) / 1e6
 
 
+def _longest_ended(loads: Sequence[Writer | Reader], begin: int, end: int) -> float:
+    """Of the I/Os that ended in [begin, end), in ms."""
+    ended = (d for load in loads for s, d in load.latencies.samples if begin <= s + d < end)
+    return max(ended, default=end - begin) / 1e6
+
+
 def _is_whole(cluster: Cluster, gone: str) -> bool:
     """Every copyset has as many replicas that serve as it should, none of them on `gone`."""
     recovery = cluster.status().recovery
@@ -292,12 +305,14 @@ def _is_whole(cluster: Cluster, gone: str) -> bool:
     )
 
 
-def _until(condition: Callable[[], bool], otherwise: str) -> None:
+def _until(
+    condition: Callable[[], bool], otherwise: str, pause_seconds: float = _POLL_SECONDS
+) -> None:
     deadline = time.monotonic() + _BOUND_SECONDS
     while not condition():
         if time.monotonic() > deadline:
             raise CurveTimeoutError(f"After {_BOUND_SECONDS:g} s {otherwise}.")
-        time.sleep(_POLL_SECONDS)
+        time.sleep(pause_seconds)
 
 
 # --- What is written ------------------------------------------------------------------------------

@@ -45,6 +45,7 @@ COPYSETS = 64
 REPLICAS = 3
 METASERVER_WAL_BYTES = 64 * 1024**2
 GONE_AFTER_SECONDS = 10  # one machine: what does not come back soon does not come back by itself
+SYNC_BYTES_PER_SECOND = 40 * 1024**2  # of each chunkserver: here all of them share one disk
 STORE_BYTES = 4 * 1024**3  # of each chunkserver of a new cluster
 STORE_BYTES_MIN = 64 * 1024**2
 STEP_SECONDS = 120.0
@@ -200,6 +201,7 @@ class LocalCluster:
                 f"peer_listen = {_quoted(metaserver.peer_address)}\n"
                 f"http_listen = {_quoted(metaserver.http_address)}\n"
                 f"gone_after_seconds = {GONE_AFTER_SECONDS}\n"
+                f"sync_bytes_per_second = {SYNC_BYTES_PER_SECOND}\n"
                 f"wal_bytes = {METASERVER_WAL_BYTES}\n{members}",
             )
         addresses = ", ".join(_quoted(m.grpc_address) for m in description.metaservers)

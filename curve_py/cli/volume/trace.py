@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import math
 from typing import Annotated, Any
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, finite_seconds
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.client.tracing import StageTimes, VolumeTrace
-from curve_py.errors import InvalidError
 
 _US = 1000
 _BOUNDS_US = (20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 20_000, 50_000, 100_000, 1_000_000)
@@ -33,7 +31,10 @@ _ORDER = ("client", "network", "queue", "commit", "log", "follower", "answer", "
 def run(
     name: str,
     seconds: Annotated[
-        float, typer.Option("--seconds", metavar="S", help="How long; at most 600.")
+        float,
+        typer.Option(
+            "--seconds", metavar="S", callback=finite_seconds, help="How long; at most 600."
+        ),
     ] = 10.0,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
@@ -42,8 +43,6 @@ def run(
 
     Costs nothing before and after. One volume at a time on each chunkserver.
     """
-    if not math.isfinite(seconds):
-        raise InvalidError(f"'{seconds}' is no time.", "Write a number of seconds, like 10.")
     output = Output(json)
     with Cluster.connect(dir) as cluster:
         output.note(f"Tracing the writes to {name} for {seconds:g} s ...")
