@@ -58,7 +58,7 @@ class Scenario:
 SCENARIOS = (
     Scenario("none", "no fault", "none", None, 0.0),
     Scenario("kill_follower", "SIGKILL of a follower", "follower", signal.SIGKILL, 100.0),
-    Scenario("kill_leader", "SIGKILL of the leader", "leader", signal.SIGKILL, 1500.0),
+    Scenario("kill_leader", "SIGKILL of the leader", "leader", signal.SIGKILL, 500.0),
     Scenario("stop_leader", "SIGSTOP of the leader, 10 s", "leader", signal.SIGSTOP, 1500.0),
 )
 
@@ -130,12 +130,12 @@ def run(
 
 
 def _row(scenario: Scenario, runs: list[Run]) -> dict[str, Any]:
-    longest = statistics.median(r.longest_ms for r in runs)
+    longest = statistics.median(max(r.longest_ms, r.longest_read_ms) for r in runs)
     return {
         "name": scenario.name,
         "title": scenario.title,
         "limit_ms": scenario.limit_ms,
-        "longest_ms": longest,
+        "longest_ms": statistics.median(r.longest_ms for r in runs),
         "longest_read_ms": statistics.median(r.longest_read_ms for r in runs),
         "mean_ms": statistics.median(r.mean_ms for r in runs),
         "errors": sum(len(r.errors) for r in runs),

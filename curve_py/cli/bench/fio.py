@@ -9,8 +9,10 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -151,18 +153,13 @@ def _result(document: Any, job: Any, iops_log: str, latency_log: str) -> FioResu
         raise ValueError("no I/O was done")
     whole = job.get("mixed") or next(iter(job[name] for name in directions))
     runtime_ns = int(whole["runtime"] * 1e6)
-    iops, latency = _windows(iops_log), _windows(latency_log)
-    # The last window ends with the I/O; fio itself goes on until all is detached.
-    end_ns = int(max(iops, default=document["timestamp_ms"])) * 1_000_000
+    rates = _entries(iops_log)
+    # fio itself goes on until all is detached, and mostly does not log the last window.
+    end_ns = int(document["timestamp_ms"]) * 1_000_000
+    if rates:
+        end_ns = min(end_ns, (rates[0][0] - WINDOW_MS) * 1_000_000 + runtime_ns)
     begin_ns = end_ns - runtime_ns
-    series = [
-        (
-            round(at / 1000 - begin_ns / 1e9, 3),
-            sum(iops[at]),
-            max(latency.get(at, ()), default=0.0) / 1000,
-        )
-        for at in sorted(iops)
-    ]
+    series = _series(rates, _entries(latency_log), begin_ns // 1_000_000)
     return FioResult(
         measures=_measures(whole),
         directions=directions if len(directions) > 1 else {},
@@ -189,12 +186,27 @@ def _measures(part: Any) -> dict[str, float]:
     return found
 
 
-def _windows(log: str) -> dict[int, list[float]]:
-    """Lines "epoch ms, value, ..." by the window in which they end; one line per job and way."""
-    found: dict[int, list[float]] = {}
-    for line in log.splitlines():
-        fields = line.split(",")
-        if len(fields) >= 2 and fields[0].strip().isdigit():
-            at = round(int(fields[0]) / WINDOW_MS) * WINDOW_MS
-            found.setdefault(at, []).append(float(fields[1]))
-    return found
+def _entries(log: str) -> list[tuple[int, float]]:
+    """Lines "epoch ms, value, ..." in the order of time; one for each window, job and direction."""
+    lines = (line.split(",") for line in log.splitlines())
+    return sorted((int(x[0]), float(x[1])) for x in lines if x[1:] and x[0].strip().isdigit())
+
+
+def _series(
+    rates: list[tuple[int, float]], latencies: list[tuple[int, float]], begin_ms: int
+) -> list[tuple[float, float, float]]:
+    """See FioResult. A window in which no I/O ended is in no log, and gets the rate 0."""
+
+    def window(at_ms: int) -> int:
+        return round((at_ms - begin_ms) / WINDOW_MS)
+
+    iops: dict[int, float] = defaultdict(float)
+    longest: dict[int, float] = defaultdict(float)
+    for at, rate in rates:
+        iops[window(at)] += rate
+    for at, latency_ns in latencies:
+        longest[window(at)] = max(longest[window(at)], latency_ns / 1000)
+    for (before, _), (after, _) in pairwise(rates):
+        if after - before > 1.5 * WINDOW_MS:  # not just a little late
+            iops |= dict.fromkeys(range(window(before) + 1, window(after)), 0.0)
+    return [(n * WINDOW_MS / 1000, iops[n], longest[n]) for n in sorted(iops)]

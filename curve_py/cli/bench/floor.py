@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import json
+import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
 from curve_py.cli.bench.ending import child_process
 from curve_py.cli.bench.suites import Job
-from curve_py.errors import CurveError, InternalError
+from curve_py.errors import CurveError, CurveTimeoutError, InternalError
 
 FILES = 3
 _KEYS = ("iops", "mib_per_second", "mean_us", "p50_us", "p90_us", "p99_us", "p999_us", "max_us")
 _RATES = ("iops", "mib_per_second")
+_DISK_ALONE = ("readers", "writers")
 _FILL_SECONDS = 600.0
 
 
 def file_mib(operation: str, working_set_bytes: int) -> int:
-    """Of each of its files. Writers share the working set, so that the disk sees as much of it."""
-    files = FILES if operation == "writers" else 1
+    """Of each of its files: a replica of the working set, or for the disk alone a share of it."""
+    files = FILES if operation in _DISK_ALONE else 1
     return max(-(-working_set_bytes // (files * 1024**2)), 16)
 
 
@@ -34,7 +36,7 @@ class Floor:
         self, job: Job, seconds: float, started: Callable[[int], None] = lambda pid: None
     ) -> tuple[dict[str, float], float, float]:
         """Measures, number of operations, seconds of the measured part, which ended just now."""
-        alone = job.floor in ("readers", "writers")
+        alone = job.floor in _DISK_ALONE
         mib = file_mib(job.floor, self._working_set_bytes)
         command = [str(self._program), "--dir", str(self._directory), "--keep"]
         command += ["--op", job.floor, "--depth", str(max(job.depth, FILES if alone else 1))]
@@ -42,7 +44,11 @@ class Floor:
         command += ["--seconds", str(max(round(seconds), 1))]
         with child_process(command) as child:
             started(child.pid)
-            output, errors = child.communicate(timeout=seconds + _FILL_SECONDS)
+            limit = seconds + _FILL_SECONDS
+            try:
+                output, errors = child.communicate(timeout=limit)
+            except subprocess.TimeoutExpired:
+                raise CurveTimeoutError(f"The floor did not end within {limit:.0f} s.") from None
         if child.returncode != 0:
             raise CurveError(f"The floor ended with {child.returncode}: {errors.strip()}")
         return parse(output, job.floor_share)

@@ -1,6 +1,6 @@
 """Runs the jobs of a suite on a system, beside its baselines, in turns (A B A B). May block.
 
-Owns: the order. Volumes are filled once and drained, each job warms up once, and a run that wrote
+Owns: the order. Volumes are filled once and drained, each side warms up once, and a run that wrote
 is followed by the draining of what it left, which is measured too; so every run begins alike.
 """
 
@@ -102,12 +102,18 @@ class Bench:
             "seconds": seconds,
             "fio": job.options,
         }
+        one = Job(job.name, options=job.options)  # through the engine, on one volume
+        warm_seconds = min(_WARM_SECONDS, seconds)
+        if self.floor and job.floor:
+            self.floor.run(job, warm_seconds)
+        elif self.floor and not job.beside:
+            self.note(f"{job.title}: there is no floor for rw={job.options['rw']}.")
+        if job.beside == ENGINE:
+            self._warm(one, groups, size, warm_seconds)
+        self._warm(job, groups, size, warm_seconds)
         for number in range(runs):
-            if number == 0:
-                self._warm(job, groups, size, min(_WARM_SECONDS, seconds))
             result.runs.append(self._fio(job, groups, size, seconds, job.export))
             if job.beside == ENGINE:
-                one = Job(job.name, options=job.options)
                 side = self._fio(one, groups, size, seconds, "")
                 result.beside.setdefault(ENGINE, []).append(side)
             if self.floor and job.floor:

@@ -1,12 +1,14 @@
 """A chunkserver with much data is killed and started: how long until it serves. May block.
 
 One chunkserver and pools of one replica: nobody else can answer, so what is measured is its own
-start, and 20 GiB fit on a small machine. Just before the kill random writes have filled the log as
-far as it gets. Serving means that a read that waits is answered.
+start, and 20 GiB fit on a small machine. Just before the kill random writes have filled the log,
+which the store is told to drain slowly: else it keeps half of it free. Serving means that a read
+that waits is answered.
 """
 
 from __future__ import annotations
 
+import math
 import os
 import signal
 import tempfile
@@ -26,7 +28,10 @@ from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
 
 _GIB = 1024**3
 _MAPPED_BYTES = 20 * _GIB
-_WRITE_SECONDS = 10.0
+_WRITE_SECONDS = 180.0
+_BURST_SECONDS = 2.0
+_FULL_PERCENT = 85.0  # writers are held back before it is all used
+_SLOW_DRAINING = "{ background_blocks_max = 1 }"
 _BOUND_SECONDS = 120.0
 
 
@@ -34,25 +39,38 @@ def run(output: Output, settings: Settings) -> list[Sample]:
     """Raises CurveError."""
     size = settings.volume_bytes or _MAPPED_BYTES
     with (
-        temporary_cluster(output, 1, size * 5 // 4) as local,
+        temporary_cluster(output, 1, size * 5 // 4, options=_SLOW_DRAINING) as local,
         tempfile.TemporaryDirectory(prefix="curve-bench-work-") as work,
     ):
         system = CurveSystem(local)
         with system.volumes(1, size) as [name]:
             output.note(f"restart: filling {size / _GIB:.0f} GiB")
-            job = Job("random", options={"rw": "randwrite", "bs": "4k", "iodepth": "64"})
             with system.reach([name], "") as reached:
                 fio.run(reached, fio.fill_job(), size, 0, Path(work))
-                fio.run(reached, job, size, settings.seconds or _WRITE_SECONDS, Path(work))
-            used, left = sum(system.metrics("wal_used_bytes")), system.undrained_bytes()
-            seconds = _restart(system, name)
-    measures = {"serving_seconds": seconds, "mapped_bytes": float(size)}
-    measures |= {"wal_used_bytes": used, "wal_left_bytes": left or 0.0}
-    return [Sample(measures)]
+                samples = []
+                for _ in range(settings.runs or 1):
+                    _fill_log(system, reached, size, settings.seconds or _WRITE_SECONDS, Path(work))
+                    samples.append(Sample(_restart(system, name) | {"mapped_bytes": float(size)}))
+    return samples
 
 
-def _restart(system: CurveSystem, name: str) -> float:
-    """Kills and starts the only chunkserver; seconds until a read is answered."""
+def _fill_log(system: CurveSystem, reached: fio.Fio, size: int, seconds: float, work: Path) -> None:
+    """Writes until the log is full, for `seconds` at most."""
+    job = Job("random", options={"rw": "randwrite", "bs": "4k", "iodepth": "64"})
+    for _ in range(math.ceil(seconds / _BURST_SECONDS)):
+        fio.run(reached, job, size, _BURST_SECONDS, work)
+        if _log(system)["wal_used_percent"] >= _FULL_PERCENT:
+            return
+
+
+def _log(system: CurveSystem) -> dict[str, float]:
+    used = sum(system.metrics("wal_used_bytes"))
+    percent = 100 * used / sum(system.metrics("wal_capacity_bytes"))
+    return {"wal_used_bytes": used, "wal_used_percent": percent}
+
+
+def _restart(system: CurveSystem, name: str) -> dict[str, float]:
+    """Kills and starts the only chunkserver; seconds until a read is answered, and its log."""
     local = system.local
     description = local.directory.load()
     with Cluster.connect(system.directory) as cluster, cluster.volumes().open(name) as volume:
@@ -60,6 +78,7 @@ def _restart(system: CurveSystem, name: str) -> float:
         pid = local.processes.pid(description.chunkservers[0].name)
         if pid is None:
             raise UnavailableError("The chunkserver does not run.")
+        log = _log(system)
         os.kill(pid, signal.SIGKILL)
         while local.processes.pid(description.chunkservers[0].name) is not None:
             time.sleep(0.01)
@@ -80,4 +99,4 @@ def _restart(system: CurveSystem, name: str) -> float:
         reader.join(_BOUND_SECONDS)
         if not answered:
             raise CurveTimeoutError(f"It did not serve within {_BOUND_SECONDS:g} s.")
-        return answered[0] - begin
+    return {"serving_seconds": answered[0] - begin} | log

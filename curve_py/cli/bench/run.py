@@ -49,6 +49,7 @@ from curve_py.cli.bench.suites import (
 from curve_py.cli.bench.systems import CurveSystem, OtherSystem, System, find_fio, find_program
 from curve_py.cli.bench.temporary import check_space, temporary_cluster
 from curve_py.cli.local.cluster import LocalCluster
+from curve_py.cli.options import finite_seconds
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
@@ -87,7 +88,10 @@ def run(
         typer.Option(min=1, help="Runs of each job; medians count. By default the suite's, 5."),
     ] = None,
     seconds: Annotated[
-        float | None, typer.Option(min=1, help="Length of a run. By default the suite's, 5.")
+        float | None,
+        typer.Option(
+            min=1, callback=finite_seconds, help="Length of a run. By default the suite's, 5."
+        ),
     ] = None,
     volume_size: Annotated[
         str | None, typer.Option(metavar="S", help="Size of the volume. By default the suite's.")

@@ -17,7 +17,7 @@ from curve_py.cli.bench.report import Result, Sample, summarise
 from curve_py.cli.bench.suites import SCENARIO, STOLEN, Limit
 from curve_py.cli.bench.systems import CurveSystem
 from curve_py.cli.bench.temporary import temporary_cluster
-from curve_py.cli.local.cluster import service_names
+from curve_py.cli.local.cluster import LocalCluster, service_names
 from curve_py.cli.output import Output
 from curve_py.errors import NotFoundError, UnsupportedError
 
@@ -39,22 +39,25 @@ class Scenario:
 
 def _idle(output: Output, settings: Settings) -> list[Sample]:
     """Processor time of the process that uses most, with nobody connected."""
-    del settings
     with temporary_cluster(output, 3, 2 * _GIB, copysets=_IDLE_COPYSETS) as local:
         time.sleep(_SETTLE_SECONDS)
-        with Watch(CurveSystem(local).directory) as watch:
-            for name in service_names(local.directory.load()):
-                pid = local.processes.pid(name)
-                if pid is not None:
-                    watch.follow(name, pid)
-            begin = time.time_ns()
-            time.sleep(_IDLE_SECONDS)
-            end = time.time_ns()
-        usage = watch.between(begin, end)
-        shares = {name: 100 * spent / usage.seconds for name, spent in usage.roles.items()}
+        return [_idle_sample(local) for _ in range(settings.runs or 1)]
+
+
+def _idle_sample(local: LocalCluster) -> Sample:
+    with Watch(CurveSystem(local).directory) as watch:
+        for name in service_names(local.directory.load()):
+            pid = local.processes.pid(name)
+            if pid is not None:
+                watch.follow(name, pid)
+        begin = time.time_ns()
+        time.sleep(_IDLE_SECONDS)
+        end = time.time_ns()
+    usage = watch.between(begin, end)
+    shares = {name: 100 * spent / usage.seconds for name, spent in usage.roles.items()}
     measures = {f"{name.replace('-', '_')}_cpu_percent": x for name, x in sorted(shares.items())}
     measures[STOLEN] = usage.stolen_percent()
-    return [Sample({"most_cpu_percent": max(shares.values())} | measures)]
+    return Sample({"most_cpu_percent": max(shares.values())} | measures)
 
 
 def _failover(name: str) -> Callable[[Output, Settings], list[Sample]]:
@@ -66,7 +69,7 @@ def _failover(name: str) -> Callable[[Output, Settings], list[Sample]]:
         return [
             Sample(
                 {
-                    "longest_ms": run.longest_ms,
+                    "longest_ms": max(run.longest_ms, run.longest_read_ms),
                     "longest_read_ms": run.longest_read_ms,
                     "mean_us": run.mean_ms * 1000,
                     "errors": float(len(run.errors) + len(run.stale_reads)),
@@ -122,8 +125,8 @@ SCENARIOS = (
         "restart",
         "restart of a chunkserver, all of it mapped: until it serves",
         restart.run,
-        [Limit("serving_seconds", "", True, 5.0, 2.0)],
-        ("serving_seconds", "mapped_bytes", "wal_used_bytes", "wal_left_bytes"),
+        [Limit("serving_seconds", "", True, 5.0, 2.0), Limit("wal_used_percent", "", False, 80.0)],
+        ("serving_seconds", "mapped_bytes", "wal_used_bytes", "wal_used_percent"),
     ),
 )
 

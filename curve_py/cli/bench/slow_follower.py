@@ -37,7 +37,10 @@ _GROUPS = Path("/sys/fs/cgroup")
 
 def run(output: Output, settings: Settings) -> list[Sample]:
     """Raises UnsupportedError where control groups cannot be made."""
-    seconds = settings.seconds or _SLOW_SECONDS
+    return [_once(output, settings.seconds or _SLOW_SECONDS) for _ in range(settings.runs or 1)]
+
+
+def _once(output: Output, seconds: float) -> Sample:
     with (
         temporary_cluster(output, 3, _STORE_BYTES) as local,
         Cluster.connect(local.directory.path) as cluster,
@@ -58,7 +61,7 @@ def run(output: Output, settings: Settings) -> list[Sample]:
             for ledger in ledgers:
                 ledger.check_all(volume)
                 sample.measures["errors"] += len(ledger.stale)
-    return [sample]
+    return sample
 
 
 def _settled_plan(cluster: Cluster, volume_id: int) -> Plan:

@@ -78,7 +78,8 @@ class Job:
 
     @property
     def depth(self) -> int:
-        return _count(self.options.get("iodepth", "1"))
+        """Requests at once to one volume."""
+        return _count(self.options.get("iodepth", "1")) * _count(self.options.get("numjobs", "1"))
 
     @property
     def block_bytes(self) -> int:
@@ -161,7 +162,9 @@ def parse_suite(name: str, text: str) -> Suite:
                 word, _, value = line[2:].strip().partition(" ")
                 _direct(suite, job, word, value.strip())
             elif line.startswith("[") and line.endswith("]"):
-                if line != "[global]":
+                if line == "[global]":  # for the jobs that follow
+                    job, options = None, suite.options
+                else:
                     job = Job(line[1:-1], options=dict(suite.options))
                     suite.jobs.append(job)
                     options = job.options

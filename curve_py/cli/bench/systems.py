@@ -34,6 +34,7 @@ from curve_py.errors import (
 )
 from curve_py.volume_map import split_address
 
+_COMMAND_SECONDS = 300.0
 _DRAIN_SECONDS = 600.0
 _POLL_SECONDS = 0.5
 
@@ -197,6 +198,7 @@ class OtherSystem:
             self._options = [str(option) for option in content["options"]]
             self._create = [str(word) for word in content["create"]]
             self._remove = [str(word) for word in content["remove"]]
+            self._capacity_bytes = float(content.get("capacity_bytes", "inf"))
             self._environment = {str(k): str(v) for k, v in content["environment"].items()}
             self._processes = {
                 str(role): [int(pid) for pid in pids] for role, pids in content["processes"].items()
@@ -215,6 +217,11 @@ class OtherSystem:
 
     @contextlib.contextmanager
     def volumes(self, count: int, size_bytes: int) -> Iterator[list[str]]:
+        if count * size_bytes > self._capacity_bytes:  # a full system may wait for ever
+            raise InvalidError(
+                f"{self.name} has no room for {count * size_bytes / 1024**3:.1f} GiB of volumes.",
+                "Make its stores larger, or give a smaller --volume-size.",
+            )
         names = [f"bench-{number}" for number in range(count)]
         made = []
         try:
@@ -227,15 +234,21 @@ class OtherSystem:
                 self._command(self._remove, name, size_bytes)
 
     def _command(self, words: list[str], volume: str, size_bytes: int) -> None:
-        filled = [word.format(volume=volume, mib=-(-size_bytes // 1024**2)) for word in words]
-        done = subprocess.run(
-            filled,
-            env=os.environ | self._environment,
-            capture_output=True,
-            text=True,
-            check=False,
-            timeout=300,
-        )
+        mib = str(-(-size_bytes // 1024**2))
+        filled = [word.replace("{volume}", volume).replace("{mib}", mib) for word in words]
+        try:
+            done = subprocess.run(
+                filled,
+                env=os.environ | self._environment,
+                capture_output=True,
+                text=True,
+                check=False,
+                timeout=_COMMAND_SECONDS,
+            )
+        except subprocess.TimeoutExpired:
+            raise CurveTimeoutError(
+                f"{filled[0]} did not end within {_COMMAND_SECONDS:g} s."
+            ) from None
         if done.returncode != 0:
             words_said = (done.stderr.strip() or done.stdout.strip()).splitlines()[-2:]
             raise CurveError(f"{filled[0]} ended with {done.returncode}: {' | '.join(words_said)}")
@@ -244,7 +257,7 @@ class OtherSystem:
     def reach(self, volumes: Sequence[str], export: str) -> Iterator[Fio]:
         if export:
             raise UnsupportedError(f"{self.name} is not measured through {export}.")
-        options = [[o.format(volume=name) for o in self._options] for name in volumes]
+        options = [[o.replace("{volume}", name) for o in self._options] for name in volumes]
         yield Fio(self._fio, options, self._environment)
 
     def undrained_bytes(self) -> float | None:

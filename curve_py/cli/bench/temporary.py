@@ -39,11 +39,17 @@ def temporary_cluster(
     wal_bytes: int = 0,
     copysets: int = COPYSETS,
     preallocation: str = "falloc",
+    options: str = "",
 ) -> Iterator[LocalCluster]:
-    """Three metaservers and so many chunkservers, in a new directory below $TMPDIR."""
+    """Three metaservers and so many chunkservers, in a new directory below $TMPDIR.
+
+    `options`: of each store, a TOML table (docs/operations.md).
+    """
     keys: dict[str, str | int] = {"preallocation": f'"{preallocation}"'}
     if wal_bytes:
         keys["wal_bytes"] = wal_bytes
+    if options:
+        keys["options"] = options
     made = tempfile.mkdtemp(prefix="curve-bench-")
     local = LocalCluster(ClusterDirectory(made), copysets, _STEP_SECONDS)
     description = None

@@ -50,11 +50,26 @@ def test_what_fio_says() -> None:
         "p999_us": 5000.0,
         "max_us": 9000.0,
     }
-    # It ends with the last window, not with fio; what two directions did in a window is added.
+    # It ends with its I/O, not with fio; what two directions did in a window is added.
     assert (done.begin_ns, done.end_ns) == (100_000_000_000, 100_500_000_000)
     assert done.series == [(0.25, 1900.0, 800.0), (0.5, 2110.0, 9000.0)]
     assert (done.ios, done.user_bytes, done.written_bytes) == (1000, 4_096_000, 4_096_000)
     assert done.directions == {}
+
+
+def test_a_last_window_that_fio_leaves_out_does_not_move_the_run() -> None:
+    done = parse(fio_output(), "100381, 1900, 1, 0, 0\n")
+    assert (done.begin_ns, done.end_ns) == (100_131_000_000, 100_631_000_000)
+    assert done.series == [(0.25, 1900.0, 0.0)]
+
+
+def test_a_stall_is_a_rate_of_0_and_a_late_window_is_none() -> None:
+    def rates(*stamps_ms: int) -> list[float]:
+        log = "".join(f"{100_000 + at}, 7, 1, 0, 0\n" for at in stamps_ms)
+        return [rate for _, rate, _ in parse(fio_output(), log).series]
+
+    assert rates(250, 1000) == [7, 0, 0, 7]
+    assert rates(250, 620, 880) == [7, 7, 7]
 
 
 def test_without_logs_it_ends_with_fio() -> None:

@@ -57,6 +57,14 @@ def test_another_system_is_what_its_file_says(tmp_path: Path) -> None:
         pass
 
 
+def test_braces_of_its_own_stay_and_what_has_no_room_is_refused(tmp_path: Path) -> None:
+    system = other(tmp_path, options=["conf=${X}"], capacity_bytes=1024**2)
+    with system.reach(["v"], "") as reached:
+        assert reached.volumes == [["conf=${X}"]]
+    with pytest.raises(InvalidError, match="no room"), system.volumes(2, 1024**2):
+        pass
+
+
 def test_bad_descriptions_and_commands_are_errors(tmp_path: Path) -> None:
     with pytest.raises(NotFoundError):
         OtherSystem(tmp_path / "absent")

@@ -61,6 +61,7 @@ def test_logs_and_the_files_of_the_floor_need_room_too() -> None:
     assert needed(6, "write", False) == stores + 3 * 2
     assert needed(4, "write") == stores + 3 * 8
     assert needed(4, "writers/3") == pytest.approx(stores + 8, abs=0.01)
+    assert needed(4, "readers") == pytest.approx(stores + 8, abs=0.01)
 
 
 @pytest.mark.parametrize("options", [["--floor"], ["--volume-size", "12GiB"]])

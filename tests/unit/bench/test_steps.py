@@ -34,7 +34,9 @@ def test_what_was_measured_is_told_though_other_steps_fail(
 
     made = (
         scenario("slow-follower", unsettled),
-        scenario("restart", lambda *_: [Sample({"serving_seconds": 1.0})]),
+        scenario(
+            "restart", lambda *_: [Sample({"serving_seconds": 1.0, "wal_used_percent": 90.0})]
+        ),
     )
     monkeypatch.setattr(scenarios, "SCENARIOS", made)
     monkeypatch.setattr(run, "temporary_cluster", full)

@@ -144,3 +144,8 @@ def test_a_job_file_is_text(tmp_path: Path) -> None:
     (tmp_path / "a.fio").write_bytes(b"[a]\nrw=read\n#: title \xff\n")
     with pytest.raises(InvalidError, match=r"a\.fio is not a job file"):
         load_suite(tmp_path, str(tmp_path / "a.fio"))
+
+
+def test_a_second_global_section_is_for_the_jobs_behind_it() -> None:
+    text = "[global]\nrw=read\n[a]\n[global]\niodepth=4\n[b]\nnumjobs=2\n"
+    assert [job.depth for job in parse_suite("s", text).jobs] == [1, 8]

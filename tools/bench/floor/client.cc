@@ -51,7 +51,7 @@ class Client {
   Peer leader_;
   std::vector<uint64_t> started_ns_;
   std::byte* block_;
-  std::mt19937_64 random_{1};
+  std::mt19937_64 random_{std::random_device()()};  // other blocks each time, as fio's
   uint64_t end_ns_ = 0, in_flight_ = 0;
   base::Histogram latency_;
 };

@@ -12,8 +12,7 @@ namespace {
 
 class Disk {
  public:
-  Disk(const Options& options, const std::string& path, uint32_t depth, uint64_t seed)
-      : options_(options), random_(seed) {
+  Disk(const Options& options, const std::string& path, uint32_t depth) : options_(options) {
     fd_ = open(path.c_str(), O_RDWR | O_DIRECT | O_CLOEXEC);
     if (fd_ < 0) fail(path, errno);
     for (uint32_t i = 0; i < depth; ++i) {
@@ -71,15 +70,15 @@ class Disk {
   Ring ring_;
   int fd_ = -1;
   std::deque<Operation> operations_;  // never moves its elements
-  std::mt19937_64 random_;
+  std::mt19937_64 random_{std::random_device()()};
   uint64_t next_ = 0, end_ns_ = 0, in_flight_ = 0;
   base::Histogram latency_;
 };
 
 }  // namespace
 
-Measured run_disk(const Options& options, const std::string& path, uint32_t depth, uint64_t seed) {
-  return Disk(options, path, depth, seed).run();
+Measured run_disk(const Options& options, const std::string& path, uint32_t depth) {
+  return Disk(options, path, depth).run();
 }
 
 }  // namespace curve::floor

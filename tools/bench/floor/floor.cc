@@ -201,7 +201,7 @@ Measured disk_alone(const Options& options) {
     if (child < 0) fail("fork", errno);
     if (child > 0) continue;
     prctl(PR_SET_PDEATHSIG, SIGKILL);  // it would go on writing
-    parts[store] = run_disk(options, path_of(options, store), depth, number + 1);
+    parts[store] = run_disk(options, path_of(options, store), depth);
     std::_Exit(0);
   }
   for (int store = 0; store < kStores; ++store) {

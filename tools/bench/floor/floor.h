@@ -105,6 +105,6 @@ struct Measured {
 };
 Measured run_client(const Options& options, int leader_fd);
 // One of the readers or writers: `depth` operations in flight on one file.
-Measured run_disk(const Options& options, const std::string& path, uint32_t depth, uint64_t seed);
+Measured run_disk(const Options& options, const std::string& path, uint32_t depth);
 
 }  // namespace curve::floor
