@@ -270,10 +270,14 @@ def _running(loads: Sequence[Writer | Reader]) -> Iterator[None]:
             load.end()
 
 
+def _ended(loads: Sequence[Writer | Reader], begin: int, end: int) -> list[int]:
+    """Durations, in ns, of the I/Os that ended in [begin, end)."""
+    return [d for load in loads for s, d in load.latencies.samples if begin <= s + d < end]
+
+
 def _rate(loads: Sequence[Writer | Reader], begin: int, end: int) -> float:
     """I/Os that ended in [begin, end), per second."""
-    count = sum(begin <= s + d < end for load in loads for s, d in load.latencies.samples)
-    return count / ((end - begin) / 1e9)
+    return len(_ended(loads, begin, end)) / ((end - begin) / 1e9)
 
 
 def _longest(loads: Sequence[Writer | Reader], begin: int, end: int) -> float:
@@ -289,8 +293,7 @@ def _longest(loads: Sequence[Writer | Reader], begin: int, end: int) -> float:
 
 def _longest_ended(loads: Sequence[Writer | Reader], begin: int, end: int) -> float:
     """Of the I/Os that ended in [begin, end), in ms."""
-    ended = (d for load in loads for s, d in load.latencies.samples if begin <= s + d < end)
-    return max(ended, default=end - begin) / 1e6
+    return max(_ended(loads, begin, end), default=end - begin) / 1e6
 
 
 def _is_whole(cluster: Cluster, gone: str) -> bool:
