@@ -9,6 +9,7 @@ COPY pyproject.toml CMakeLists.txt README.md ./
 COPY cmake cmake
 COPY native native
 COPY tools/constraints.txt tools/
+COPY tools/bench/suites tools/bench/suites
 COPY curve_py curve_py
 COPY metaserver metaserver
 COPY chunkserver chunkserver
