@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import shlex
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from curve_py.errors import ConfigError
+from curve_py.errors import ConfigError, CurveTimeoutError
 
 _SIGNALS = (signal.SIGTERM, signal.SIGHUP)  # SIGHUP: its terminal, or the connection, is gone
 
@@ -55,6 +56,26 @@ def child_process(command: Sequence[str], **options: Any) -> Iterator[subprocess
             stack.enter_context(child)
             stack.callback(child.kill)
         yield child
+
+
+def run_program(
+    command: Sequence[str],
+    seconds: float,
+    started: Callable[[int], None] = lambda _: None,
+    **options: Any,
+) -> subprocess.CompletedProcess[str]:
+    """A `child_process` to its end; `started` gets its pid. Raises CurveTimeoutError: it has not
+    ended within `seconds`.
+    """
+    with child_process(command, **options) as child:
+        started(child.pid)
+        try:
+            output, errors = child.communicate(timeout=seconds)
+        except subprocess.TimeoutExpired:
+            raise CurveTimeoutError(
+                f"`{shlex.join(command)}` did not end within {seconds:.0f} s."
+            ) from None
+    return subprocess.CompletedProcess(command, child.returncode, output, errors)
 
 
 @contextlib.contextmanager

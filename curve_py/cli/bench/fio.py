@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -16,9 +15,9 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from curve_py.cli.bench.ending import child_process
+from curve_py.cli.bench.ending import run_program
 from curve_py.cli.bench.suites import Job
-from curve_py.errors import CurveError, CurveTimeoutError, InternalError
+from curve_py.errors import CurveError, InternalError
 
 WINDOW_MS = 250  # of the figures over time
 _PERCENTILES = {"50.000000": "p50", "90.000000": "p90", "99.000000": "p99", "99.900000": "p999"}
@@ -104,16 +103,12 @@ def run(
     file.write_text(job_file(job, fio.volumes, size_bytes, seconds))
     command = [str(fio.program), "--output-format=json", str(file)]
     limit = (seconds or size_bytes / 1024**2) + _SPARE_SECONDS
-    with child_process(command, cwd=directory, env=os.environ | fio.environment) as child:
-        started(child.pid)
-        try:
-            output, errors = child.communicate(timeout=limit)
-        except subprocess.TimeoutExpired:
-            raise CurveTimeoutError(f"fio did not end within {limit:.0f} s ({file}).") from None
-    if child.returncode != 0:
-        raise CurveError(f"fio ended with {child.returncode}: {_last_words(errors, output)}")
+    done = run_program(command, limit, started, cwd=directory, env=os.environ | fio.environment)
+    if done.returncode != 0:
+        words = _last_words(done.stderr, done.stdout)
+        raise CurveError(f"fio ended with {done.returncode}: {words}")
     logs = {kind: _read(directory / f"log_{kind}.log") for kind in ("iops", "lat")}
-    return parse(output, logs["iops"], logs["lat"])
+    return parse(done.stdout, logs["iops"], logs["lat"])
 
 
 def _last_words(errors: str, output: str) -> str:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import json
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
-from curve_py.cli.bench.ending import child_process
+from curve_py.cli.bench.ending import run_program
 from curve_py.cli.bench.suites import Job
-from curve_py.errors import CurveError, CurveTimeoutError, InternalError
+from curve_py.errors import CurveError, InternalError
 
 FILES = 3
 _KEYS = ("iops", "mib_per_second", "mean_us", "p50_us", "p90_us", "p99_us", "p999_us", "max_us")
@@ -42,16 +41,10 @@ class Floor:
         command += ["--op", job.floor, "--depth", str(max(job.depth, FILES if alone else 1))]
         command += ["--block-size", str(job.block_bytes), "--working-set-mib", str(mib)]
         command += ["--seconds", str(max(round(seconds), 1))]
-        with child_process(command) as child:
-            started(child.pid)
-            limit = seconds + _FILL_SECONDS
-            try:
-                output, errors = child.communicate(timeout=limit)
-            except subprocess.TimeoutExpired:
-                raise CurveTimeoutError(f"The floor did not end within {limit:.0f} s.") from None
-        if child.returncode != 0:
-            raise CurveError(f"The floor ended with {child.returncode}: {errors.strip()}")
-        return parse(output, job.floor_share)
+        done = run_program(command, seconds + _FILL_SECONDS, started)
+        if done.returncode != 0:
+            raise CurveError(f"The floor ended with {done.returncode}: {done.stderr.strip()}")
+        return parse(done.stdout, job.floor_share)
 
 
 def parse(output: str, share: float) -> tuple[dict[str, float], float, float]:

@@ -10,7 +10,6 @@ import contextlib
 import json
 import os
 import shutil
-import subprocess
 import time
 import urllib.request
 from collections.abc import Iterator, Sequence
@@ -18,6 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
+from curve_py.cli.bench.ending import run_program
 from curve_py.cli.bench.fio import Fio
 from curve_py.cli.local.cluster import LocalCluster, service_names
 from curve_py.cli.local.exports import Exports
@@ -236,19 +236,7 @@ class OtherSystem:
     def _command(self, words: list[str], volume: str, size_bytes: int) -> None:
         mib = str(-(-size_bytes // 1024**2))
         filled = [word.replace("{volume}", volume).replace("{mib}", mib) for word in words]
-        try:
-            done = subprocess.run(
-                filled,
-                env=os.environ | self._environment,
-                capture_output=True,
-                text=True,
-                check=False,
-                timeout=_COMMAND_SECONDS,
-            )
-        except subprocess.TimeoutExpired:
-            raise CurveTimeoutError(
-                f"{filled[0]} did not end within {_COMMAND_SECONDS:g} s."
-            ) from None
+        done = run_program(filled, _COMMAND_SECONDS, env=os.environ | self._environment)
         if done.returncode != 0:
             words_said = (done.stderr.strip() or done.stdout.strip()).splitlines()[-2:]
             raise CurveError(f"{filled[0]} ended with {done.returncode}: {' | '.join(words_said)}")

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.bench.ending import child_process, ended_in_order
-from curve_py.errors import ConfigError
+from curve_py.cli.bench.ending import child_process, ended_in_order, run_program
+from curve_py.errors import ConfigError, CurveTimeoutError
 
 
 def test_a_signal_while_a_child_is_started_does_not_leave_it(tmp_path: Path) -> None:
@@ -30,3 +30,10 @@ def test_a_signal_while_a_child_is_started_does_not_leave_it(tmp_path: Path) -> 
 def test_a_program_that_is_not_there_is_named() -> None:
     with pytest.raises(ConfigError, match="/not/there cannot be"), child_process(["/not/there"]):
         pass
+
+
+def test_a_program_that_takes_too_long_is_named_and_gone() -> None:
+    pids: list[int] = []
+    with pytest.raises(CurveTimeoutError, match="`sleep 20` did not end within"):
+        run_program(["sleep", "20"], 0.1, pids.append)
+    assert not Path("/proc", str(pids[0])).exists()
