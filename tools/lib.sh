@@ -133,8 +133,7 @@ install_package() {
   _once "$CURVE_VENV/.curve-package" "$(_package_digest)" \
     _pip_install --no-deps --no-build-isolation --force-reinstall \
     --config-settings=build-dir="$CURVE_BUILD-package" \
-    --config-settings=cmake.define.CURVE_WERROR=ON \
-    --config-settings=cmake.define.CURVE_COMPLETE=ON .
+    --config-settings=cmake.define.CURVE_WERROR=ON .
 }
 
 # build_native [DIRECTORY [CMAKE OPTION...]]: configures and builds everything native, tests
@@ -143,8 +142,7 @@ build_native() {
   local directory=${1:-$CURVE_BUILD}
   [ $# -eq 0 ] || shift
   mkdir -p "$directory"
-  cmake -G Ninja -S "$CURVE_ROOT" -B "$directory" -DCURVE_COMPLETE=ON "$@" \
-    >"$directory/configure.log" 2>&1 || {
+  cmake -G Ninja -S "$CURVE_ROOT" -B "$directory" "$@" >"$directory/configure.log" 2>&1 || {
     cat "$directory/configure.log" >&2
     return 1
   }

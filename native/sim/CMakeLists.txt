@@ -13,13 +13,11 @@ curve_test(sim_network_test SOURCES network_test.cc DEPS io_sim base)
 curve_library(sim_checkers SOURCES register_checker.cc DEPS base sim_content)
 curve_test(register_checker_test SOURCES register_checker_test.cc DEPS sim_checkers)
 
-# The simulation of the data plane; it appears once the parts that it runs are there.
-if(TARGET curve_copyset AND TARGET curve_client AND TARGET curve_replica)
-  curve_executable(curve_sim
-    SOURCES main.cc runner.cc trial.cc minimize.cc plan.cc plan_changes.cc nemesis.cc attacks.cc
-            replica_checker.cc hash_store.cc replica_simulation.cc store_checker.cc store_node.cc fencing_checker.cc
-            workload.cc director.cc membership.cc convergence.cc content_checker.cc spine_simulation.cc
-            trace_output.cc
-    DEPS sim_checkers copyset client replica chunkstore raft wal wire io_sim base)
-  curve_test(minimize_test SOURCES minimize_test.cc minimize.cc trial.cc plan.cc plan_changes.cc DEPS base)
-endif()
+# The simulation of the data plane.
+curve_executable(curve_sim
+  SOURCES main.cc runner.cc trial.cc minimize.cc plan.cc plan_changes.cc nemesis.cc attacks.cc
+          replica_checker.cc hash_store.cc replica_simulation.cc store_checker.cc store_node.cc fencing_checker.cc
+          workload.cc director.cc membership.cc convergence.cc content_checker.cc spine_simulation.cc
+          trace_output.cc
+  DEPS sim_checkers copyset client replica chunkstore raft wal wire io_sim base)
+curve_test(minimize_test SOURCES minimize_test.cc minimize.cc trial.cc plan.cc plan_changes.cc DEPS base)
