@@ -9,6 +9,7 @@
 #include "native/base/buffer.h"
 
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include <bit>
 #include <cstdio>
@@ -60,6 +61,10 @@ void discard(std::byte* memory, size_t bytes) {
 #endif
   if (madvise(memory, bytes, MADV_DONTNEED_LOCKED) != 0) madvise(memory, bytes, MADV_DONTNEED);
 }
+
+// Pages may have 16 or 64 KiB (arm64), and the system discards whole ones only, with the buffers
+// beside that one.
+bool is_part_of_a_page(size_t bytes) { return bytes < static_cast<size_t>(getpagesize()); }
 
 // `bytes` in huge pages: at a multiple of their size.
 std::byte* map_huge(size_t bytes) {
@@ -147,7 +152,8 @@ std::span<std::byte> BufferPool::prepare(size_t bytes, size_t count) {
 
 void BufferPool::give_back(Buffer::Block* block) {
   used_bytes_ -= block->capacity;
-  if (block->prepared || cached_bytes_ + block->capacity <= cached_bytes_max_) {
+  if (block->prepared || cached_bytes_ + block->capacity <= cached_bytes_max_ ||
+      is_part_of_a_page(block->capacity)) {
     cached_bytes_ += block->capacity;
   } else if (block->capacity > kSlabClassBytesMax) {
     unmap(block->data, block->capacity, resident_);

@@ -3,11 +3,17 @@
 
 #include <gtest/gtest.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cstring>
+#include <utility>
 #include <vector>
+
+// Instead of the C library's: a test may have larger pages than this machine.
+static int page_bytes = static_cast<int>(sysconf(_SC_PAGESIZE));
+extern "C" int getpagesize() noexcept { return page_bytes; }
 
 namespace curve::base {
 namespace {
@@ -87,6 +93,20 @@ TEST(BufferPool, LockedMemoryBeyondTheLimitGoesBackToTheSystem) {
   buffer = Buffer();
   EXPECT_EQ(resident(), 0);
   EXPECT_NE(pool.take(kBytes).data(), memory) << "what is resident goes first";
+}
+
+// The system would take the whole page, with other buffers in it.
+TEST(BufferPool, LessThanAPageDoesNotGoBackToTheSystem) {
+  const int before = std::exchange(page_bytes, 65536);
+  BufferPool pool(0);
+  Buffer buffer = pool.take(4096);
+  *buffer.data() = std::byte{1};
+  const std::byte* memory = buffer.data();
+  buffer = Buffer();
+  buffer = pool.take(4096);
+  EXPECT_EQ(buffer.data(), memory);
+  EXPECT_EQ(*buffer.data(), std::byte{1});
+  page_bytes = before;
 }
 
 TEST(BufferPool, WhatIsPreparedIsTakenFirstAndStays) {
