@@ -2,8 +2,11 @@
 #include "native/chunkstore/block_space.h"
 
 #include <gtest/gtest.h>
+#include <malloc.h>
 
+#include <algorithm>
 #include <map>
+#include <numeric>
 #include <random>
 #include <set>
 
@@ -257,6 +260,27 @@ TEST(PageMap, AFullyMappedTebibyteFitsTheBudget) {  // 1.4 GiB per TiB, overlay 
     }
   const uint64_t counts = kChunks * kBlocksPerChunk * 4;
   EXPECT_LT((map.memory_bytes() + counts) * 16, 1300ull << 20);
+}
+
+// As random writes do. What the heap has taken from the system counts, used or not.
+TEST(PageMap, PagesThatGrowSideBySideLeaveLittleUnused) {
+#ifdef CURVE_SANITIZED
+  GTEST_SKIP() << "sanitizers have a heap of their own";
+#endif
+  const auto heap_bytes = [] { return mallinfo2().arena + mallinfo2().hblkhd; };
+  constexpr uint64_t kChunks = 4096;  // 64 GiB: a 16th
+  std::vector<uint32_t> blocks(kChunks * kBlocksPerChunk);
+  std::iota(blocks.begin(), blocks.end(), 0);
+  std::shuffle(blocks.begin(), blocks.end(), std::mt19937(1));
+  const uint64_t before = heap_bytes();
+  PageMap map(kChunks * kPagesPerChunk);
+  for (const uint32_t number : blocks) {
+    const uint32_t block = number % kBlocksPerChunk;
+    const PageId id{1, {1, number / kBlocksPerChunk}, static_cast<uint8_t>(block / kBlocksPerPage)};
+    const uint32_t found = map.find(id);
+    map.insert(map.page(found == PageMap::kNone ? map.create(id) : found), block % kBlocksPerPage);
+  }
+  EXPECT_LT((heap_bytes() - before + blocks.size() * 4) * 16 >> 20, 1700u);  // MiB per TiB
 }
 
 }  // namespace

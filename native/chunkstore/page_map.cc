@@ -13,12 +13,6 @@ namespace {
 
 // 48 and 52: what a fully mapped chunk needs (four pages of 52, one of 48).
 constexpr std::array<uint8_t, 8> kCapacities = {4, 8, 16, 24, 32, 40, 48, 52};
-constexpr size_t kSlabEntries = 14'560;  // 1 MiB
-
-size_t class_of(uint8_t capacity) {
-  return static_cast<size_t>(std::find(kCapacities.begin(), kCapacities.end(), capacity) -
-                             kCapacities.begin());
-}
 
 uint8_t capacity_for(uint32_t entries) {
   return *std::lower_bound(kCapacities.begin(), kCapacities.end(), entries);
@@ -36,7 +30,7 @@ T* zeroed(size_t count) {
 PageMap::PageMap(uint32_t pages)
     : capacity_(pages),
       mask_(std::bit_ceil(std::max<uint64_t>(2ull * pages, 16)) - 1),
-      pages_(zeroed<Page>(pages)),
+      pages_(zeroed<Page>(pages), FreePages{0}),
       table_(zeroed<Cell>(mask_ + 1)),
       free_(pages),
       empties_(pages),
@@ -77,6 +71,7 @@ void PageMap::start(uint32_t number, const PageId& id) {
   empties_.set(number);
   free_.reset(number);
   end_ = std::max(end_, number + 1);
+  pages_.get_deleter().used = std::max(pages_.get_deleter().used, end_);
   const uint64_t hash = hash_of(id);
   uint64_t at = hash & mask_;
   while (table_[at].number_plus_1 != 0) at = (at + 1) & mask_;
@@ -120,7 +115,7 @@ void PageMap::remove(uint32_t number) {
     if (--gone.use->copyset->volumes == 0) copysets_.erase(gone.id.copyset);
     volumes_.erase({gone.id.copyset, gone.id.chunk.volume});
   }
-  if (gone.entries) give_entries(gone.entries, gone.capacity);
+  resize(gone, 0);
   const uint32_t life = gone.life;
   gone = Page{};
   gone.life = life;
@@ -148,14 +143,7 @@ Entry& PageMap::insert(Page& page, uint32_t slot) {
   assert(slot < kBlocksPerPage && !(page.present & bit));
   const auto count = static_cast<uint32_t>(std::popcount(page.present));
   const auto rank = static_cast<uint32_t>(std::popcount(page.present & (bit - 1)));
-  if (count == page.capacity) {
-    const uint8_t capacity = capacity_for(count + 1);
-    Entry* entries = take_entries(capacity);
-    std::copy_n(page.entries, count, entries);
-    if (page.entries) give_entries(page.entries, page.capacity);
-    page.entries = entries;
-    page.capacity = capacity;
-  }
+  if (count == page.capacity) resize(page, capacity_for(count + 1));
   std::memmove(page.entries + rank + 1, page.entries + rank, (count - rank) * sizeof(Entry));
   if (count == 0) {
     --empty_;
@@ -183,9 +171,7 @@ void PageMap::clear(Page& page) {
   page.present = 0;
   ++empty_;
   empties_.set(number_of(page));
-  give_entries(page.entries, page.capacity);
-  page.entries = nullptr;
-  page.capacity = 0;
+  resize(page, 0);
 }
 
 uint32_t PageMap::first_at_or_after(const PageId& id) const {
@@ -208,29 +194,22 @@ CopysetUse PageMap::copyset_use(CopysetId copyset) const {
   return it == copysets_.end() ? CopysetUse{} : it->second;
 }
 
-Entry* PageMap::take_entries(uint8_t capacity) {
-  auto& list = free_entries_[class_of(capacity)];
-  if (!list.empty()) {
-    Entry* entries = list.back();
-    list.pop_back();
-    return entries;
-  }
-  if (slab_left_ < capacity) {
-    slabs_.emplace_back(static_cast<Entry*>(std::malloc(kSlabEntries * sizeof(Entry))));
-    if (!slabs_.back()) std::abort();
-    slab_left_ = kSlabEntries;
-  }
-  slab_left_ -= capacity;
-  return slabs_.back().get() + slab_left_;
+void PageMap::resize(Page& page, uint8_t capacity) {
+  entries_ = entries_ - page.capacity + capacity;
+  page.capacity = capacity;
+  if (capacity == 0) return std::free(std::exchange(page.entries, nullptr));
+  page.entries = static_cast<Entry*>(std::realloc(page.entries, capacity * sizeof(Entry)));
+  if (page.entries == nullptr) std::abort();
 }
 
-void PageMap::give_entries(Entry* entries, uint8_t capacity) {
-  free_entries_[class_of(capacity)].push_back(entries);
+void PageMap::FreePages::operator()(Page* pages) const {
+  for (uint32_t number = 0; number < used; ++number) std::free(pages[number].entries);
+  std::free(pages);
 }
 
 uint64_t PageMap::memory_bytes() const {
-  return slabs_.size() * kSlabEntries * sizeof(Entry) + uint64_t{end_} * sizeof(Page) +
-         (mask_ + 1) * sizeof(Cell) + order_->size() * 48;
+  return entries_ * sizeof(Entry) + uint64_t{end_} * sizeof(Page) + (mask_ + 1) * sizeof(Cell) +
+         order_->size() * 48;
 }
 
 }  // namespace curve::chunkstore

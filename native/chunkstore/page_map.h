@@ -4,13 +4,15 @@
 // A page holds entries only for the blocks that are mapped (72 bytes each), in arrays of eight
 // sizes that grow with it, so that memory follows what is stored and not how it is spread: at
 // most 1.25 GiB per TiB of mapped blocks, everything of this directory included (1.13 GiB of
-// entries, 64 MiB of counts, about 160 bytes per page).
+// entries, 64 MiB of counts, about 160 bytes per page). The heap's holes come on top:
+// docs/formats/store.md.
 //
 // Invariants: entry number popcount(present below the bit) belongs to the bit; a page is in the
 // table and in the order if and only if it is live; numbers are places in the page pool of the
 // disk; that of a removed page is free behind the next checkpoint that begins, for until then a
 // restart brings the page back (R5), and what was promised since needs a place beside it (R8).
-// Thread: the loop's. Memory is taken in slabs: no allocation per call in steady state.
+// Thread: the loop's. No allocation per call in steady state. The arrays are the heap's, which
+// joins free ones: where pages grow side by side, nobody wants the sizes that they leave.
 #pragma once
 
 #include <bit>
@@ -124,26 +126,27 @@ class PageMap {
   struct Free {
     void operator()(void* memory) const { std::free(memory); }
   };
+  struct FreePages {  // with their entries
+    uint32_t used;    // numbers, ever
+    void operator()(Page* pages) const;
+  };
   static uint64_t hash_of(const PageId& id);
   uint64_t number_of(const Page& page) const { return static_cast<uint64_t>(&page - pages_.get()); }
   void start(uint32_t number, const PageId& id);
-  Entry* take_entries(uint8_t capacity);
-  void give_entries(Entry* entries, uint8_t capacity);
+  void resize(Page& page, uint8_t capacity);
 
   uint32_t capacity_ = 0, end_ = 0, empty_ = 0;
   uint64_t mask_ = 0;
-  std::unique_ptr<Page[], Free> pages_;  // calloc: untouched pages of it cost nothing
-  std::unique_ptr<Cell[], Free> table_;  // linear probing, at most half full
-  BitTree free_, empties_;               // page numbers; empties: live, without entries
+  std::unique_ptr<Page[], FreePages> pages_;  // calloc: untouched pages of it cost nothing
+  std::unique_ptr<Cell[], Free> table_;       // linear probing, at most half full
+  BitTree free_, empties_;                    // page numbers; empties: live, without entries
   std::vector<uint32_t> removed_,
       covered_;  // likewise, by no checkpoint yet and by the one that runs
   std::unique_ptr<std::pmr::unsynchronized_pool_resource> nodes_;
   std::unique_ptr<Order> order_;
   std::map<std::pair<CopysetId, VolumeId>, VolumeUse> volumes_;
   std::map<CopysetId, CopysetUse> copysets_;
-  std::vector<std::unique_ptr<Entry[], Free>> slabs_;
-  size_t slab_left_ = 0;  // entries of the last slab that were never used
-  std::array<std::vector<Entry*>, 8> free_entries_;
+  uint64_t entries_ = 0;  // capacity of all pages
 };
 
 }  // namespace curve::chunkstore
