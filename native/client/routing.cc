@@ -53,8 +53,10 @@ void VolumeClientState::adopt_copysets() {
     copyset->replicas.clear();
     for (uint16_t store : route.stores) copyset->replicas.push_back(link_of_store[store]);
     copyset->preferred = copyset->replicas[route.preferred];
-    if (copyset->leader && replica_of(copyset.get(), copyset->leader->store) != copyset->leader)
-      copyset->leader = nullptr;
+    if (!copyset->leader || replica_of(copyset.get(), copyset->leader->store) == copyset->leader)
+      continue;
+    copyset->leader = nullptr;
+    if (!copyset->waiting.empty() && !copyset->backing_off) search(copyset.get());
   }
 }
 

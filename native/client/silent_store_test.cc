@@ -86,6 +86,31 @@ TEST_F(SilentStore, ThatHasLeftTheCopysetKeepsNoWrite) {
   EXPECT_TRUE(holds(0, 4096, 2));
 }
 
+// One write at a time goes to a store that was busy. It answers that one when it has left.
+TEST_F(SilentStore, ThatHasLeftTheCopysetKeepsNoWriteWaiting) {
+  open();
+  ASSERT_EQ(run(IoType::kWrite, 0, 4096, 1), Code::kOk);
+  int writes = 0;
+  stores[0]->decide = [&](const FakeStore::Request& r) -> FakeStore::Decision {
+    if (r.type != wire::FrameType::kZero) return {};
+    if (++writes == 1) return {Answer::kNormal, Code::kBusy};
+    return {Answer::kSilent};
+  };
+  Io& first = start(IoType::kDiscard, 0, 4096);
+  ASSERT_TRUE(loop.run_until([&] { return writes == 2; }));
+  const FakeStore::Request held = stores[0]->seen.back();
+  Io& second = start(IoType::kWrite, 0, 4096, 2);
+  loop.run_for(kMillisecond);
+  VolumeMap without = map(2);
+  for (CopysetRoute& route : without.copysets) route = {{1, 2}, 1};
+  client->update_map(std::move(without));
+  stores[0]->serve(held, {}, {});
+  lead_everything(2, 2);
+  loop.run_for(5000 * kMillisecond);
+  EXPECT_TRUE(first.finished);
+  ASSERT_TRUE(second.finished);
+}
+
 // The network was cut and is whole again, but the old connections wait for TCP's next
 // retransmission; and the leader has not come back.
 TEST_F(SilentStore, ConnectionsThatAreDeadAreFoundByProbesToo) {

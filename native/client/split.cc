@@ -29,6 +29,16 @@ uint32_t touched_sectors(uint32_t offset_bytes, uint32_t bytes) {
   return (offset_bytes + bytes - 1) / kSectorBytes - offset_bytes / kSectorBytes + 1;
 }
 
+// Zeroes are the same in any order. Where they cover all the chunks of a stripe, these are taken
+// one after the other: a large volume has a billion stripe units.
+base::Layout layout_for(const IoRequest& request, uint64_t at, base::Layout layout) {
+  if (request.type != IoType::kDiscard && request.type != IoType::kWriteZeroes) return layout;
+  const uint64_t bytes = uint64_t{layout.stripe_count} * kChunkBytes, first = at / bytes * bytes;
+  if (first >= request.offset_bytes && first + bytes <= request.offset_bytes + request.bytes)
+    layout.stripe_count = 1;
+  return layout;
+}
+
 }  // namespace
 
 void copy_from_iov(std::span<const iovec> iov, uint64_t at, std::span<std::byte> to) {
@@ -47,7 +57,7 @@ void copy_to_iov(std::span<const iovec> iov, uint64_t at, std::span<const std::b
 bool VolumeClientState::make_piece(IoRequest* request, Piece* piece) {
   const uint64_t at = request->offset_bytes + request->split_bytes;
   const base::ChunkRange range =
-      base::locate(map.layout, at, request->bytes - request->split_bytes);
+      base::locate(layout_for(*request, at, map.layout), at, request->bytes - request->split_bytes);
   const uint32_t in_sector = at % kSectorBytes;
   uint32_t take = range.bytes;
   bool as_zeros = false;

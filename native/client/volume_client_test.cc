@@ -134,6 +134,21 @@ TEST_F(VolumeClientTest, DiscardLeavesTheEdges) {
   EXPECT_EQ(bits[1], 0xff);
 }
 
+TEST_F(VolumeClientTest, ADiscardOfWholeChunksIsNotCutIntoStripeUnits) {
+  layout = {65536, 2};
+  open();
+  constexpr uint64_t kFirst = 2 * kChunkBytes - 65536, kBytes = 2 * kChunkBytes + 2 * 65536;
+  client->update_map(map(2, 8 * kChunkBytes));
+  for (const uint64_t edge : {kFirst, kFirst + kBytes})
+    ASSERT_EQ(run(IoType::kWrite, edge - 262144, 524288, 9), Code::kOk);
+  const auto before = truth.changes;
+  ASSERT_EQ(run(IoType::kDiscard, kFirst, kBytes), Code::kOk);
+  EXPECT_EQ(truth.changes - before, 4);
+  EXPECT_TRUE(holds(kFirst - 262144, 262144, 9));
+  EXPECT_TRUE(holds(kFirst, kBytes, 0));
+  EXPECT_TRUE(holds(kFirst + kBytes, 262144, 9));
+}
+
 TEST_F(VolumeClientTest, BlockStatusCrossesChunks) {
   open();
   ASSERT_EQ(run(IoType::kWrite, kChunkBytes - 4096, 8192, 1), Code::kOk);
