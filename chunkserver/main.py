@@ -169,9 +169,9 @@ async def serve(
             await asyncio.gather(beating, return_exceptions=True)
         with contextlib.suppress(grpc.RpcError):
             await server.stop(GRACE_SECONDS)
+        await http.close()  # first: it asks the store, which must not stop meanwhile
         await store.close()
         await client.close()
-        await http.close()
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ from typing import Annotated, Literal
 from pydantic import Field, model_validator
 
 from curve_py.config import Address, OptionalAddress, ServiceSettings, SizeBytes, Uuid
-from curve_py.types import log_bytes
+from curve_py.types import LOG_BYTES_MAX, log_bytes
 
 _MIB = 1024**2
 _GIB = 1024**3
@@ -81,10 +81,11 @@ class ChunkserverSettings(ServiceSettings):
     def data(self) -> Path:
         return self.data_device or self.store_path / "data"
 
-    def sizes(self, data_device_bytes: int) -> tuple[int, int]:
+    def sizes(self, data_device_bytes: int, wal_device_bytes: int) -> tuple[int, int]:
         """Of data and log when formatting; 0: all that the device has."""
         data = self.data_bytes or (0 if self.data_device else _DATA_BYTES)
         if self.wal_device:
-            return data, self.wal_bytes
+            most = LOG_BYTES_MAX if wal_device_bytes > LOG_BYTES_MAX else 0
+            return data, self.wal_bytes or most
         log = self.wal_bytes or log_bytes(data or data_device_bytes)
         return data, max(log // _MIB, 1) * _MIB  # files are made of aligned blocks

@@ -72,7 +72,8 @@ def format_store(settings: ChunkserverSettings) -> bytes:
             f"The directory {settings.store_path} cannot be made: {error.strerror}."
         ) from None
     data_bytes, wal_bytes = settings.sizes(
-        device_bytes(settings.data_device) if settings.data_device else 0
+        device_bytes(settings.data_device) if settings.data_device else 0,
+        device_bytes(settings.wal_device) if settings.wal_device else 0,
     )
     store_id = new_uuid()
     _native().format(

@@ -59,6 +59,9 @@ def volume_uuid(cluster_id: bytes, volume_id: int) -> str:
     return str(uuid.uuid5(uuid.UUID(bytes=cluster_id), str(volume_id)))
 
 
+LOG_BYTES_MAX = 16 * 1024**3  # by default: memory and the time of a start grow with the log
+
+
 def log_bytes(store_bytes: int) -> int:
     """Of a store's log where nothing else is said, on top of the store: a tenth, up to 16 GiB."""
-    return min(max(store_bytes // 10, 256 * 1024**2), 16 * 1024**3)
+    return min(max(store_bytes // 10, 256 * 1024**2), LOG_BYTES_MAX)

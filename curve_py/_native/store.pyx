@@ -2,6 +2,7 @@
 
 import json
 import os
+from pathlib import Path
 
 from libc.stdint cimport uint32_t, uint64_t
 from libcpp cimport bool as cbool
@@ -12,6 +13,7 @@ from libcpp.vector cimport vector
 from curve_py._native.common cimport Code, Error, Outcome, StoreId, code_number, store_id_bytes, store_id_from
 
 from curve_py.errors import InvalidError
+from curve_py.files import write_durably
 from curve_py.native_errors import native_error
 
 
@@ -487,12 +489,8 @@ cdef class StoreServer:
             return
         for store, address in table.items():
             node.set_peer(_to_id(store), address.encode())
-        temporary = self._peers_path + ".new"
-        with open(temporary, "w", encoding="utf-8") as file:
-            json.dump({store.hex(): address for store, address in sorted(table.items())}, file)
-            file.flush()
-            os.fsync(file.fileno())
-        os.replace(temporary, self._peers_path)
+        by_text = {store.hex(): address for store, address in sorted(table.items())}
+        write_durably(Path(self._peers_path), json.dumps(by_text))
         self._peers = table
 
     def form_copysets(self, list copysets):
