@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import signal
@@ -14,6 +15,8 @@ from pathlib import Path
 
 import pytest
 from running_cluster import RunningCluster, processes_of
+
+from curve_py.client.directory import ClusterDirectory
 
 
 @pytest.fixture(scope="module")
@@ -92,6 +95,28 @@ def test_in_the_foreground_a_killed_chunkserver_is_told(own: RunningCluster) -> 
         staying.communicate(timeout=120)
     assert processes_of(own.directory) == []
     own.curve("up")
+
+
+def test_removing_a_store_leaves_the_new_one_at_its_address(own: RunningCluster) -> None:
+    """docs/operations.md, "Replacing a disk"."""
+
+    def stores() -> dict[str, str]:
+        return {c["store_id"]: c["name"] for c in own.curve("chunkserver", "list")["chunkservers"]}
+
+    old = next(store_id for store_id, name in stores().items() if name == "chunkserver-1")
+    kill(own, "chunkserver-1")
+    shutil.rmtree(own.directory / "data" / "chunkserver-1")
+    config = ClusterDirectory(own.directory).config_file("chunkserver-1")
+    with subprocess.Popen(["curve-chunkserver", "--config", config, "--format"]) as new:
+        try:
+            wait_for(lambda: len(stores()) == 4)
+        finally:
+            new.terminate()
+    assert own.curve("up")["started"] == ["chunkserver-1"]
+    pid = own.pids()["chunkserver-1"]
+    wait_for(lambda: own.run("chunkserver", "remove", old, "--lost").returncode == 0)
+    assert own.pids()["chunkserver-1"] == pid
+    wait_for(lambda: json.loads(own.run("status").stdout)["copysets_degraded"] == 0)
 
 
 def test_a_chunkserver_whose_disk_is_lost_is_replaced(own: RunningCluster) -> None:

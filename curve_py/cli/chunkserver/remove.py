@@ -30,7 +30,13 @@ def run(
     with Cluster.connect(directory.path) as cluster:
         found = find_chunkserver(cluster, directory, chunkserver)
         removed = cluster.remove_chunkserver(found.store_id, lost=lost)
-    name = LocalCluster(directory).forget(removed.data_address) if directory.exists else ""
+        # After a change of disks a new store is at that address, and its process goes on.
+        is_replaced = any(
+            other.data_address == removed.data_address and other.life != "removed"
+            for other in cluster.chunkservers()
+        )
+    is_local = directory.exists and not is_replaced
+    name = LocalCluster(directory).forget(removed.data_address) if is_local else ""
     local = f"; {name} was stopped, and {directory.data_dir(name)} can be deleted" if name else ""
     output.result(
         {"chunkserver": names.fields(removed), "stopped": [name] if name else []},
