@@ -45,8 +45,10 @@ class Balance:
             if self._looks >= _LOOKS_MAX:
                 return None
             for target in self._rising:
-                if source.ratio(-1) < target.ratio(1):
+                if source.ratio(-1) <= target.ratio():
                     break
+                if source.ratio(-1) < target.ratio(1):
+                    continue  # a larger one may come
                 copyset_id = self._find(source, target)
                 if copyset_id is not None:
                     return copyset_id, source, target
@@ -128,10 +130,11 @@ def overworked(
         return (len(led[store.store_id]) + more) / max(store.load, 1)
 
     rising = sorted(board.usable, key=lambda store: (share(store, 0), store.store_id))
+    least = min((share(store, 1) for store in rising), default=0.0)
     rank = {store.store_id: position for position, store in enumerate(rising)}
     for leader in reversed(rising):
         most = share(leader, -1)
-        if share(rising[0], 1) > most:
+        if least > most:
             return None
         heirs = sorted(
             (rank[store_id], copyset_id)

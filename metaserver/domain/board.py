@@ -170,6 +170,15 @@ class Board:
         view = self.health.copyset(copyset_id)
         return view.leader is not None and view.healthy.issuperset(self.members[copyset_id])
 
+    def may_leave(self, copyset_id: int, source: Store) -> bool:
+        """It is led, and every other replica serves. That of the source may never do so there."""
+        view = self.health.copyset(copyset_id)
+        return (
+            view.leader is not None
+            and source.view.state is StoreState.UP
+            and view.healthy.issuperset(self._rest(copyset_id, source.store_id))
+        )
+
     def lost_members(self, copyset_id: int) -> list[Store]:
         stores = [self.stores[store_id] for store_id in self.members[copyset_id]]
         return [store for store in stores if store.view.state.is_lost]

@@ -40,12 +40,14 @@ class StoreView:
 @dataclass(frozen=True, slots=True)
 class CopysetView:
     leader: bytes | None = None  # None: nobody has reported to lead it lately
-    # Members that serve: their chunkserver is up and the replica is neither damaged nor being
-    # filled.
+    # Members that serve: their chunkserver is up and the replica is neither damaged, nor being
+    # filled, nor apart.
     healthy: frozenset[bytes] = frozenset()
     size_bytes: int = 0  # of one replica
     # Who leads it by what its followers say, and has reached no metaserver lately.
     unheard_leader: bytes | None = None
+    # Members that are up, and that neither hear the leader nor are heard by it.
+    apart: frozenset[bytes] = frozenset()
 
 
 NO_STORE = StoreView(StoreState.UNKNOWN)

@@ -23,6 +23,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import islice
 
 from curve_py.sizes import format_size
 from curve_py.types import copyset_text
@@ -55,6 +56,7 @@ _NAMED_MAX = 4  # copysets named in a note; the rest are counted
 # about 0.1 s.
 _LOOKS_MAX = 100_000
 _LOST_MAX = 10_000  # copysets with lost replicas whose health a pass looks at
+_APART_LOOKS = 4  # copysets of each chunkserver: who is apart is so in nearly all
 
 
 @dataclass(frozen=True)
@@ -207,6 +209,14 @@ class _Pass:
             if store.view.deaf:
                 why = "is heard and takes no orders: check that metaservers reach its admin address"
                 self._notes_once(f"{store.name} {why}")
+            if any(
+                store.store_id in self.health.copyset(copyset_id).apart
+                for copyset_id in islice(self.board.held[store.store_id], _APART_LOOKS)
+            ):
+                self._notes_once(
+                    f"{store.name} is heard, but not by the leaders of its copysets: if that "
+                    "lasts, check that chunkservers reach its data address, or drain it"
+                )
             if store.view.state not in silent or looked >= _LOST_MAX:
                 continue
             looked += len(self.board.held[store.store_id])
@@ -315,7 +325,7 @@ class _Pass:
                     self._note(
                         f"{store.name} is drained, which waits until the pool is formed", copyset_id
                     )
-                elif self.board.is_whole(copyset_id):
+                elif self.board.may_leave(copyset_id, store):
                     self._rebuild(copyset_id, store, MoveReason.DRAIN, f"{store.name} is drained")
                 else:
                     self._note(
@@ -366,7 +376,7 @@ class _Pass:
         """A store that would afterwards be no fuller than the source, without a worse spread."""
         self.looks += 10
         size = self.board.size_of(copyset_id)
-        if not size or not self.board.is_whole(copyset_id):
+        if not size or not self.board.may_leave(copyset_id, source):
             return None
         limit = source.percent_with(-size)
         if all(

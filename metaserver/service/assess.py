@@ -135,18 +135,31 @@ def _returning_bytes(tables: Tables, heartbeat: Heartbeat, store_id: bytes) -> i
 
 
 def _copyset_view(heard: Heard, copyset: Copyset, up: frozenset[bytes]) -> CopysetView:
-    healthy = []
+    known = heard.leader_of(copyset.copyset_id)
+    leader = known[1] if known else None
+    healthy, apart = [], []
     size = 0
     for store_id in copyset.replicas:
         report = heard.report_of(store_id, copyset.copyset_id) if store_id in up else None
         if report is None:
             continue
         size = max(size, report.used_bytes)
-        if report.role != pb.REPLICA_ROLE_SYNCING and not report.damaged:
+        if leader is not None and store_id != leader and _is_apart(heard, store_id, report, leader):
+            apart.append(store_id)
+        elif report.role != pb.REPLICA_ROLE_SYNCING and not report.damaged:
             healthy.append(store_id)
-    known = heard.leader_of(copyset.copyset_id)
     unheard = None if known else heard.unheard_leader_of(copyset)
-    return CopysetView(known[1] if known else None, frozenset(healthy), size, unheard)
+    return CopysetView(leader, frozenset(healthy), size, unheard, frozenset(apart))
+
+
+def _is_apart(heard: Heard, store_id: bytes, report: pb.ReplicaReport, leader: bytes) -> bool:
+    """By the word of both: that of one may be of a bad moment."""
+    if report.leader_store_id == leader:
+        return False
+    leaders = heard.report_of(leader, report.copyset_id)
+    return leaders is not None and any(
+        peer.store_id == store_id and not peer.active for peer in leaders.peers
+    )
 
 
 def _bytes_there(heard: Heard, store_id: bytes, copyset_id: int) -> int:

@@ -22,7 +22,7 @@ def who_goes(
     """Who the move says, unless that is there and another one is lost, or out already. None while
     another is silent and may come back.
 
-    `voters`: as the leader said when it last refused to remove one; empty: it did not.
+    `voters`: as the leader said when it was last to remove one; empty: it was not.
     """
     members = [*copyset.replicas]
     if move.step in (MoveStep.REMOVE, MoveStep.CANCEL):
@@ -31,7 +31,9 @@ def who_goes(
         members.append(move.target)
         if voters and len(voters) <= len(copyset.replicas):
             # One is out, by an order whose answer was lost, and no second one can go.
-            return next(store for store in members if store not in voters)
+            # After a write-off several are: the lost ones are replaced later, no other would be.
+            out = (store for store in members if store not in voters)
+            return min(out, key=lambda s: (health.state_of(s).is_lost, s != move.leaving))
     if health.state_of(move.leaving).is_lost:
         return move.leaving
     others = [store for store in members if store != move.leaving]

@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
+import sys
 import time
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field, replace
@@ -103,7 +104,7 @@ class Recovery:
         self._fills = FillWatch()
         self._listening_since = -1.0
         self._hand_overs: dict[int, int] = {}  # tries of a move that runs, by copyset
-        # By copyset whose leader refused to remove a voter: who votes there.
+        # By copyset whose leader was to remove a member: who votes there.
         self._voters: dict[int, tuple[bytes, ...]] = {}
         # Copysets where another was chosen to go: unconfirmed, that may hold all the same.
         self._reconsidered: set[int] = set()
@@ -189,28 +190,30 @@ class Recovery:
         self._hand_overs.clear()
         self._voters.clear()
         self._reconsidered.clear()
-        at_once = 4 * self._settings.limits.moves_max  # no bound of its own
+        at_once = sys.maxsize  # any number of moves may wait for ever
         await for_each(
             self._replicator.watches, lambda: list(self._state.moves), self._carry, at_once
         )
 
     async def _carry(self, copyset_id: int) -> bool:
         pause = _POLL_SECONDS
-        while (move := self._state.moves.get(copyset_id)) is not None:
-            try:
-                done = await self._step(move)
-                pause = _POLL_SECONDS
-            except UnreachableError as error:
-                done = False
-                pause = min(2 * pause, _POLL_SECONDS_MAX)
-                self._complain(copyset_id, str(error))
-            if done:
-                self.journal.waits.pop(copyset_id, None)
-            else:
-                await asyncio.sleep(pause)
+        try:
+            while (move := self._state.moves.get(copyset_id)) is not None:
+                try:
+                    done = await self._step(move)
+                    pause = _POLL_SECONDS
+                except UnreachableError as error:
+                    done = False
+                    pause = min(2 * pause, _POLL_SECONDS_MAX)
+                    self._complain(copyset_id, str(error))
+                if done:
+                    self.journal.waits.pop(copyset_id, None)
+                else:
+                    await asyncio.sleep(pause)
+        finally:
+            self._voters.pop(copyset_id, None)  # also after an error: the next move has others
         self.journal.waits.pop(copyset_id, None)
         self._hand_overs.pop(copyset_id, None)
-        self._voters.pop(copyset_id, None)
         self._reconsidered.discard(copyset_id)
         return True
 
@@ -242,7 +245,8 @@ class Recovery:
                     return await self._let_another_go(move, goes)
                 if not await self._release(move):
                     return False
-                await self._end(move)
+                if self._who_goes(move) in (move.leaving, None):  # else another was out before
+                    await self._end(move)
         return True
 
     async def _join(self, move: Move, *, again: bool = False) -> None:
@@ -346,11 +350,12 @@ class Recovery:
                 last = error
                 self._health.note_order(store_id, answered=False)
                 continue
+            answered = outcome.applied or outcome.busy
+            if answered and change is MemberChange.REMOVE and outcome.voters:
+                self._voters[copyset_id] = outcome.voters
             if outcome.applied:
                 return True
             if outcome.busy:
-                if change is MemberChange.REMOVE and outcome.voters:
-                    self._voters[copyset_id] = outcome.voters
                 self._complain(copyset_id, outcome.busy)
                 members = outcome.voters + outcome.learners
                 if change is MemberChange.PROMOTE and members and subject not in members:

@@ -80,6 +80,7 @@ class World:
         self.lazy: set[bytes] = set()  # alive, and never filled
         self.deaf: set[bytes] = set()  # it is heard, and takes no orders
         self.mute: set[bytes] = set()  # it goes on, and no metaserver hears of it
+        self.apart: set[bytes] = set()  # metaservers and it hear each other, its peers do not
         self.untold: set[int] = set()  # a survivor leads, and has not got the fences again
         self.heirs: dict[int, list[bytes]] = {}  # to whom leaders were told to hand over
         # Called with "votes", "leads" or "is out", a copyset and the store of which it is true now.
@@ -190,7 +191,7 @@ class World:
                 if subject == group.leader:
                     self.wrong("a leader is to remove itself")
                     return "it leads"
-                lost = self.dead | self.failed.keys()
+                lost = self.dead | self.apart | self.failed.keys()
                 if subject in group.voters and len(group.voters) - 1 < voters_min:
                     if not self.answers_lost:
                         self.wrong("below full replication")
@@ -238,7 +239,7 @@ class World:
             self.wrong("leadership is to go to who has no vote")
             return False, store
         self.heirs.setdefault(copyset, []).append(to)
-        if to not in self.dead and copyset in self.replicas[to]:
+        if to not in self.dead | self.apart and copyset in self.replicas[to]:
             group.leader = to
             self.on_change("leads", copyset, to)
         return True, None
@@ -314,14 +315,14 @@ class World:
     # --- Time passes ----------------------------------------------------------------------------
 
     def majority(self, group: Group) -> bool:
-        there = group.voters - self.dead - self.failed.keys()
+        there = group.voters - self.dead - self.apart - self.failed.keys()
         return 2 * len(there - group.damaged) > len(group.voters)
 
     def elect(self) -> None:
         for copyset, group in self.groups.items():
             if not group.voters & (self.dead | self.failed.keys()):
                 group.damaged.clear()  # everybody has voted
-            there = group.voters - self.dead - self.failed.keys()
+            there = group.voters - self.dead - self.apart - self.failed.keys()
             able = {store for store in there if copyset in self.replicas[store]}
             if not self.majority(group):
                 group.leader = b""
@@ -330,7 +331,9 @@ class World:
 
     def fill(self) -> None:
         for copyset, group in self.groups.items():
-            for store in () if self.slow_fills else group.learners - self.lazy - self.dead:
+            for store in (
+                () if self.slow_fills else group.learners - self.lazy - self.apart - self.dead
+            ):
                 if group.leader and copyset in self.replicas[store]:
                     group.filled.add(store)
 
@@ -343,7 +346,7 @@ class World:
             replica = report.replicas.add(copyset_id=copyset, term=1, used_bytes=GIB)
             replica.damaged = store in group.damaged
             replica.role = pb.REPLICA_ROLE_FOLLOWER
-            replica.leader_store_id = group.leader
+            replica.leader_store_id = b"" if store in self.apart else group.leader
             if store in group.learners and store not in group.filled:
                 replica.role = pb.REPLICA_ROLE_SYNCING
                 replica.sync_bytes_done, replica.sync_bytes_total = GIB // 4, GIB
@@ -354,7 +357,8 @@ class World:
                     unfilled = peer in group.learners and peer not in group.filled
                     learns = peer in group.learners
                     role = pb.MEMBER_ROLE_LEARNER if learns else pb.MEMBER_ROLE_VOTER
-                    replica.peers.add(store_id=peer, active=True, syncing=unfilled, role=role)
+                    active = peer not in self.apart
+                    replica.peers.add(store_id=peer, active=active, syncing=unfilled, role=role)
         return report
 
 

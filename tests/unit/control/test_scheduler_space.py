@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from scheduler_model import GIB, Model, cluster, starts
 
 from metaserver.domain.entities import MoveReason
@@ -84,3 +85,30 @@ def test_rebalancing_does_not_fill_a_store_above_its_limit() -> None:
     model.limits = Limits(fill_percent=20, full_percent=90)
     model.settle()
     assert model.view().stores[small].used_bytes <= 20 * GIB
+
+
+def test_a_store_that_is_too_small_for_a_replica_keeps_no_other_empty() -> None:
+    model = Model()
+    for capacity in (1000, 1000, 1000, 10):
+        model.add(capacity=capacity * GIB)
+    model.pool(copysets=64, size=0)
+    model.settle()
+    new = model.add(capacity=1000 * GIB)
+    model.settle()
+    assert model.load()[new] >= 47
+    assert model.wishes()[new] >= 15
+
+
+def test_replicas_leave_a_store_that_is_too_full_to_keep_up(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    model = Model()
+    full = model.add(capacity=100 * GIB)
+    for _ in range(2):
+        model.add(capacity=1000 * GIB)
+    model.pool(copysets=4, size=24 * GIB)
+    model.add(capacity=1000 * GIB)
+    healthy = model.healthy
+    monkeypatch.setattr(model, "healthy", lambda copyset_id: healthy(copyset_id) - {full})
+    model.settle()
+    assert model.load()[full] < 4

@@ -114,3 +114,30 @@ async def test_every_survivor_is_heard_before_one_leads(setup: Setup) -> None:
     await lose(setup, target)
     await setup.until(lambda: not setup.state.write_offs)
     assert setup.world.groups[copyset.copyset_id].voters == {copyset.replicas[2]}
+
+
+async def test_who_was_out_before_does_not_stay_in_the_table(setup: Setup) -> None:
+    """A move has removed it, and the two others were lost before metaservers had noted that."""
+    world = setup.world
+    copyset = next(iter(setup.state.copysets.values()))
+    copyset_id, (source, *others) = copyset.copyset_id, copyset.replicas
+
+    def on_change(what: str, of: int, store: bytes) -> None:
+        if (what, of, store) == ("is out", copyset_id, source):
+            world.on_change = lambda *_: None
+            world.dead.update(others)
+            world.loss = 1.0
+
+    world.on_change = on_change
+    world.log_of = lambda copyset, store: (store[0], store)  # type: ignore[method-assign]
+    target = next(store for store in world.stores if store not in copyset.replicas)
+    await setup.leader.submit(
+        cmd.StartMove(copyset_id, source, target, MoveReason.BALANCE, "", 5, 7)
+    )
+    await setup.until(lambda: world.dead)
+    await lose(setup, *others)
+    await setup.until(lambda: setup.state.moves[copyset_id].source != source)
+    world.loss = 0.0
+    await setup.leader.submit(cmd.WriteOffMembers(copyset_id))
+    await setup.until(lambda: not {*setup.state.copysets[copyset_id].replicas} & {*others})
+    assert world.groups[copyset_id].voters >= {*setup.state.copysets[copyset_id].replicas}
