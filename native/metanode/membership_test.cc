@@ -298,6 +298,26 @@ TEST_F(Metaservers, WhatOneOfThreeStillHasIsNotLost) {
   }
 }
 
+// It remembers incarnations of the two that are higher than those of a new log.
+TEST_F(Metaservers, WhoIsLeftNeedNotStartAgainForARescue) {
+  for (const size_t i : {0, 1, 2}) start(i, list({0, 1, 2}), true);
+  ASSERT_TRUE(goes_on());
+  for (const size_t i : {1, 2}) {
+    running_.erase(i);
+    start(i, list({0, 1, 2}));
+    ASSERT_TRUE(goes_on());
+  }
+  for (const size_t i : {1, 2}) lose(i);
+  for (const size_t i : {1, 2}) {
+    Options options = options_of(i, list({0, 1, 2}));
+    options.bootstrap = options.rescue = true;
+    start(i, std::move(options));
+  }
+  ASSERT_TRUE(goes_on());
+  std::this_thread::sleep_for(std::chrono::seconds(2));  // who confirms no beat is silent by now
+  EXPECT_TRUE(goes_on());
+}
+
 // It would neither take part nor say why.
 TEST_F(Metaservers, WhoDoesNotKnowAnyMoreThatItIsAMemberSaysSo) {
   for (const size_t i : {0, 1, 2}) start(i, list({0, 1, 2}), true);

@@ -2,6 +2,7 @@
 // Threads: metanode.h.
 #include <algorithm>
 #include <cstring>
+#include <ctime>
 #include <filesystem>
 
 #include "native/base/bytes.h"
@@ -54,6 +55,8 @@ Outcome MetaNode::State::open() {
     wal::FormatOptions format;
     format.store = options.id;
     format.bytes = options.wal_bytes;
+    // R9: peers remember the incarnations of a log that was lost, and hear higher ones only.
+    format.generation += static_cast<uint64_t>(std::max<time_t>(std::time(nullptr), 0));
     if (auto made = wal::Wal::format(thread->loop(), new_path, format); !made) return made;
   }
   auto opened = wal::Wal::open(thread->loop(), pool, empty ? new_path : wal_path, options.id, {});

@@ -130,10 +130,10 @@ Outcome Wal::format(io::Loop& loop, const std::string& path, const FormatOptions
   anchor.anchor_sequence = 1;
   anchor.segment_bytes = segment;
   anchor.segment_count = (options.bytes - kDataOffset) / segment;
-  anchor.generation = 1;
+  anchor.generation = options.generation;
   anchor.start_position = segment;  // segment 0 is skipped: no position is 0
   anchor.start_sequence = 1;
-  anchor.boundaries = {{.generation = 1, .position = segment, .sequence = 1}};
+  anchor.boundaries = {{.generation = options.generation, .position = segment, .sequence = 1}};
 
   if (int error = file->allocate_zeroed_sync(options.bytes); error < 0)
     return Error{error == -ENOSPC ? Code::kNoSpace : Code::kIo,

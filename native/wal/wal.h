@@ -147,6 +147,7 @@ struct FormatOptions {
                        // enough); 0: what a device has
   uint64_t segment_bytes =
       0;  // 0: chosen by size (bytes / 16, 8 MiB .. 64 MiB); else sectors, 64 KiB .. 1 GiB
+  uint64_t generation = 1;  // the first one; below 2^62
 };
 
 // One record as recovery saw it, in log order.
