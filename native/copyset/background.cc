@@ -316,7 +316,9 @@ void Background::next_window() {
   const bool cleared = clear_blocks();
   loaded_.clear();
   next_work_ = 0;
-  while (window_at_ < windows_.size() && loaded_.empty()) loaded_.swap(windows_[window_at_++]);
+  // No window keeps memory: in time each would have that of the largest.
+  while (window_at_ < windows_.size() && loaded_.empty())
+    loaded_ = std::exchange(windows_[window_at_++], {});
   if (loaded_.empty())
     return cleared ? checkpoint() : server_.loop.arm(&resume_, server_.loop.now_ns() + 1);
   std::stable_sort(loaded_.begin(), loaded_.end(),

@@ -1,6 +1,7 @@
 // What must not happen while a replica is filled (R10).
 #include <algorithm>
 #include <numeric>
+#include <optional>
 #include <vector>
 
 #include "native/copyset/simulated_spine_test.h"
@@ -35,15 +36,24 @@ struct Fill : SimulatedSpine {
       if (i != behind) checkpoint(i);
     leader = leader_of(copyset);
   }
+  // What is no whole block is in the log itself.
+  void outrun_with_parts() {
+    auto part = pattern(kBlockBytes - kSectorBytes, 6);
+    for (uint64_t left = wal_bytes / part.size(); left > 0; --left)
+      ASSERT_EQ(io(client::IoType::kWrite, kChunkBytes + left % 64 * kBlockBytes, part), Code::kOk);
+    for (int i = 0; i < 3; ++i)
+      if (i != behind) checkpoint(i);
+  }
   void come_back() {
     open_server(behind);
     introduce(behind);
   }
-  // 4 KiB into each block of the chunk.
+  // 4 KiB into each block of the data.
   void change_all() {
     auto sector = pattern(kSectorBytes, 3);
     for (uint64_t at = 0; at < data.size(); at += kBlockBytes)
-      ASSERT_EQ(io(client::IoType::kWrite, at, sector), Code::kOk);
+      ASSERT_EQ(io(client::IoType::kWrite, chunk * uint64_t{kChunkBytes} + offset + at, sector),
+                Code::kOk);
   }
   // More than a MiB of them (R12), as epochs that were revoked.
   void fence_much() {
@@ -73,6 +83,14 @@ struct Fill : SimulatedSpine {
     for (const CopysetStatus& status : servers[i]->status(true).copysets)
       if (status.copyset == copyset) return status;
     return {};
+  }
+  void cut(uint32_t a, uint32_t b) {
+    world->network().cut(a, b);
+    world->network().cut(b, a);
+  }
+  void heal(uint32_t a, uint32_t b) {
+    world->network().heal(a, b);
+    world->network().heal(b, a);
   }
 
   uint32_t chunk = 0, offset = 0;  // of the data
@@ -303,17 +321,10 @@ struct FillByTwo : Fill {
   int members_of(uint32_t index) const override {
     return index == base::copyset_index(5, chunk, kCopysets) ? 3 : 2;
   }
-  void cut(uint32_t a, uint32_t b) {
-    world->network().cut(a, b);
-    world->network().cut(b, a);
-  }
-  // What is no whole block is in the log itself.
-  void outrun_with_parts() {
-    auto part = pattern(kBlockBytes - kSectorBytes, 6);
-    for (uint64_t left = wal_bytes / part.size(); left > 0; --left)
-      ASSERT_EQ(io(client::IoType::kWrite, kChunkBytes + left % 64 * kBlockBytes, part), Code::kOk);
-    for (int i = 0; i < 3; ++i)
-      if (i != behind) checkpoint(i);
+  bool is_like_leader(int i) {
+    Contents wanted = contents(leader);
+    std::erase_if(wanted, [&](const auto& each) { return std::get<0>(each.first) != copyset; });
+    return contents(i) == wanted;
   }
   bool has_first_sector(int i) { return contents(i).contains({copyset, {5, chunk}, 0}); }
 };
@@ -348,13 +359,191 @@ TEST_F(FillByTwo, WhatTheSecondLeaderHadNotYetComesAgain) {
   EXPECT_TRUE(status_of(behind).syncing);
 
   cut(second_node, filled_node);
-  world->network().heal(first_node, filled_node);
-  world->network().heal(filled_node, first_node);
+  heal(first_node, filled_node);
   run_until([] {}, [&] { return status_of(behind).leader == servers[leader]->store_id(); });
   servers[behind]->set_limits({});
   run_until([] {}, [&] { return !status_of(behind).syncing; });
   EXPECT_TRUE(has_first_sector(behind));
   world->network().heal_all();
+}
+
+// As if a leader had filled it whose log was further on, and was written off.
+TEST_F(FillByTwo, APageThatIsAheadOfTheLeaderGetsLaterWrites) {
+  leave_one_behind();
+  come_back();
+  run_until([] {}, [&] { return in_step(); });
+  checkpoint(behind);
+  stop_server(behind);
+  change_store(behind, [&](chunkstore::ChunkStore& store) {
+    store.clear(copyset, {5, chunk}, static_cast<uint16_t>(offset / kBlockBytes), 0, 1'000'000);
+  });
+  raft::Group& raft = servers[leader]->replica().find(copyset)->raft();
+  raft::Message later;
+  later.type = raft::MessageType::kAppendReply;
+  later.term = raft.term() + raft::kTermsUnheardOf;
+  raft.step(later, loop_of(leader).now_ns());
+  change_all();
+  outrun_with_parts();
+  come_back();
+  run_until([] {}, [&] { return counters(behind).syncs_finished == 1 && in_step(); });
+  EXPECT_TRUE(is_like_leader(behind));
+}
+
+// The fourth store is a learner, so that two others are a majority without it and one more.
+struct FillOfLearner : FillByTwo {
+  static constexpr int kLearner = 3;
+  FillOfLearner() { count = 4; }
+  // The third store leads, as preferred, and the logs do not reach back to the beginning.
+  void SetUp() override {
+    FillByTwo::SetUp();
+    leave_one_behind();
+    outrun_with_parts();
+    come_back();
+    change(MemberChange::kPrefer, behind);
+    run_until([] {}, [&] { return leader_of(copyset) == behind && in_step(); });
+    leader = behind;
+  }
+  void join(int i) {
+    bool done = false;
+    run_until([&] { servers[i]->join({copyset}, [&](auto) { done = true; }); },
+              [&] { return done; });
+  }
+  MemberOutcome change(MemberChange kind, int i) {
+    std::optional<MemberOutcome> outcome;
+    const MemberOrder order{copyset, kind, servers[i]->store_id(), 2};
+    run_until([&] { servers[leader]->change_members(order, [&](auto got) { outcome = got; }); },
+              [&] { return outcome.has_value(); });
+    EXPECT_TRUE(outcome->applied) << outcome->busy;
+    return *outcome;
+  }
+  void add_learner() {
+    join(kLearner);
+    change(MemberChange::kAddLearner, kLearner);
+  }
+  void wait_filled(uint64_t times) {
+    run_until([] {}, [&] { return counters(kLearner).syncs_finished >= times && in_step(); });
+  }
+};
+
+// What a leader knows to have changed since it filled somebody lacks what it was filled with
+// itself.
+TEST_F(FillOfLearner, ByALeaderThatWasFilledItselfSinceTheLastTime) {
+  add_learner();
+  wait_filled(1);
+  for (int other : {0, 1}) cut(leader, other), cut(kLearner, other);
+  change_all();
+  outrun_with_parts();
+  for (int other : {0, 1}) heal(leader, other);
+  wait_filled(2);
+  EXPECT_EQ(counters(leader).syncs_finished, 2u);
+  EXPECT_EQ(status_of(kLearner).leader, servers[leader]->store_id());
+  EXPECT_TRUE(is_like_leader(kLearner));
+  world->network().heal_all();
+}
+
+// A filling has emptied that page. Then the others wrote to it and discarded again, of which the
+// learner has the first only, and its next leader neither.
+TEST_F(FillOfLearner, ByALeaderWithAnEmptyPageThatIsOlderThanADiscard) {
+  const uint64_t first = chunk * uint64_t{kChunkBytes};
+  auto sector = pattern(kSectorBytes, 5);
+  add_learner();
+  ASSERT_EQ(io(client::IoType::kWrite, first, sector), Code::kOk);
+  wait_filled(1);
+  checkpoint_all();
+  stop_server(behind);
+  ASSERT_EQ(io(client::IoType::kDiscard, first, {}, kBlockBytes), Code::kOk);
+  change_all();
+  outrun_with_parts();
+  open_server(behind);
+  servers[behind]->set_limits({kBlockBytes, 0});  // a block a second
+  introduce(behind);
+  run_until([] {}, [&] { return status_of(behind).sync_bytes_done > 0; });
+
+  ASSERT_EQ(io(client::IoType::kWrite, first, sector), Code::kOk);
+  run_until([] {}, [&] { return has_first_sector(kLearner); });
+  checkpoint(kLearner);
+  for (int other : {0, 1, 2}) cut(kLearner, other);
+  ASSERT_EQ(io(client::IoType::kDiscard, first, {}, kBlockBytes), Code::kOk);
+  for (int other : {0, 1}) checkpoint(other);
+  const int other = leader_of(copyset);
+  world->network().reset_connections(other, behind);  // it begins again
+  wait(100 * kMillisecond);
+  servers[behind]->set_limits({});
+  run_until(
+      [] {},
+      [&] { return servers[other]->transfer(copyset, servers[behind]->store_id()) == Code::kOk; });
+  run_until([] {}, [&] { return leader_of(copyset) == behind; });
+  world->network().heal_all();
+  world->network().reset_connections(kLearner, behind);
+  wait_filled(2);
+  EXPECT_TRUE(is_like_leader(kLearner));
+}
+
+// A page of the map is complete before the learner asks for more of the list.
+struct FillOfLearnerInPieces : FillOfLearner {
+  FillOfLearnerInPieces() {
+    data = pattern(48 * kBlockBytes, 1);
+    options.sync_bytes_inflight_max = 4 * kBlockBytes;
+  }
+};
+
+// It hears nobody else, and goes on asking a store whose replica is a new and empty one by now.
+TEST_F(FillOfLearnerInPieces, ByAStoreThatHasLeftAndJoinedAgain) {
+  servers[kLearner]->set_limits({kBlockBytes, 0});  // a block a second
+  add_learner();
+  run_until([] {}, [&] { return status_of(kLearner).sync_bytes_done > 0; });
+  for (int other : {0, 1}) cut(kLearner, other);
+  const int first = std::exchange(leader, 0);
+  ASSERT_EQ(servers[first]->transfer(copyset, servers[leader]->store_id()), Code::kOk);
+  wait(100 * kMillisecond);
+  const CommittedConfig without{change(MemberChange::kRemove, first).config_index,
+                                status_of(leader).term};
+  bool removed = false;
+  run_until(
+      [&] { servers[first]->remove_replica(copyset, without, [&](bool ok) { removed = ok; }); },
+      [&] { return removed; });
+  join(first);
+  servers[kLearner]->set_limits({});
+  wait(kSecond);
+  world->network().heal_all();
+  run_until([] {}, [&] { return status_of(kLearner).applied == status_of(leader).applied; });
+  EXPECT_TRUE(is_like_leader(kLearner));
+}
+
+// It is no member any more, so that nobody tells it the term in which its filling ends.
+TEST_F(FillOfLearner, ThatWasRemovedMeanwhileLeavesAStoreThatStarts) {
+  servers[kLearner]->set_limits({kBlockBytes, 0});  // a block a second
+  add_learner();
+  run_until([] {}, [&] { return status_of(kLearner).sync_bytes_done > 0; });
+  change(MemberChange::kRemove, kLearner);
+  ASSERT_EQ(servers[leader]->transfer(copyset, servers[0]->store_id()), Code::kOk);
+  wait(100 * kMillisecond);
+  run_until([] {}, [&] { return leader_of(copyset) == leader; });
+  world->network().reset_connections(leader, kLearner);  // it begins again
+  wait(500 * kMillisecond);
+  const uint64_t checkpoints = counters(kLearner).checkpoints;
+  servers[kLearner]->set_limits({});
+  slow_disk(kLearner, 10 * kSecond, 100, "wal");
+  run_until([] {}, [&] { return counters(kLearner).checkpoints > checkpoints; });
+  kill_server(kLearner);
+  open_server(kLearner);
+  EXPECT_EQ(status_of(kLearner).term, status_of(leader).term);
+}
+
+// Little changes, and again and again, while others send the log round in less time than the limit
+// gives for that little.
+TEST_F(FillOfLearner, ThatCameTooLateForTheLogIsNotLimitedTheNextTime) {
+  servers[kLearner]->set_limits({kBlockBytes, 0});  // a block a second
+  add_learner();
+  run_until([] {}, [&] { return status_of(kLearner).sync_bytes_done > 0; });
+  auto part = pattern(kBlockBytes - kSectorBytes, 6);
+  for (uint64_t left = wal_bytes / part.size(); left > 0; --left) {
+    const uint64_t at = chunk * uint64_t{kChunkBytes} + offset + left * kBlockBytes % data.size();
+    ASSERT_EQ(io(client::IoType::kWrite, at, part), Code::kOk);
+  }
+  run_until([] {}, [&] { return counters(kLearner).syncs_started == 2; });
+  wait(2 * kSecond);
+  EXPECT_EQ(counters(kLearner).syncs_finished, 2u);
 }
 
 }  // namespace

@@ -370,5 +370,28 @@ TEST_F(Stuck, ACopysetThatDoesNotGetOnStopsNoOther) {
             });
 }
 
+// The client hears nothing, dials again and asks for the same once more.
+TEST_F(Limits, ReadsOfConnectionsThatAreGoneAreBounded) {
+  stop_servers();
+  options.session_bytes_max = 1u << 20;
+  options.sessions_bytes_max = 2u << 20;
+  start_servers();
+  start();
+  auto data = pattern(8u << 20, 1);
+  ASSERT_EQ(io(client::IoType::kWrite, 0, data), Code::kOk);
+  checkpoint_all();
+  slow_disk(0, 3600 * kSecond, 100'000'000, "data");
+  Io read;
+  submit(read, client::IoType::kRead, 0, std::vector<std::byte>(data.size()));
+  wait(100 * kSecond);
+  const uint64_t reads = counters(0).reads;
+  wait(200 * kSecond);
+  EXPECT_EQ(counters(0).reads, reads);
+  slow_disk(0, 0, 1);
+  disk_of(0).hurry(0);
+  run_until([] {}, [&] { return read.ended; });
+  EXPECT_TRUE(read.content == data);
+}
+
 }  // namespace
 }  // namespace curve::copyset

@@ -383,5 +383,39 @@ TEST_F(LogOfOne, IsKeptByAPassThatIsStopped) {
   expect_last();
 }
 
+// The first store is the only voter, as after a write-off.
+struct Alone : FreshLog {
+  int members_of(uint32_t) const override { return 1; }
+  void change(CopysetId id, MemberChange kind, int i) {
+    bool asked = false, applied = false;
+    const auto answered = [&](const MemberOutcome& outcome) {
+      asked = false, applied = outcome.applied;
+    };
+    run_until([] {},
+              [&] {
+                if (!applied && !std::exchange(asked, true))
+                  servers[0]->change_members({id, kind, servers[i]->store_id(), 1}, answered);
+                return applied;
+              });
+  }
+};
+
+// The configurations with the others are behind the damage.
+TEST_F(Alone, IsNotSoAgainAfterDamage) {
+  const CopysetId id = base::copyset_id(kPool, base::copyset_index(5, 0, kCopysets));
+  for (int i = 0; i < 200; ++i) ASSERT_EQ(io(client::IoType::kWrite, 0, data), Code::kOk);
+  for (const int i : {1, 2}) {
+    run_until([&] { servers[i]->join({id}, [](auto) {}); }, [] { return true; });
+    change(id, MemberChange::kAddLearner, i);
+    change(id, MemberChange::kPromote, i);
+  }
+  close_client();
+  for (const int i : {0, 1, 2}) kill_server(i);
+  damage_log(0);
+  start_again(0);
+  wait(3 * kSecond);
+  EXPECT_EQ(leader_of(id), -1);
+}
+
 }  // namespace
 }  // namespace curve::copyset

@@ -67,8 +67,17 @@ namespace {
 struct ConfigProposal : Proposal {
   StoreServer::State* server = nullptr;
   CopysetId copyset = 0;
+  MemberChange change = MemberChange::kAddLearner;
   std::function<void(MemberOutcome)> done;
 };
+
+// R3: damage of the log may take configurations back as far as the checkpoint, and who is the only
+// voter there elects itself, damaged or not. So a second voter counts once a checkpoint has it.
+constexpr const char* kAloneInCheckpoint = "no checkpoint has the second voter yet";
+bool is_alone_in_checkpoint(replica::ReplicaGroup& group, MemberChange change) {
+  return change == MemberChange::kPromote && raft::voters_in(group.raft().config()) == 2 &&
+         group.checkpointed() < group.raft().config_index() && !CURVE_MUTANT("r3_alone_again");
+}
 
 MemberOutcome describe(raft::Group& raft) {
   MemberOutcome outcome;
@@ -85,6 +94,10 @@ void config_finished(Proposal* proposal, Code code) {
   if (group) outcome = describe(group->raft());
   outcome.applied = code == Code::kOk;
   if (group && !outcome.applied && group->is_leader()) outcome.busy = "leadership changed hands";
+  if (group && outcome.applied && is_alone_in_checkpoint(*group, mine->change)) {
+    outcome.applied = false;  // the order comes again
+    outcome.busy = kAloneInCheckpoint;
+  }
   mine->done(std::move(outcome));
 }
 
@@ -166,6 +179,11 @@ void StoreServer::change_members(const MemberOrder& order,
     // It holds; said only by whoever surely leads, of what is committed.
     outcome.applied = raft.lease_valid(now) && raft.config_index() <= raft.commit();
     if (!outcome.applied) outcome.busy = why_busy(raft, order, now);
+    if (outcome.applied && is_alone_in_checkpoint(*group, order.change)) {
+      state.background->run_now([](Code) {});
+      outcome.applied = false;
+      outcome.busy = kAloneInCheckpoint;
+    }
     return done(std::move(outcome));
   }
   if (!outcome.busy.empty()) return done(std::move(outcome));
@@ -173,6 +191,7 @@ void StoreServer::change_members(const MemberOrder& order,
   proposal->finished = config_finished;
   proposal->server = state_.get();
   proposal->copyset = order.copyset;
+  proposal->change = order.change;
   replica::EntryRef entry = state.replica->take_entry();
   entry->context = static_cast<Proposal*>(proposal.get());
   const Code code = state.replica->propose_config(*group, wanted, entry);
@@ -250,13 +269,17 @@ namespace {
 // in this log, not known to be committed, and of an older term than that leader's is not in the
 // leader's log and never was committed: whatever was committed before a leader's term is in its
 // log, and nothing of an older term is committed any more behind its no-op (Raft, leader
-// completeness). One of that term or a later one may have come after the leader said so.
+// completeness). One of that term or a later one may have come after the leader said so. One of an
+// older term that was committed is of a history that ended with a write-off, or an election by all
+// (R3).
 bool member_later(raft::Group& raft, const StoreId& self, const CommittedConfig& without) {
   if (CURVE_MUTANT("r1_remove_a_member")) return false;
   const Index index = raft.config_index();
   if (!raft::find_member(raft.config(), self)) return false;
   const bool committed = index == raft.committed_config_index();
   if (index <= without.index) return index == without.index && committed;
+  const bool older = index <= raft.last_index() && raft.last_term() < without.leader_term;
+  if (older && !CURVE_MUTANT("liveness_written_off_member_stays")) return false;
   return committed ||
          (raft.term_at(index) >= without.leader_term && !CURVE_MUTANT("r1_not_known_is_never"));
 }
@@ -294,7 +317,7 @@ void StoreServer::State::forget(Copyset& copyset) {
   copyset.dropped_volumes.clear();
   copyset.pending_zeros.clear();
   copyset.new_blocks.clear();
-  copyset.applied = copyset.holds = copyset.last_zero = 0;
+  copyset.applied = copyset.holds = copyset.filled_at = copyset.last_zero = 0;
   for (const auto& request : all_requests) {
     if (request->copyset == &copyset && request->pieces_left != 0) request->code = Code::kNoCopyset;
   }

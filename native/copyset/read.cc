@@ -82,6 +82,7 @@ void StoreServer::State::start_read(Request* request) {
   if (!may_look(*request->copyset)) return park(request);
   const wire::RequestBody& body = request->body;
   if (request->type == wire::FrameType::kBlockStatus) return block_status(request);
+  if (too_many_orphans()) return answer(request, Code::kBusy);
   ++counters.reads;
   counters.read_bytes += body.bytes;
   const uint32_t sectors = body.bytes / kSectorBytes;

@@ -228,5 +228,36 @@ TEST_F(RefillWithFullLog, DoesNotStopThoseWhoWriteToWhatIsWhole) {
   EXPECT_TRUE(status_of(1).syncing);
 }
 
+using Rejoin = SimulatedSpine;
+
+// R1: the checkpoint has no page of the replica that was removed, but its index and its fences.
+TEST_F(Rejoin, InheritsNothingOfAnEmptyReplica) {
+  const CopysetId id = base::copyset_id(kPool, 0);
+  form();
+  fence(5, 1);
+  run_until([] {}, [&] { return in_step(); });
+  checkpoint(1);
+  for (const int other : {0, 2}) stop_server(other);
+  slow_disk(1, 10 * kSecond, 1000, "data");  // no checkpoint comes about at once
+  bool removed = false, joined = false;
+  run_until(
+      [&] {
+        servers[1]->remove_replica(id, {1, 1}, [&](bool ok) { removed = ok; });
+      },
+      [&] { return removed; });
+  kill_server(1);
+  open_server(1);
+  introduce(1);
+  run_until([&] { servers[1]->join({id}, [&](auto ids) { joined = !ids.empty(); }); },
+            [&] { return joined; });
+  kill_server(1);
+  open_server(1);
+  introduce(1);
+  checkpoint(1);
+  kill_server(1);
+  open_server(1);
+  EXPECT_EQ(servers[1]->replica().find(id)->raft().applied(), 0u);
+}
+
 }  // namespace
 }  // namespace curve::copyset

@@ -235,7 +235,11 @@ Outcome StoreServer::State::recover() {
   for (const auto& [id, grave] : replica->removed()) {
     Copyset& copyset = copyset_of(id);
     forget(copyset);
-    if (!store->next_page(id, {id, {0, 0}, 255})) copyset.drop = Copyset::Drop::kNone;
+    // R1: what a checkpoint has of it, pages or its index and fences, is none of the next one's.
+    const bool in_checkpoint =
+        blobs.contains(id) && !blobs[id].removed && !CURVE_MUTANT("r1_empty_life_stays");
+    if (!in_checkpoint && !store->next_page(id, {id, {0, 0}, 255}))
+      copyset.drop = Copyset::Drop::kNone;
   }
   background = std::make_unique<Background>(*this);
   base::log(base::LogLevel::kInfo, "store_recovered",

@@ -127,6 +127,7 @@ struct Copyset {
   // R10: what it was filled with lately may be as of this index. Until that is applied, its blocks
   // are of several. (Not kept over a restart: Scrub::peer_closed.)
   Index holds = 0;
+  Index filled_at = 0;               // S of the last filling
   std::unique_ptr<SyncTarget> sync;  // being filled (R10)
   WritePace pace;                    // of a leader that fills another (R10)
   uint64_t gave_way_ns = 0;          // R11: to another that may be able to read
@@ -230,12 +231,12 @@ struct SyncBudget {
     ++running;
     return true;
   }
-  // False: not now; ask again soon.
-  bool take(uint64_t bytes, uint64_t now_ns, uint64_t inflight_max) {
-    const bool busy = foreground_ns != 0 && now_ns < foreground_ns + kForegroundNs;
+  // False: not now; ask again soon. Who `hurries` is bound by `inflight_max` only.
+  bool take(uint64_t bytes, uint64_t now_ns, uint64_t inflight_max, bool hurries) {
+    const bool busy = !hurries && foreground_ns != 0 && now_ns < foreground_ns + kForegroundNs;
     const uint64_t most = busy ? inflight_max / kForegroundShare : inflight_max;
     if (inflight_bytes != 0 && inflight_bytes + bytes > most) return false;  // one always goes on
-    if (limits.bytes_per_second != 0) {
+    if (limits.bytes_per_second != 0 && !hurries) {
       const uint64_t saved = std::max(limits.bytes_per_second / 10, bytes);  // 100 ms
       const uint64_t more = (now_ns - filled_ns) / 1000 * limits.bytes_per_second / 1'000'000;
       if (more != 0) {
@@ -280,6 +281,7 @@ struct StoreServer::State final : replica::StateMachine, io::Listener {
   std::vector<Copyset*> parked_copysets;
   std::vector<Copyset*> waiting_copysets;  // with writes that wait for room in the log
   uint64_t sessions_bytes = 0;
+  uint64_t orphaned_bytes = 0;  // held by requests whose session is gone
   uint64_t waiting_bytes = 0, waiting_requests = 0, ever_waited = 0;
   std::vector<Copyset*> waking;  // of wake_waiting()
   base::List<ControlProposal> control_proposals;
@@ -335,6 +337,8 @@ struct StoreServer::State final : replica::StateMachine, io::Listener {
   // session.cc
   bool open_session(wire::Connection* connection);
   void close_session(Session* session);
+  // A device that stalls keeps their buffers, and their clients dial again and send the same.
+  bool too_many_orphans() const { return orphaned_bytes > options.sessions_bytes_max; }
   void request_frame(Session& session, wire::Frame& frame);
   void dispatch(Request* request);
   void answer(Request* request, Code code);

@@ -71,6 +71,7 @@ void StoreServer::State::close_session(Session* session) {
   std::vector<Request*> mine;
   while (Request* request = session->requests.pop_front()) {
     request->session = nullptr;
+    orphaned_bytes += request->held_bytes;
     mine.push_back(request);
   }
   delete session;
@@ -108,6 +109,8 @@ Request* StoreServer::State::take_request() {
 void StoreServer::State::release(Request* request) {
   if (request->traced) trace->forget(request);
   request->unlink();
+  if (!request->session) orphaned_bytes -= request->held_bytes;
+  request->held_bytes = 0;
   request->session = nullptr;
   request->copyset = nullptr;
   request->buffer = {};
@@ -265,6 +268,7 @@ void StoreServer::State::limit(Session& session) {
 
 void StoreServer::State::no_longer_held(Request* request) {
   const uint64_t bytes = std::exchange(request->held_bytes, 0);
+  if (!request->session) orphaned_bytes -= bytes;
   if (!request->session || bytes == 0) return;
   request->session->held_bytes -= bytes;
   limit(*request->session);
@@ -293,6 +297,7 @@ void StoreServer::State::start_write(Request* request) {
     return wait_for_room(request);
   auto waiting = copyset.merging.find({body.volume, body.chunk});
   if (waiting != copyset.merging.end()) {
+    if (too_many_orphans()) return answer(request, Code::kBusy);
     waiting->second.push_back(request);
     return;
   }

@@ -1,4 +1,5 @@
-// A leader whose device neither answers nor fails. On simulated machines.
+// A leader whose device neither answers nor fails, and a store whose device has failed. On
+// simulated machines.
 #include "native/base/placement.h"
 #include "native/copyset/simulated_spine_test.h"
 
@@ -104,6 +105,21 @@ TEST_F(SilentDevice, WhereAllAreSlowNothingMoves) {
   const uint64_t before = sum(&ServerCounters::handed_over);
   for (int i = 0; i < 10; ++i) slowest(client::IoType::kWrite);
   EXPECT_EQ(sum(&ServerCounters::handed_over), before);
+}
+
+using FailedDevice = SimulatedSpine;
+
+// Orders come again and again until somebody answers; each would wait in memory.
+TEST_F(FailedDevice, AnOrderToFormIsRefusedAtOnce) {
+  disk_of(0).fail_until(UINT64_MAX, {.write_error_chance = 1});
+  replica::Genesis genesis;
+  genesis.group = base::copyset_id(kPool, 0);
+  genesis.config.members[genesis.config.count++].store = servers[0]->store_id();
+  run_until([&] { servers[0]->form(genesis, [](Code) {}); },
+            [&] { return !servers[0]->status(false).failure.empty(); });
+  const auto answer = std::make_shared<Code>(Code::kOk);
+  servers[0]->form(genesis, [answer](Code code) { *answer = code; });
+  EXPECT_EQ(*answer, Code::kShuttingDown);
 }
 
 }  // namespace

@@ -96,6 +96,8 @@ class SyncSource {
   void moving(Copyset& copyset, std::span<const Overlay::FrozenBlock> blocks);
   void peer_closed(const StoreId& peer);
   void forget(CopysetId copyset);
+  // R10: the replica is filled itself, and `moving` does not hear of what changes so.
+  void forget_fillings(CopysetId copyset);
   bool goes_on(CopysetId copyset) const;  // somebody is filled, and does not wait for space
   // Everybody who is filled gets the block with the next pass in any case: it changed in this one.
   bool is_filled_again(const Copyset& copyset, const ChunkKey& chunk, uint32_t block) const;
@@ -139,6 +141,7 @@ class SyncSource {
     chunkstore::PageId at;
     uint64_t blocks = 0;
   };
+  bool has_list(CopysetId copyset, const StoreId& peer) const;
   void list_some();
   bool list(Listing& listing, uint32_t& left);
   Code begin_listing(Listing& listing, Copyset& copyset);
@@ -198,6 +201,7 @@ class SyncTarget {
   void part_done(const chunkstore::PageId& page);
   void pump();
   void look_at_leader(uint64_t now);
+  bool hurries() const;
   bool ask_for_next(uint64_t now);
   void ask_for_blocks(uint64_t now);
   void write_next();
@@ -210,6 +214,7 @@ class SyncTarget {
   void wait_for_fences();
   void say_it_waits(const char* what);
   void after_checkpoint(std::function<void()> then);
+  bool doubts_its_pages() const;
   Index unchanged_since() const;
   bool take_turn();  // of those that may be filled at once
   void give_turn_back();

@@ -55,6 +55,7 @@ void SyncTarget::last_checkpoint(Code code) {
   copyset_.fences.clear();
   (void)copyset_.fences.merge(reader);
   copyset_.applied = std::max(copyset_.applied, index_);
+  copyset_.filled_at = index_;
   copyset_.holds = std::max(copyset_.holds, holds_);
   server_.replica->finish_sync(*copyset_.group, index_, term_, config_, config_index_);
   ++server_.counters.syncs_finished;

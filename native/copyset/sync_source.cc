@@ -38,6 +38,11 @@ void SyncSource::refuse(wire::Connection* connection, SyncKind kind, CopysetId c
   connection->send(wire::FrameType::kSyncReply, tag, wire::body_bytes(reply));
 }
 
+bool SyncSource::has_list(CopysetId copyset, const StoreId& peer) const {
+  const auto filling = fillings_.find({copyset, peer});
+  return filling != fillings_.end() && filling->second.listed;
+}
+
 void SyncSource::request(const StoreId& peer, wire::Connection* connection, wire::Frame& frame) {
   base::Reader reader(frame.body);
   const auto body = reader.get<SyncRequestBody>();
@@ -49,7 +54,7 @@ void SyncSource::request(const StoreId& peer, wire::Connection* connection, wire
   if (it == server_.copysets.end() || !it->second->group)
     return refuse(connection, kind, body.copyset, Code::kNoCopyset, frame.tag);
   const auto filling = fillings_.find({body.copyset, peer});
-  const bool listed = filling != fillings_.end() && filling->second.listed;
+  const bool listed = has_list(body.copyset, peer);
   switch (kind) {
     case SyncKind::kBegin:
       if (body.cursor == 0) {
@@ -181,8 +186,12 @@ bool SyncSource::list_next(Listing& listing, Copyset& copyset, Filling& filling)
     page.volume = stored->chunk.volume;
     page.chunk = stored->chunk.chunk;
     page.page = stored->page;
-    page.index = server_.store->page_index(*stored);
-    page.blocks |= server_.store->mapped_in_page(*stored);
+    // R10: an empty page says no more than none. A filling passes it by, whatever was written
+    // there and discarded since.
+    const uint64_t mapped = server_.store->mapped_in_page(*stored);
+    if (mapped != 0 || CURVE_MUTANT("r10_empty_page_has_an_index"))
+      page.index = server_.store->page_index(*stored);
+    page.blocks |= mapped;
     add_page(listing, page, filling);
     return true;
   }
@@ -326,7 +335,11 @@ void SyncSource::block_read(Request* request) {
   if (connection && !server_.stopping) {
     SyncReplyBody reply;
     reply.kind = static_cast<uint8_t>(SyncKind::kBlock);
-    if (request->code == Code::kBusy && !CURVE_MUTANT("liveness_bad_sector_stops_filling")) {
+    if (!has_list(request->body.copyset, request->peer) &&
+        !CURVE_MUTANT("r10_blocks_without_a_list")) {
+      // R10: this may be another replica than the one that made the list, with less, or none.
+      request->code = Code::kBusy;
+    } else if (request->code == Code::kBusy && !CURVE_MUTANT("liveness_bad_sector_stops_filling")) {
       reply.term = unreadable(*request);  // no peer had them in time
       request->code = Code::kOk;
     }
@@ -396,8 +409,12 @@ bool SyncSource::goes_on(CopysetId copyset) const {
   return false;
 }
 
-void SyncSource::forget(CopysetId copyset) {
+void SyncSource::forget_fillings(CopysetId copyset) {
   std::erase_if(fillings_, [&](const auto& item) { return item.first.first == copyset; });
+}
+
+void SyncSource::forget(CopysetId copyset) {
+  forget_fillings(copyset);
   std::erase_if(listings_, [&](const Listing& each) { return each.copyset == copyset; });
 }
 

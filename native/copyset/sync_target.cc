@@ -62,9 +62,18 @@ SyncTarget::~SyncTarget() {
   server_.sync_budget.give_back(uint64_t{requested_ - writes_} * kBlockBytes);
 }
 
-// A damaged replica may lack what it says it has applied (R3), but for what was filled in.
+// A damaged replica may lack what it says it has applied (R3). After a write-off its pages may be
+// complete through indexes of a log that is no more (decisions/0018).
+bool SyncTarget::doubts_its_pages() const {
+  const raft::Group& raft = copyset_.group->raft();
+  const bool written_off = copyset_.applied != 0 &&
+                           raft.term() >= raft.term_at(copyset_.applied) + raft::kTermsUnheardOf;
+  return raft.damaged() || (written_off && !CURVE_MUTANT("r10_pages_outlive_a_write_off"));
+}
+
+// What a pass of this attempt has filled in is not in doubt.
 Index SyncTarget::unchanged_since() const {
-  return std::max(passed_, copyset_.group->raft().damaged() ? 0 : copyset_.applied);
+  return std::max(passed_, doubts_its_pages() ? 0 : copyset_.applied);
 }
 
 bool SyncTarget::log_has_no_space() const {
@@ -78,6 +87,8 @@ void SyncTarget::start() {
   base::log(base::LogLevel::kInfo, "sync_started",
             {{"copyset", copyset_.id}, {"from", leader_.text()}, {"applied", copyset_.applied}});
   copyset_.group->raft().begin_sync(server_.loop.now_ns());
+  if (!CURVE_MUTANT("r10_filled_source_knows_changes"))
+    server_.sync_source->forget_fillings(copyset_.id);
   after_checkpoint([this] {
     server_.external->let_go_of(copyset_.id);  // R4: blocks are changed in place from here on
     phase_ = Phase::kBeginning;
@@ -334,7 +345,7 @@ void SyncTarget::plan_page(const SyncPage& page) {
   // Index 0 here: none, or one that an earlier attempt did not complete; it may have been lost
   // (R5), so that what this replica has applied says nothing of it. Index 0 there: the leader has
   // unmapped the whole page since, and lists it for what is in its overlay only.
-  const bool whole = passed_ != 0 || !copyset_.group->raft().damaged();
+  const bool whole = passed_ != 0 || !doubts_its_pages();
   const bool known = server_.store->page_index(id) != 0 && whole &&
                      (page.index != 0 || CURVE_MUTANT("r10_absent_page_is_unchanged"));
   constexpr uint64_t kAll = (uint64_t{1} << chunkstore::kBlocksPerPage) - 1;
@@ -370,10 +381,20 @@ void SyncTarget::pump() {
     end_pass();
 }
 
+// R10: a filling ends. When the last one did, the leader's log had gone round already, and at the
+// same pace it would again. A last pass is short, so it may go without the limits.
+bool SyncTarget::hurries() const {
+  const bool again = copyset_.filled_at != 0 && copyset_.filled_at == copyset_.applied;
+  return again &&
+         bytes_total_ - std::min(bytes_total_, bytes_done_) <=
+             server_.wal->capacity_bytes() / kLastPassShare &&
+         !CURVE_MUTANT("liveness_fill_is_always_late");
+}
+
 bool SyncTarget::ask_for_next(uint64_t now) {
   const uint64_t bytes_max = server_.options.sync_bytes_inflight_max;
   if (requested_ >= bytes_max / kBlockBytes ||
-      !server_.sync_budget.take(kBlockBytes, now, kTargetWindows * bytes_max))
+      !server_.sync_budget.take(kBlockBytes, now, kTargetWindows * bytes_max, hurries()))
     return false;
   ++requested_;
   asked_.insert(wanted_.front());

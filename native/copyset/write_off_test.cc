@@ -1,4 +1,6 @@
 // Copysets whose majority is gone for good (StoreServer::write_off). On simulated machines.
+#include <optional>
+
 #include "native/copyset/simulated_spine_test.h"
 
 namespace curve::copyset {
@@ -111,6 +113,47 @@ TEST_F(WriteOff, AMajorityThatWasThereAfterAllIsKnownToLead) {
   };
   for (int tries = 0; !all_are_led() && tries < 100; ++tries) wait(100 * kMillisecond);
   EXPECT_TRUE(all_are_led());
+}
+
+using LostHistory = SimulatedSpine;
+
+// Only the lost ones knew of it. Its configuration is committed, and further on in its log than the
+// one without it is in the new leader's.
+TEST_F(LostHistory, ALearnerOfItIsRemoved) {
+  const CopysetId id = base::copyset_id(kPool, 1);
+  form();
+  run_until([] {}, [&] { return leader_of(id) == 1; });
+  stop_server(0);
+  for (Epoch epoch = 1; epoch < 5; ++epoch) fence(5, epoch);
+  open_server(3);
+  introduce(3);
+  run_until(
+      [&] {
+        servers[3]->join({id}, [](auto) {});
+        servers[1]->change_members({id, MemberChange::kAddLearner, servers[3]->store_id(), 3},
+                                   [](auto) {});
+      },
+      [] { return true; });
+  wait(2 * kSecond);
+  ASSERT_EQ(servers[3]->replica().find(id)->raft().committed_config().count, 4);
+  const std::vector<StoreId> lost = {servers[1]->store_id(), servers[2]->store_id()};
+  for (int i : {1, 2}) stop_server(i);
+  open_server(0);
+  introduce(0);
+  for (int tries = 0; tries < 20; ++tries) {  // as the metaserver does
+    (void)servers[0]->write_off({id, WriteOffStep::kLead, lost});
+    wait(200 * kMillisecond);
+  }
+  ASSERT_EQ(leader_of(id), 0);
+  const raft::Group& raft = servers[0]->replica().find(id)->raft();
+  std::optional<bool> removed;
+  run_until(
+      [&] {
+        servers[3]->remove_replica(id, {raft.config_index(), raft.term()},
+                                   [&](bool ok) { removed = ok; });
+      },
+      [&] { return removed.has_value(); });
+  EXPECT_EQ(removed, true);
 }
 
 }  // namespace

@@ -21,6 +21,9 @@
 
 namespace curve::raft {
 
+// By how much a write-off raises the term.
+inline constexpr Term kTermsUnheardOf = 1 << 20;
+
 class Host;
 struct GroupCore;
 struct HostCore;

@@ -79,7 +79,8 @@ struct GroupCore {
 
   // Follower. Invariant: verified entries agree with the leader of this term; commit <= verified.
   Index verified = 0;
-  Index leader_commit = 0;   // highest that a leader told of; may be ahead of what has arrived here
+  Index leader_commit =
+      0;  // highest that the leader told of; may be ahead of what has arrived here
   bool acknowledge = false;  // an acknowledgement is due once this term is durable
   bool sync_offered = false;
   StoreId sync_from;
@@ -115,7 +116,6 @@ struct GroupCore {
   // To the preferred member, since somebody else led; or as if so many had, where that one has
   // handed over for long.
   static constexpr uint32_t kTransfersCounted = 5;
-  static constexpr Term kTermsUnheardOf = 1 << 20;
   uint32_t transfers_failed = 0;
   std::vector<StoreId> known_damaged;  // R3: survives from campaign to campaign
   // R3: of those, the ones known before the votes of this term were asked for: only then is each
@@ -153,6 +153,7 @@ struct GroupCore {
   void on_timer();
 
   // group_follower.cc
+  void forget_leader();
   void become_follower(Term term, const StoreId& leader);
   void follow(Peer* peer);
   void unfollow();
@@ -178,6 +179,7 @@ struct GroupCore {
   }
   bool electable() const;
   uint64_t campaign_after_ns() const;
+  uint64_t patience() const;
   void schedule_election(bool hasten = false);
   void on_election_timer();
   void reset_votes();
@@ -233,6 +235,7 @@ struct GroupCore {
   uint32_t append_room(const Follower& follower) const;
   Index emit_append(Follower& follower, Index last_max, uint32_t bytes_max,
                     uint32_t* bytes = nullptr);
+  bool reaches(const Follower& follower, Index next) const;
   void offer_sync(Follower& follower);
   void on_append_reply(const Message& message);
   void on_damage_reported(Follower& follower, const Message& message);

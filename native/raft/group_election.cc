@@ -38,6 +38,9 @@ uint64_t GroupCore::campaign_after_ns() const {
   return std::max({host.vote_after_ns, promise_end_ns(host.self), abstain_until_ns});
 }
 
+// What the times of an election are multiplied by: the more have failed, the more.
+uint64_t GroupCore::patience() const { return 1ull << std::min<uint32_t>(failed_campaigns / 2, 3); }
+
 void GroupCore::schedule_election(bool hasten) {
   if (!electable()) {
     election_at_ns = kNever;
@@ -52,9 +55,8 @@ void GroupCore::schedule_election(bool hasten) {
     low = options.election_min_ns / 2;
     high = (low + high) / 2;
   }
-  const uint64_t factor = 1ull << std::min<uint32_t>(failed_campaigns / 2, 3);
   election_at_ns =
-      std::max(host.now_ns, campaign_after_ns()) + host.random_between(low, high * factor);
+      std::max(host.now_ns, campaign_after_ns()) + host.random_between(low, high * patience());
   arm();
 }
 
@@ -145,9 +147,8 @@ void GroupCore::become_pre_candidate() {
   transferred = false;
   reset_votes();
   record_vote(host.self, own_answer());
-  const uint64_t factor = 1ull << std::min<uint32_t>(failed_campaigns / 2, 3);
   election_at_ns = host.now_ns + host.random_between(host.options.election_min_ns,
-                                                     host.options.election_max_ns * factor);
+                                                     host.options.election_max_ns * patience());
   arm();
   mark_ready();
   request_votes();
@@ -159,10 +160,8 @@ void GroupCore::become_candidate(bool transfer) {
   unfollow();
   ++host.elections;
   role = Role::kCandidate;
-  leader = {};
+  forget_leader();
   transferred = transfer;
-  verified = commit;
-  acknowledge = false;
   // Those that are written off may have led in terms of which nobody left has heard, but clients
   // have, and they follow nobody back to an earlier one (R13).
   const bool unheard = !written_off.empty() && !CURVE_MUTANT("liveness_write_off_goes_back");
@@ -171,8 +170,10 @@ void GroupCore::become_candidate(bool transfer) {
   reset_votes();
   known_before_votes = known_damaged;
   self_vote_persist = last_dirty_persist();
-  election_at_ns = host.now_ns + host.options.election_max_ns +
-                   host.random_between(host.options.election_min_ns, host.options.election_max_ns);
+  // A vote comes when it is durable, which may take long.
+  election_at_ns =
+      host.now_ns + host.options.election_max_ns * patience() +
+      host.random_between(host.options.election_min_ns, host.options.election_max_ns * patience());
   arm();
   request_votes();
 }

@@ -6,6 +6,15 @@
 
 namespace curve::raft {
 
+// What a leader said ends with its term. R3: after a write-off, or an election by all, the log may
+// go on from less than it had committed.
+void GroupCore::forget_leader() {
+  leader = {};
+  verified = commit;
+  if (!CURVE_MUTANT("r3_commit_outlives_its_leader")) leader_commit = commit;
+  acknowledge = false;
+}
+
 // From any role. Same term without a leader: it looks for one; a higher term voids the vote.
 void GroupCore::become_follower(Term term, const StoreId& new_leader) {
   if (term < hard.term) broken_invariant(id, "follower of an older term", term, hard.term);
@@ -13,9 +22,7 @@ void GroupCore::become_follower(Term term, const StoreId& new_leader) {
   if (led) stop_leading();
   if (led || term > hard.term) {
     unfollow();
-    leader = {};
-    verified = commit;
-    acknowledge = false;
+    forget_leader();
   }
   if (term > hard.term) {
     set_hard({term, {}});

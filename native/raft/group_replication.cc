@@ -32,9 +32,22 @@ uint32_t GroupCore::append_room(const Follower& f) const {
   return open ? options.append_bytes_max : 0;
 }
 
+// Whether the log from `next` on may be sent to it. R1: an empty learner is not sent configurations
+// from before it was added. They may name an earlier replica of its store as a voter, and it would
+// stand and vote as that one, without what that had acknowledged.
+bool GroupCore::reaches(const Follower& f, Index next) const {
+  if (next < log.first()) return false;
+  if (next != 1 || f.role != MemberRole::kLearner || CURVE_MUTANT("r1_learner_gets_old_members"))
+    return true;
+  for (Index i = 1; i < configs.current_index(); ++i) {
+    if (log.at(i).type == EntryType::kConfig) return false;
+  }
+  return true;
+}
+
 void GroupCore::send_to(Follower& f) {
   if (!f.peer->up || f.peer->silent || f.flow == Flow::kSync) return;
-  if (f.next < log.first()) return offer_sync(f);
+  if (!reaches(f, f.next)) return offer_sync(f);
   if (f.flow == Flow::kProbe) {
     if (f.probe_sent) return;
     emit_append(f, log.last(), kProbeBytesMax);
@@ -84,7 +97,7 @@ void GroupCore::offer_sync(Follower& f) {
   Message message = message_to(f.peer->id, MessageType::kSyncOffer);
   message.index = applied;
   message.log_term = log.term_at(applied);
-  message.first = log.first();
+  message.first = log.first() + !reaches(f, log.first());
   message.last = f.role == MemberRole::kVoter ? f.match : 0;
   message.commit = commit;
   emit(message);
@@ -130,7 +143,7 @@ void GroupCore::on_append_reply(const Message& message) {
     f->next = std::max(f->next, f->match + 1);
     f->moved = true;
   }
-  const bool reports_in = f->flow == Flow::kSync && message.last + 1 >= log.first();
+  const bool reports_in = f->flow == Flow::kSync && reaches(*f, message.last + 1);
   if (f->flow == Flow::kProbe || reports_in) f->become_replicate(message.last + 1);
   if (f->match > commit && !f->damaged) maybe_commit();
   if (role != Role::kLeader) return;

@@ -54,6 +54,7 @@ void Replica::begin_group(CopysetId id, const GroupBlob& blob, Code else_code,
 
 void Replica::form_group(const Genesis& genesis, std::function<void(Code)> done) {
   if (find(genesis.group)) return done(Code::kOk);
+  if (stopped_) return done(Code::kShuttingDown);
   if (removed_.contains(genesis.group) && !CURVE_MUTANT("r1_form_where_removed"))
     return done(Code::kExists);
   GroupBlob blob;

@@ -154,6 +154,9 @@ void Replica::recover_group(CopysetId id, Recovering& found, const wal::Recovery
   init.config = found.blob.config;
   init.config_index = found.blob.config_index;
   init.hard = {found.log->term, found.log->vote};
+  // R10: it was filled by a leader of a term that it had not heard of, and gave no vote in.
+  if (found.blob.applied_term > init.hard.term && !CURVE_MUTANT("r10_filled_beyond_its_term"))
+    init.hard = {found.blob.applied_term, {}};
   init.applied = found.blob.applied;
   init.base_index = assembled.entries.empty() ? found.blob.applied : assembled.before;
   init.base_term = assembled.entries.empty() ? found.blob.applied_term : assembled.before_term;

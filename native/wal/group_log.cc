@@ -16,6 +16,8 @@ void GroupLog::add(const RecoveredRecord& record) {
       settle();
       void_from(entries_.lower_bound(record.index));
       healed_through = std::min(healed_through, record.index);
+      // R3: a single voter goes on behind damage, with other entries than it had committed.
+      if (record.index != 0) commit_ = std::min(commit_, record.index - 1);
       put(record);
       return;
     case RecordType::kEntryCopy:
@@ -27,6 +29,7 @@ void GroupLog::add(const RecoveredRecord& record) {
       if (record.entry_type == kCutTorn) {
         checkpoint_commit_ = std::min(checkpoint_commit_, record.index);
         commit_ = std::min(commit_, record.index);
+        known_commit_ = std::min(known_commit_, record.index);
         if (kept_) kept_->commit = std::min(kept_->commit, record.index);
       }
       return;
@@ -50,6 +53,7 @@ void GroupLog::add(const RecoveredRecord& record) {
     case RecordType::kCommit:
       settle();
       commit_ = std::max(commit_, record.index);
+      known_commit_ = std::max(known_commit_, record.index);
       return;
     case RecordType::kGroup:
     case RecordType::kRemoved:
@@ -121,7 +125,7 @@ void GroupLog::go_on_with_kept() {
       ++it;
     }
   }
-  commit_ = kept.commit;
+  commit_ = known_commit_ = kept.commit;
 }
 
 // The same entry may have been copied: the copy outlives the segment of the original (R7). What is
@@ -186,7 +190,7 @@ GroupLog::Assembled GroupLog::assemble(bool damaged) {
   counts_ = kept_ && gap_;  // what is lost behind it may have relied on it
   if (kept_ && (lost_ || !has_more())) go_on_with_kept();
   const bool known = !damaged || CURVE_MUTANT("r3_checkpoint_commits_what_is_left");
-  out.commit = std::max(base_, known ? commit() : commit_);
+  out.commit = std::max({base_, commit_, known ? checkpoint_commit_ : 0});
   if (kept_) {
     // Whoever leads will say whether what was gone on with counts, or what is here. Until then none
     // is committed that was not then, and none is retained for others.

@@ -71,7 +71,7 @@ class GroupLog {
   // with kKeptCounts?
   bool in_doubt() const { return kept_.has_value(); }
   bool counts() const { return counts_; }
-  Index commit() const { return std::max(checkpoint_commit_, commit_); }  // that was known
+  Index commit() const { return std::max(checkpoint_commit_, known_commit_); }  // that was known
   Term term = 0;
   StoreId vote;
   uint64_t healed_place = 0;  // of the last kHealed; 0: none
@@ -119,7 +119,8 @@ class GroupLog {
   Index base_;
   Term base_term_;
   Index checkpoint_commit_;
-  Index commit_ = 0;  // by a record: of the entries that are here
+  Index commit_ = 0;        // by a record: of the entries that are here
+  Index known_commit_ = 0;  // and of those that damage has taken (R3: who lacks them is damaged)
   Entries entries_;
   std::map<std::pair<Index, Term>, LoggedEntry> voided_;  // > base
   std::optional<Kept> kept_;

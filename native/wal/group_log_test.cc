@@ -78,6 +78,13 @@ struct Script {
 TEST(GroupLog, EntriesInOrder) {
   EXPECT_EQ(Script().entry(1, 1).entry(2, 1).entry(3, 2).shown(), "0@0: 1@1 2@1 3@2");
 }
+TEST(GroupLog, ACommitDoesNotOutliveTheEntriesThatItWasOf) {
+  Script s;
+  s.entry(1, 1).entry(3, 1).commit(3).entry(2, 2).entry(3, 2);
+  EXPECT_EQ(s.committed(), 1u);
+  EXPECT_EQ(s.committed(false), 1u);
+  EXPECT_EQ(s.log.commit(), 3u);
+}
 // R5: what blocks hold is the log's only until the checkpoint.
 TEST(GroupLog, AnExternalEntryInTheCheckpointIsNotRetained) {
   EXPECT_EQ(Script(3, 1).entry(1, 1).external(2, 1).entry(3, 1).entry(4, 1).shown(),
