@@ -97,28 +97,6 @@ def test_in_the_foreground_a_killed_chunkserver_is_told(own: RunningCluster) -> 
     own.curve("up")
 
 
-def test_removing_a_store_leaves_the_new_one_at_its_address(own: RunningCluster) -> None:
-    """docs/operations.md, "Replacing a disk"."""
-
-    def stores() -> dict[str, str]:
-        return {c["store_id"]: c["name"] for c in own.curve("chunkserver", "list")["chunkservers"]}
-
-    old = next(store_id for store_id, name in stores().items() if name == "chunkserver-1")
-    kill(own, "chunkserver-1")
-    shutil.rmtree(own.directory / "data" / "chunkserver-1")
-    config = ClusterDirectory(own.directory).config_file("chunkserver-1")
-    with subprocess.Popen(["curve-chunkserver", "--config", config, "--format"]) as new:
-        try:
-            wait_for(lambda: len(stores()) == 4)
-        finally:
-            new.terminate()
-    assert own.curve("up")["started"] == ["chunkserver-1"]
-    pid = own.pids()["chunkserver-1"]
-    wait_for(lambda: own.run("chunkserver", "remove", old, "--lost").returncode == 0)
-    assert own.pids()["chunkserver-1"] == pid
-    wait_for(lambda: json.loads(own.run("status").stdout)["copysets_degraded"] == 0)
-
-
 def test_a_chunkserver_whose_disk_is_lost_is_replaced(own: RunningCluster) -> None:
     kill(own, "chunkserver-2")
     shutil.rmtree(own.directory / "data" / "chunkserver-2")
@@ -136,6 +114,33 @@ def test_a_chunkserver_whose_disk_is_lost_is_replaced(own: RunningCluster) -> No
     sizes = [c["capacity_bytes"] for c in own.curve("chunkserver", "list")["chunkservers"]]
     assert len(sizes) == 4
     assert len(set(sizes) - {0}) == 1  # the new store is as large as the others
+
+
+def test_removing_a_store_leaves_the_new_one_at_its_address(own: RunningCluster) -> None:
+    """docs/operations.md, "Replacing a disk"."""
+
+    def stores() -> dict[str, str]:
+        return {c["store_id"]: c["name"] for c in own.curve("chunkserver", "list")["chunkservers"]}
+
+    def is_whole() -> bool:
+        return bool(json.loads(own.run("status").stdout)["copysets_degraded"] == 0)
+
+    wait_for(is_whole)  # after the loss of the test before: a second one would be a majority
+    before = stores()
+    old = next(store_id for store_id, name in before.items() if name == "chunkserver-1")
+    kill(own, "chunkserver-1")
+    shutil.rmtree(own.directory / "data" / "chunkserver-1")
+    config = ClusterDirectory(own.directory).config_file("chunkserver-1")
+    with subprocess.Popen(["curve-chunkserver", "--config", config, "--format"]) as new:
+        try:
+            wait_for(lambda: len(stores()) > len(before))
+        finally:
+            new.terminate()
+    assert own.curve("up")["started"] == ["chunkserver-1"]
+    pid = own.pids()["chunkserver-1"]
+    wait_for(lambda: own.run("chunkserver", "remove", old, "--lost").returncode == 0)
+    assert own.pids()["chunkserver-1"] == pid
+    wait_for(is_whole)
 
 
 def test_down_deletes_nothing_that_is_not_the_clusters(tmp_path: Path) -> None:
