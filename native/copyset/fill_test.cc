@@ -420,6 +420,11 @@ struct FillOfLearner : FillByTwo {
     join(kLearner);
     change(MemberChange::kAddLearner, kLearner);
   }
+  void begin_slow_fill() {
+    servers[kLearner]->set_limits({kBlockBytes, 0});  // a block a second
+    add_learner();
+    run_until([] {}, [&] { return status_of(kLearner).sync_bytes_done > 0; });
+  }
   void wait_filled(uint64_t times) {
     run_until([] {}, [&] { return counters(kLearner).syncs_finished >= times && in_step(); });
   }
@@ -489,9 +494,7 @@ struct FillOfLearnerInPieces : FillOfLearner {
 
 // It hears nobody else, and goes on asking a store whose replica is a new and empty one by now.
 TEST_F(FillOfLearnerInPieces, ByAStoreThatHasLeftAndJoinedAgain) {
-  servers[kLearner]->set_limits({kBlockBytes, 0});  // a block a second
-  add_learner();
-  run_until([] {}, [&] { return status_of(kLearner).sync_bytes_done > 0; });
+  begin_slow_fill();
   for (int other : {0, 1}) cut(kLearner, other);
   const int first = std::exchange(leader, 0);
   ASSERT_EQ(servers[first]->transfer(copyset, servers[leader]->store_id()), Code::kOk);
@@ -512,9 +515,7 @@ TEST_F(FillOfLearnerInPieces, ByAStoreThatHasLeftAndJoinedAgain) {
 
 // It is no member any more, so that nobody tells it the term in which its filling ends.
 TEST_F(FillOfLearner, ThatWasRemovedMeanwhileLeavesAStoreThatStarts) {
-  servers[kLearner]->set_limits({kBlockBytes, 0});  // a block a second
-  add_learner();
-  run_until([] {}, [&] { return status_of(kLearner).sync_bytes_done > 0; });
+  begin_slow_fill();
   change(MemberChange::kRemove, kLearner);
   ASSERT_EQ(servers[leader]->transfer(copyset, servers[0]->store_id()), Code::kOk);
   wait(100 * kMillisecond);
@@ -533,9 +534,7 @@ TEST_F(FillOfLearner, ThatWasRemovedMeanwhileLeavesAStoreThatStarts) {
 // Little changes, and again and again, while others send the log round in less time than the limit
 // gives for that little.
 TEST_F(FillOfLearner, ThatCameTooLateForTheLogIsNotLimitedTheNextTime) {
-  servers[kLearner]->set_limits({kBlockBytes, 0});  // a block a second
-  add_learner();
-  run_until([] {}, [&] { return status_of(kLearner).sync_bytes_done > 0; });
+  begin_slow_fill();
   auto part = pattern(kBlockBytes - kSectorBytes, 6);
   for (uint64_t left = wal_bytes / part.size(); left > 0; --left) {
     const uint64_t at = chunk * uint64_t{kChunkBytes} + offset + left * kBlockBytes % data.size();
