@@ -232,6 +232,7 @@ class SyncTarget {
   uint64_t pass_blocks_ = 0;  // asked for in this pass
   uint32_t passes_ = 0;       // that have ended
   Term term_ = 0;
+  Term begun_in_ = 0;  // the term of this replica when it heard of S
   raft::Config config_;
   Index config_index_ = 0;
   std::vector<std::byte> head_;  // of what kBegin answers: as much as came

@@ -23,6 +23,8 @@ constexpr uint64_t kFencesAgainNs = 20'000'000'000;
 void SyncTarget::finish() {
   const uint64_t now = server_.loop.now_ns();
   if (now < ask_after_ns_) return;  // with a later pump()
+  // R10: it has voted in a write-off meanwhile, for a log that may end before S.
+  if (copyset_.group->raft().term() >= begun_in_ + raft::kTermsUnheardOf) return lost();
   const bool fences_fit =
       server_.filled_fences_fit(copyset_) || CURVE_MUTANT("liveness_filled_fences_do_not_fit");
   if (!fences_fit) return wait_for_fences();
@@ -48,6 +50,7 @@ void SyncTarget::finish() {
 void SyncTarget::last_checkpoint(Code code) {
   if (code == Code::kNoSpace) {
     if (!CURVE_MUTANT("liveness_filled_fences_do_not_fit")) phase_ = Phase::kListing;
+    copyset_.group->raft().prepare_finish_sync(0, 0);
     return wait_for_fences();
   }
   if (code != Code::kOk) return;

@@ -13,6 +13,7 @@
 #include "native/copyset/external.h"
 #include "native/copyset/repair.h"
 #include "native/copyset/sync.h"
+#include "native/raft/config.h"
 #include "native/wire/codec.h"
 
 namespace curve::copyset {
@@ -66,8 +67,9 @@ SyncTarget::~SyncTarget() {
 // complete through indexes of a log that is no more (decisions/0018).
 bool SyncTarget::doubts_its_pages() const {
   const raft::Group& raft = copyset_.group->raft();
-  const bool written_off = copyset_.applied != 0 &&
-                           raft.term() >= raft.term_at(copyset_.applied) + raft::kTermsUnheardOf;
+  const bool is_new = copyset_.applied == 0 && !raft::is_voter(raft.config(), server_.identity.id);
+  const bool written_off =
+      !is_new && raft.term() >= raft.term_at(copyset_.applied) + raft::kTermsUnheardOf;
   return raft.damaged() || (written_off && !CURVE_MUTANT("r10_pages_outlive_a_write_off"));
 }
 
@@ -238,6 +240,7 @@ bool SyncTarget::on_begin(const SyncReplyBody& reply, std::span<const std::byte>
   bytes_total_ = bytes_done_ + bytes_total;
   index_ = reply.index;
   term_ = reply.term;
+  begun_in_ = copyset_.group->raft().term();
   config_ = *config;
   fences_.assign(fences.begin(), fences.end());
   fence_bytes_ = std::max<uint64_t>(check.bytes_to_come(), fences.size());

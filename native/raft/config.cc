@@ -123,6 +123,13 @@ bool ConfigHistory::may_vote(const StoreId& store) const {
   return false;
 }
 
+bool ConfigHistory::are_only_voters(const StoreId& one, const StoreId& other) const {
+  return std::ranges::all_of(steps_, [&](const Step& step) {
+    return voters_in(step.config) == 2 && is_voter(step.config, one) &&
+           is_voter(step.config, other);
+  });
+}
+
 std::vector<std::byte> encode_config(const Config& config) {
   std::vector<std::byte> out;
   base::Writer writer(out);

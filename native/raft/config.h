@@ -40,6 +40,8 @@ class ConfigHistory {
   void settle(Index commit);
   // In the configuration in force, or in one before it that may yet come back.
   bool may_vote(const StoreId& store) const;
+  // These two vote in all of them, and nobody else does.
+  bool are_only_voters(const StoreId& one, const StoreId& other) const;
   const Config& current() const { return steps_.back().config; }
   Index current_index() const { return steps_.back().index; }
   const Config& oldest() const { return steps_.front().config; }  // the committed one

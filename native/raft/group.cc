@@ -414,6 +414,7 @@ void Group::begin_sync(uint64_t now_ns) {
   core_->host.advance(now_ns);
   core_->begin_sync();
 }
+void Group::prepare_finish_sync(Index index, Term term) { core_->sync_end = {term, index}; }
 void Group::finish_sync(Index index, Term term, const Config& config, Index config_index,
                         uint64_t now_ns) {
   core_->host.advance(now_ns);

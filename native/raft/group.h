@@ -21,7 +21,8 @@
 
 namespace curve::raft {
 
-// By how much a write-off raises the term.
+// By how much a write-off, or an election by all (R3), raises the term: what was committed before
+// it may be lost.
 inline constexpr Term kTermsUnheardOf = 1 << 20;
 
 class Host;
@@ -176,6 +177,9 @@ class Group {
   // were acknowledged): the log afterwards is (index, last_index()], and the owner keeps those
   // entries durable.
   void begin_sync(uint64_t now_ns);
+  // The owner begins to make the end durable, and cannot take that back: from now on the replica
+  // votes as if its log reached this entry. Zeros: it has failed.
+  void prepare_finish_sync(Index index, Term term);
   void finish_sync(Index index, Term term, const Config& config, Index config_index,
                    uint64_t now_ns);
 

@@ -61,6 +61,7 @@ struct GroupCore {
   bool damage_found = false, damage_cleared = false;  // since the last Ready
   uint64_t damage_persist = 0;  // makes it durable that there is damage; 0: it is
   bool syncing = false;
+  std::pair<Term, Index> sync_end;  // the entry at which it is about to end; else zeros
 
   Index commit = 0;  // Invariant: never falls; commit <= last
   Index commit_reported = 0;
@@ -187,10 +188,12 @@ struct GroupCore {
   void record_vote(const StoreId& voter, Answer answer);
   ElectionOutcome count_votes() const;
   void become_pre_candidate();
-  void become_candidate(bool transfer);
+  void become_candidate(bool transfer, bool by_all = false);
   void request_votes();
   Message vote_request(const StoreId& to) const;
   void on_vote_outcome();
+  bool has_enough(const Message& candidate) const;
+  bool won_by_all() const;
   void on_pre_vote(const Message& message);
   void on_vote(const Message& message);
   void on_vote_reply(const Message& message);

@@ -116,6 +116,14 @@ ElectionOutcome GroupCore::count_votes() const {
   return election_outcome({answers.data(), votes_count});
 }
 
+// R3: it took the votes of damaged members.
+bool GroupCore::won_by_all() const {
+  const auto whole =
+      std::count_if(votes.begin(), votes.begin() + votes_count,
+                    [](const Vote& vote) { return vote.answer == Answer::kGranted; });
+  return static_cast<size_t>(whole) < quorum_of(votes_count);
+}
+
 Message GroupCore::vote_request(const StoreId& to) const {
   const bool pre = role == Role::kPreCandidate;
   Message message = message_to(to, pre ? MessageType::kPreVote : MessageType::kVote);
@@ -155,7 +163,7 @@ void GroupCore::become_pre_candidate() {
   on_vote_outcome();
 }
 
-void GroupCore::become_candidate(bool transfer) {
+void GroupCore::become_candidate(bool transfer, bool by_all) {
   if (role == Role::kLeader) stop_leading();
   unfollow();
   ++host.elections;
@@ -165,7 +173,7 @@ void GroupCore::become_candidate(bool transfer) {
   // Those that are written off may have led in terms of which nobody left has heard, but clients
   // have, and they follow nobody back to an earlier one (R13).
   const bool unheard = !written_off.empty() && !CURVE_MUTANT("liveness_write_off_goes_back");
-  const Term more = unheard ? kTermsUnheardOf : 1;
+  const Term more = unheard || by_all ? kTermsUnheardOf : 1;
   set_hard({hard.term + more, host.self});
   reset_votes();
   known_before_votes = known_damaged;
@@ -186,9 +194,13 @@ void GroupCore::on_vote_outcome() {
       ++failed_campaigns;
       return become_follower(hard.term, {});
     case ElectionOutcome::kWon:
-      if (role == Role::kPreCandidate) return become_candidate(false);
-      return become_leader();
+      break;
   }
+  // R10: who is being filled is to see by the term that its pages may be ahead of the log.
+  const bool unnoticed = won_by_all() && hard.term < log.last_term() + kTermsUnheardOf &&
+                         !CURVE_MUTANT("r10_election_by_all_goes_unnoticed");
+  if (role == Role::kPreCandidate || unnoticed) return become_candidate(transferred, unnoticed);
+  become_leader();
 }
 
 void GroupCore::reply_vote(const Message& message, bool granted) {
@@ -205,6 +217,20 @@ void GroupCore::reply_vote(const Message& message, bool granted) {
   }
 }
 
+// Whether the log of a candidate has all that may be committed of what this replica has.
+bool GroupCore::has_enough(const Message& candidate) const {
+  // R10: after a write-off the filling would end with entries that the new leader has not.
+  if (std::pair(candidate.log_term, candidate.index) < sync_end &&
+      !CURVE_MUTANT("r10_votes_while_it_ends"))
+    return false;
+  if (log.not_better_than(candidate.index, candidate.log_term)) return true;
+  // R10: one that has lost pages cannot lead, however good its log is. Of two voters the other one
+  // has all that is committed, and nobody else could be elected.
+  return syncing && !candidate.damaged && candidate.index >= commit &&
+         configs.are_only_voters(host.self, candidate.peer) &&
+         !CURVE_MUTANT("liveness_two_voters_wait_for_each_other");
+}
+
 // Would this replica vote for the sender? Changes nothing.
 void GroupCore::on_pre_vote(const Message& message) {
   const bool has_leader =
@@ -212,8 +238,7 @@ void GroupCore::on_pre_vote(const Message& message) {
       (contact_until_ns > host.now_ns && leader != message.peer && role == Role::kFollower);
   const bool granted = configured() && host.now_ns >= host.vote_after_ns &&
                        message.term > hard.term && !has_leader &&
-                       !promised_to_other(message.peer) &&
-                       log.not_better_than(message.index, message.log_term);
+                       !promised_to_other(message.peer) && has_enough(message);
   reply_vote(message, granted);
 }
 
@@ -226,7 +251,7 @@ void GroupCore::on_vote(const Message& message) {
   if (message.term > hard.term) become_follower(message.term, {});
   const bool free = (hard.vote.is_none() && leader.is_none()) || hard.vote == message.peer ||
                     CURVE_MUTANT("r2_vote_twice");
-  const bool granted = free && log.not_better_than(message.index, message.log_term);
+  const bool granted = free && has_enough(message);
   if (granted && hard.vote != message.peer) {
     set_hard({hard.term, message.peer});
     role = Role::kFollower;

@@ -48,11 +48,8 @@ void GroupCore::become_leader() {
     f.elected_without = has(late ? known_damaged : known_before_votes, f.peer->id) && !counted;
   }
   append_slot({hard.term, 0, 0, EntryType::kNoop});
-  const auto whole =
-      std::count_if(votes.begin(), votes.begin() + votes_count,
-                    [](const Vote& vote) { return vote.answer == Answer::kGranted; });
-  const bool by_all = static_cast<size_t>(whole) < quorum_of(votes_count);
-  if (!written_off.empty() || (by_all && !CURVE_MUTANT("r3_learners_know_more"))) leave_lost();
+  if (!written_off.empty() || (won_by_all() && !CURVE_MUTANT("r3_learners_know_more")))
+    leave_lost();
   leader_timers();
 }
 

@@ -74,6 +74,7 @@ void GroupCore::finish_sync(Index index, Term term, const Config& config_then, I
   if (!keeps || config_index >= configs.current_index()) configs.reset(config_index, config_then);
   syncing = sync_offered = false;
   sync_from = {};
+  sync_end = {};
   use_config();
   if (term > hard.term) set_hard({term, {}});
   acknowledge = true;

@@ -136,6 +136,9 @@ std::string Scenario::command(const std::string& line) {
     group(node(word(1)))->begin_sync(now_);
     node(word(1)).disk.syncing = true;
     pump_all();
+  } else if (verb == "prepare-finish-sync") {
+    const Group& source = *group(node(word(2)));
+    group(node(word(1)))->prepare_finish_sync(source.applied(), source.term_at(source.applied()));
   } else if (verb == "finish-sync") {
     finish_sync(words);
   } else if (verb == "message") {

@@ -228,6 +228,7 @@ void Replica::void_log(ReplicaGroup& group) {
 
 void Replica::prepare_finish_sync(ReplicaGroup& group, Index index, Term term,
                                   std::function<void(Code)> done) {
+  group.raft().prepare_finish_sync(index, term);
   if (has_entry(group, index, term) || group.raft().last_index() <= index) return done(Code::kOk);
   Batch& batch = open_batch(0);
   batch.add(&group, group.id(), wal::RecordType::kTruncate).index = index;
