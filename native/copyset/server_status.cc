@@ -1,5 +1,6 @@
 // What a store tells of itself: status, space per volume; for tests, whether its counts agree and
 // what every sector holds. Changes nothing. One loop thread.
+#include <bit>
 #include <set>
 
 #include "native/copyset/background.h"
@@ -95,28 +96,33 @@ Outcome StoreServer::check() const {
   return state_->store->check();
 }
 
+uint64_t StoreServer::syncs_started() const { return state_->counters.syncs_started; }
+
 void StoreServer::visit_sectors(
     CopysetId id, const std::function<void(const ChunkKey&, uint32_t, SectorView)>& visit) const {
   auto it = state_->copysets.find(id);
   if (it == state_->copysets.end()) return;
   const Copyset& copyset = *it->second;
-  std::set<ChunkKey> chunks;
+  std::set<std::pair<ChunkKey, uint32_t>> blocks;
   chunkstore::PageId at{id, {0, 0}, 255};
   while (auto next = state_->store->next_page(id, at)) {
     at = *next;
-    chunks.insert(at.chunk);
+    for (uint64_t mapped = state_->store->mapped_in_page(at); mapped != 0; mapped &= mapped - 1)
+      blocks.emplace(at.chunk, at.page * chunkstore::kBlocksPerPage +
+                                   static_cast<uint32_t>(std::countr_zero(mapped)));
   }
-  copyset.overlay.visit_blocks([&](const ChunkKey& chunk, uint32_t) { chunks.insert(chunk); });
-  for (const ChunkKey& chunk : chunks) {
-    for (uint32_t sector = 0; sector < kSectorsPerChunk; ++sector) {
+  copyset.overlay.visit_blocks(
+      [&](const ChunkKey& chunk, uint32_t block) { blocks.emplace(chunk, block); });
+  for (const auto& [chunk, number] : blocks) {
+    const auto block = state_->store->block_state(id, chunk, static_cast<uint16_t>(number));
+    for (uint32_t sector = number * kSectorsPerBlock; sector < (number + 1) * kSectorsPerBlock;
+         ++sector) {
       const OverlaySector found = copyset.overlay.find(chunk, sector);
       SectorView view;
       if (found.present) {
         view.written = !found.zero;
         view.crc = found.crc;
       } else {
-        const auto block =
-            state_->store->block_state(id, chunk, static_cast<uint16_t>(sector / kSectorsPerBlock));
         view.written = block.physical && (block.written >> (sector % kSectorsPerBlock) & 1);
         view.crc = view.written ? block.crc[sector % kSectorsPerBlock] : 0;
         if (view.written)

@@ -309,6 +309,7 @@ class StoreServer {
   void trace(const TraceRequest& request, std::function<void(TraceReport)> done);
   void cancel(uint64_t ticket);  // a check or a trace: it is done soon, a check as kCancelled
   ServerStatus status(bool with_copysets) const;
+  uint64_t syncs_started() const;  // of its counters, without the cost of all the rest
   uint64_t mapped_blocks(
       VolumeId volume) const;  // physical space of a volume on this store, in blocks
   replica::Replica& replica();

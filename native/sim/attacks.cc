@@ -164,6 +164,35 @@ void Nemesis::attack_by_starving(uint32_t leader, const std::vector<uint32_t>& f
   });
 }
 
+// Fillings are short: it lies in wait for one.
+void Nemesis::await_filling(uint64_t until_ns) {
+  if (!running_ || world_.now_ns() >= until_ns) return;
+  const auto filling = targets_.filling();
+  if (!filling)
+    return world_.after(2 * kMillisecond, [this, until_ns] { await_filling(until_ns); });
+  attack_by_parting(filling->first, filling->second);
+}
+
+// One that is being filled hears nobody but its leader, whose place others take. That one falls
+// behind, too, is filled and leads again, or is moved away, with what it knew of the follower
+// (R10).
+void Nemesis::attack_by_parting(uint32_t leader, uint32_t follower) {
+  ++verdict_.counts["partings"];
+  const bool together = random_.chance(0.6);
+  tell("attack: " + name(follower) + " hears nobody but " + name(leader) +
+       (together ? ", and they fall behind together" : ", which hands over"));
+  const uint64_t away = 2 * targets_.lease_ns + random_.below(500 * kMillisecond);
+  const uint64_t back = random_.between(500, 2000) * kMillisecond;
+  for (uint32_t other : targets_.stores) {
+    if (other == leader || other == follower) continue;
+    if (together) cut_pair(leader, other, away);
+    cut_pair(follower, other, away + back);
+  }
+  if (!together) return targets_.transfer(leader, random_.next());
+  for (uint64_t at = away; at < away + back; at += 30 * kMillisecond)
+    world_.after(at, [this, leader] { targets_.transfer_to(leader); });
+}
+
 // A follower loses part of what only it and its leader have; the leader is cut off, and the third,
 // which has heard nothing for a while, wants its vote (R3). The disk is the one that may rot.
 bool Nemesis::attack_by_damage(uint32_t leader, const std::vector<uint32_t>& followers) {
@@ -191,6 +220,10 @@ bool Nemesis::attack_by_damage(uint32_t leader, const std::vector<uint32_t>& fol
 }
 
 bool Nemesis::attack() {
+  if (plan_.parting && random_.chance(0.6)) {
+    await_filling(world_.now_ns() + kSecond);
+    return false;  // it may find none
+  }
   if (random_.chance(0.7) && attack_by_interrupting()) return true;
   if (!targets_.leader || !targets_.followers) return false;
   const uint32_t leader = targets_.leader(random_.next());

@@ -7,6 +7,10 @@
 
 namespace curve::sim {
 
+namespace {
+constexpr uint64_t kWatchNs = 10 * kMillisecond;
+}  // namespace
+
 void ContentChecker::check() {
   for (size_t index = 0; index < stores_.copysets().size() && !verdict_.failed(); ++index)
     compare_copyset(index);
@@ -42,68 +46,109 @@ std::string ContentChecker::damage_of(size_t index) {
   return found;
 }
 
+ContentChecker::Sectors ContentChecker::sectors_of(size_t number, size_t index) {
+  Sectors sectors;
+  stores_.running(number)->server().visit_sectors(
+      stores_.copyset_id(index),
+      [&](const ChunkKey& chunk, uint32_t sector, copyset::StoreServer::SectorView view) {
+        if (!director_.is_doomed(chunk.volume)) sectors.push_back({chunk, sector, view.crc});
+      });
+  return sectors;
+}
+
 // What each replica holds of one sector, for messages.
-std::string ContentChecker::sector_everywhere(size_t index, const ChunkKey& chunk,
-                                              uint32_t sector) {
+std::string ContentChecker::sector_everywhere(size_t index, const Sector& sector) {
   std::string out;
-  for (size_t number : stores_.copysets()[index]) {
-    StoreNode* store = stores_.running(number);
-    if (!store) continue;
+  for (size_t number = 0; number < stores_.count(); ++number) {
+    replica::ReplicaGroup* group = stores_.replica(number, index);
+    if (!group) continue;
     std::string value = "unwritten";
-    store->server().visit_sectors(
-        stores_.copyset_id(index),
-        [&](const ChunkKey& key, uint32_t at, copyset::StoreServer::SectorView view) {
-          if (key == chunk && at == sector && view.written)
-            value = "CRC " + std::to_string(view.crc);
-        });
-    replica::ReplicaGroup* group = store->server().replica().find(stores_.copyset_id(index));
+    for (const Sector& each : sectors_of(number, index)) {
+      if (each.chunk == sector.chunk && each.number == sector.number)
+        value = "CRC " + std::to_string(each.crc);
+    }
     out += "\n  store " + std::to_string(number) + ": " + value + "; " + describe(group->raft());
   }
   return out;
 }
 
+void ContentChecker::compare(size_t index, size_t one, size_t other) {
+  const Sectors first = sectors_of(one, index), second = sectors_of(other, index);
+  verdict_.counts["sectors_compared"] += first.size();
+  const auto [a, b] = std::ranges::mismatch(first, second);
+  if (a == first.end() && b == second.end()) return;
+  const Sector& at = b == second.end() || (a != first.end() && *a < *b) ? *a : *b;
+  verdict_.fail("replica equality", "copyset " + std::to_string(index) + " on stores " +
+                                        std::to_string(one) + " and " + std::to_string(other) +
+                                        " differs at volume " + std::to_string(at.chunk.volume) +
+                                        " chunk " + std::to_string(at.chunk.chunk) + " sector " +
+                                        std::to_string(at.number) + sector_everywhere(index, at));
+}
+
 void ContentChecker::compare_copyset(size_t index) {
-  using Sectors = std::map<std::pair<ChunkKey, uint32_t>, copyset::StoreServer::SectorView>;
-  const CopysetId id = stores_.copyset_id(index);
-  Sectors reference;
-  size_t reference_store = 0;
-  for (size_t number : stores_.copysets()[index]) {
-    StoreNode* store = stores_.running(number);
-    if (!store) {
+  const std::vector<size_t>& members = stores_.copysets()[index];
+  for (size_t number : members) {
+    if (!stores_.running(number)) {
       return verdict_.fail("replica equality", "store " + std::to_string(number) + " of copyset " +
                                                    std::to_string(index) + " is not running");
     }
-    Sectors mine;
-    store->server().visit_sectors(
-        id, [&](const ChunkKey& chunk, uint32_t sector, copyset::StoreServer::SectorView view) {
-          if (view.written) mine[{chunk, sector}] = view;
-        });
-    if (number == stores_.copysets()[index].front()) {
-      reference = std::move(mine);
-      reference_store = number;
-      continue;
-    }
-    auto a = reference.begin();
-    auto b = mine.begin();
-    while (a != reference.end() || b != mine.end()) {
-      const bool same = a != reference.end() && b != mine.end() && a->first == b->first &&
-                        a->second.crc == b->second.crc;
-      if (!same) {
-        const auto& at =
-            b == mine.end() || (a != reference.end() && a->first < b->first) ? a->first : b->first;
-        verdict_.fail("replica equality",
-                      "copyset " + std::to_string(index) + " on stores " +
-                          std::to_string(reference_store) + " and " + std::to_string(number) +
-                          " differs at volume " + std::to_string(at.first.volume) + " chunk " +
-                          std::to_string(at.first.chunk) + " sector " + std::to_string(at.second) +
-                          sector_everywhere(index, at.first, at.second));
-        return;
-      }
-      ++a;
-      ++b;
+    if (number != members.front()) compare(index, members.front(), number);
+  }
+}
+
+// A filling may be over between two looks.
+void ContentChecker::find_doubts() {
+  for (size_t number = 0; number < stores_.count(); ++number) {
+    StoreNode* store = stores_.running(number);
+    if (!store) continue;
+    const Life now{stores_.node(number).boots, store->server().syncs_started()};
+    const bool same = std::exchange(lives_[number], now) == now;
+    for (size_t index = 0; index < stores_.copysets().size(); ++index) {
+      replica::ReplicaGroup* group = stores_.replica(number, index);
+      if (group && (!same || group->raft().syncing() || group->raft().damaged()))
+        in_doubt_.insert({index, number});
     }
   }
-  verdict_.counts["sectors_compared"] += reference.size();
+}
+
+bool ContentChecker::in_doubt(size_t index, size_t number) {
+  find_doubts();
+  return in_doubt_.contains({index, number});
+}
+
+void ContentChecker::watch() {
+  find_doubts();
+  std::erase_if(in_doubt_,
+                [this](auto each) { return compare_with_peer(each.first, each.second); });
+  verdict_.world().after(kWatchNs, [this] { watch(); });
+}
+
+// All that is committed anywhere: a leader with a lease knows how much that is.
+bool ContentChecker::has_applied_all(const raft::Group& group, size_t number) {
+  return group.lease_valid(stores_.node(number).local(verdict_.world().now_ns())) &&
+         group.applied() == group.commit();
+}
+
+// A store may be ahead of what it says it has applied (R5, R10), but not of what is committed.
+// False: this is no moment for it.
+bool ContentChecker::compare_with_peer(size_t index, size_t number) {
+  replica::ReplicaGroup* group = stores_.replica(number, index);
+  if (!group) return false;
+  const raft::Group& mine = group->raft();
+  if (mine.syncing() || mine.damaged()) return false;
+  for (size_t other = 0; other < stores_.count(); ++other) {
+    replica::ReplicaGroup* peer = stores_.replica(other, index);
+    if (!peer || other == number) continue;
+    const raft::Group& its = peer->raft();
+    if (its.syncing() || its.damaged() || its.applied() != mine.applied() ||
+        its.term_at(its.applied()) != mine.term_at(mine.applied()) ||
+        !(has_applied_all(mine, number) || has_applied_all(its, other)))
+      continue;
+    ++verdict_.counts["comparisons"];
+    compare(index, other, number);
+    return true;
+  }
+  return false;
 }
 
 void ContentChecker::check_space() {

@@ -4,10 +4,16 @@
 //    a deleted volume is kept; what the store counts as it goes is what a count finds;
 //  - checksum truth: the bytes in the data file have the checksum that the map says, on every
 //    store, where there was damage after its repair (R11); no store without it has read damage.
-// Reads the virtual disks beside the code under test. Thread: the world's.
+// And while it runs, before clients overwrite what is wrong: a replica that was restarted, damaged
+// or filled has the same sectors as another one when both have applied all that is committed. Reads
+// the virtual disks beside the code under test. Thread: the world's.
 #pragma once
 
+#include <map>
+#include <set>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "native/sim/director.h"
 #include "native/sim/store_node.h"
@@ -19,18 +25,35 @@ class ContentChecker {
  public:
   ContentChecker(Verdict& verdict, StoreNodes& stores, const Director& director)
       : verdict_(verdict), stores_(stores), director_(director) {}
+  void watch();  // again and again until the run ends
+  // Its store has started, or been filled, and it has not been compared since.
+  bool in_doubt(size_t index, size_t number);
   void check();
   std::string damage();  // a sector whose bytes have not the checksum of the map; empty: none
 
  private:
+  struct Sector {
+    ChunkKey chunk;
+    uint32_t number, crc;
+    auto operator<=>(const Sector&) const = default;
+  };
+  using Sectors = std::vector<Sector>;  // those that are written, in order
+  Sectors sectors_of(size_t number, size_t index);
+  std::string sector_everywhere(size_t index, const Sector& sector);
+  void compare(size_t index, size_t one, size_t other);
   void compare_copyset(size_t index);
-  std::string sector_everywhere(size_t index, const ChunkKey& chunk, uint32_t sector);
+  void find_doubts();
+  bool has_applied_all(const raft::Group& group, size_t number);
+  bool compare_with_peer(size_t index, size_t number);
   void check_space();
   std::string damage_of(size_t index);
 
   Verdict& verdict_;
   StoreNodes& stores_;
   const Director& director_;
+  using Life = std::pair<uint64_t, uint64_t>;  // starts of a store, and fillings since the last one
+  std::map<size_t, Life> lives_;
+  std::set<std::pair<size_t, size_t>> in_doubt_;  // copysets and stores
 };
 
 }  // namespace curve::sim

@@ -40,9 +40,7 @@ std::string Convergence::describe_copysets() {
   std::string out;
   for (size_t index = 0; index < stores_.copysets().size(); ++index) {
     for (size_t number = 0; number < stores_.count(); ++number) {
-      StoreNode* store = stores_.running(number);
-      replica::ReplicaGroup* group =
-          store ? store->server().replica().find(stores_.copyset_id(index)) : nullptr;
+      replica::ReplicaGroup* group = stores_.replica(number, index);
       if (group)
         out += "\n  copyset " + std::to_string(index) + " store " + std::to_string(number) + ": " +
                describe(group->raft());
@@ -64,13 +62,13 @@ std::string Convergence::describe_copysets() {
   return out;
 }
 
-// Every copyset gets its three voters on stores that are alive, and no other replica stays.
+// Every copyset gets its voters on stores that are alive, and no other replica stays.
 void Convergence::mend() {
   if (!membership_) return;
   membership_->heal();
   std::string why;
   wait(
-      "three full voters of every copyset", [&] { return membership_->healed(&why); },
+      "all voters of every copyset", [&] { return membership_->healed(&why); },
       [&] { return why; });
 }
 
@@ -82,6 +80,7 @@ void Convergence::run() {
   repair();
   if (verdict_.failed()) return;
   ContentChecker(verdict_, stores_, director_).check();
+  if (stores_.checker().any_history_lost()) return;  // acknowledged writes with it
   for (const auto& history : director_.histories()) {
     if (auto bad = history->checker.check()) {
       verdict_.fail("register", "volume " + std::to_string(history->volume) + ", " + *bad);
@@ -131,9 +130,7 @@ bool Convergence::quiet(std::string* why) {
   for (size_t index = 0; index < stores_.copysets().size(); ++index) {
     Index lowest = UINT64_MAX, highest = 0;
     for (size_t number : stores_.copysets()[index]) {
-      StoreNode* store = stores_.running(number);
-      replica::ReplicaGroup* group =
-          store ? store->server().replica().find(stores_.copyset_id(index)) : nullptr;
+      replica::ReplicaGroup* group = stores_.replica(number, index);
       if (!group) {
         *why = "store " + std::to_string(number) + " does not run copyset " + std::to_string(index);
         return false;
@@ -215,9 +212,7 @@ void Convergence::repair() {
 bool Convergence::lags(size_t number) {
   for (size_t index = 0; index < stores_.copysets().size(); ++index) {
     const auto last_of = [&](size_t member) {
-      StoreNode* store = stores_.running(member);
-      replica::ReplicaGroup* group =
-          store ? store->server().replica().find(stores_.copyset_id(index)) : nullptr;
+      replica::ReplicaGroup* group = stores_.replica(member, index);
       return group ? group->raft().last_index() : 0;
     };
     const auto& members = stores_.copysets()[index];

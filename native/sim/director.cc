@@ -117,7 +117,7 @@ void Director::applied(uint64_t id, const std::vector<CopysetId>& copysets) {
 
 void Director::transfer_some() {
   const size_t index = random_.below(shape_.copysets.size());
-  const std::vector<size_t>& members = shape_.copysets[index];
+  const std::vector<size_t>& members = route ? route(index) : shape_.copysets[index];
   const size_t to = members[random_.below(members.size())];
   world_.tell("director",
               "copyset " + std::to_string(index) + ": store" + std::to_string(to) + " is to lead");
@@ -142,7 +142,7 @@ void Director::make_volume() {
   volume->history = history.get();
   histories_.push_back(std::move(history));
   volumes_.push_back(std::move(volume));
-  const uint64_t count = plan_.load.hot_units ? random_.between(1, 2) : random_.between(2, 6);
+  const uint64_t count = random_.between(plan_.load.windows_min, plan_.load.windows_max);
   for (uint64_t i = 0; i < count; ++i) add_window(*volumes_.back(), 0, shape_.volume_bytes);
   attach(*volumes_.back(), random_.chance(0.5));
 }
@@ -277,7 +277,7 @@ void Director::start_client(Volume& volume, Epoch epoch) {
   // Some hear of a new leader soon, some hold on to the old one.
   if (options.client.request_timeout_ns == 0)
     options.client.request_timeout_ns = random_.chance(0.5) ? 100 * kMillisecond : 2 * kSecond;
-  options.halves_percent = volume.shared && random_.chance(0.5) ? 60 : 0;
+  options.halves_percent = volume.shared && !plan_.load.stay_ns && random_.chance(0.5) ? 60 : 0;
   options.parity = static_cast<uint32_t>(epoch % 2);
   options.small_stores = plan_.load.small_stores;
   options.zeroes_percent = plan_.load.zeroes_percent;
@@ -285,6 +285,7 @@ void Director::start_client(Volume& volume, Epoch epoch) {
       plan_.load.heavy ? plan_.load.large_percent_heavy : plan_.load.large_percent;
   options.blocks_chance = plan_.load.blocks_chance;
   options.short_chance = plan_.load.short_chance;
+  options.stay_ns = plan_.load.stay_ns;
   const std::string name =
       at.name + " epoch " + std::to_string(epoch) + " of volume " + std::to_string(volume.id);
   ++verdict_.counts["attachments"];
@@ -377,6 +378,7 @@ void Director::detach(Volume& volume) {
 
 void Director::remove(Volume& volume, bool another) {
   volume.busy = true;
+  doomed_.insert(volume.id);
   wants_volume_ = another;
   tell(volume, "is to be deleted");
   auto all = [](const Attachment&) { return true; };

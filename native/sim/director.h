@@ -52,6 +52,7 @@ class Director {
   std::vector<Workload*> everybody();  // and fenced ones that still run
   const std::vector<std::unique_ptr<VolumeHistory>>& histories() const { return histories_; }
   bool is_deleted(VolumeId volume) const { return deleted_.count(volume) != 0; }
+  bool is_doomed(VolumeId volume) const { return doomed_.contains(volume); }  // or deleted
   // As an operator would who needs space: one volume goes, and none takes its place. False: none is
   // left.
   bool give_up_a_volume();
@@ -117,7 +118,7 @@ class Director {
   uint64_t next_job_ = 1, map_version_ = 1;
   std::vector<std::unique_ptr<Volume>> volumes_;
   std::vector<std::unique_ptr<VolumeHistory>> histories_;
-  std::set<VolumeId> deleted_;
+  std::set<VolumeId> doomed_, deleted_;
   std::function<void(Workload&)> attached_;
   std::vector<std::pair<Volume*, Epoch>> unread_;  // wait for a client that has read
   std::map<uint64_t, Job> jobs_;

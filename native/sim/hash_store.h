@@ -26,7 +26,7 @@ struct HashCluster {
       : world(the_world),
         verdict(the_verdict),
         plan(the_plan),
-        checker(the_verdict),
+        checker(the_verdict, the_plan.replicas),
         states(the_verdict) {}
   World& world;
   Verdict& verdict;

@@ -9,12 +9,22 @@ namespace curve::sim {
 
 using copyset::MemberChange;
 
-Membership::Membership(World& world, Verdict& verdict, const MemberPlan& plan, StoreNodes& stores,
+namespace {
+
+bool is_whole_voter(const raft::Group& raft, size_t number) {
+  return !raft.damaged() && !raft.syncing() &&
+         raft::is_voter(raft.config(), StoreNodes::store_id(number));
+}
+
+}  // namespace
+
+Membership::Membership(World& world, Verdict& verdict, const Plan& plan, StoreNodes& stores,
                        Random random, std::function<bool()> may_bury,
                        std::function<void(Node&)> bury)
     : world_(world),
       verdict_(verdict),
-      plan_(plan),
+      plan_(plan.members),
+      voters_(static_cast<uint8_t>(plan.replicas)),
       stores_(stores),
       random_(random),
       may_bury_(std::move(may_bury)),
@@ -23,7 +33,7 @@ Membership::Membership(World& world, Verdict& verdict, const MemberPlan& plan, S
 
 void Membership::start() {
   running_ = true;
-  wants_loss_ = random_.chance(plan_.majority_chance);
+  wants_loss_ = plan_.loses_majority;
   wants_death_ = !wants_loss_ && random_.chance(plan_.death_chance);
   world_.after(random_.below(kSecond), [this] { act(); });
   world_.after(random_.below(kSecond), [this] { watch(); });
@@ -36,19 +46,12 @@ size_t Membership::number_of(const StoreId& store) const {
   return 0;
 }
 
-bool Membership::has_replica(size_t index, size_t store) {
-  StoreNode* node = stores_.running(store);
-  return node && node->server().replica().find(stores_.copyset_id(index));
-}
-
 // What the leader of the highest term says; a deposed one that does not know it may be that.
 std::optional<Membership::Report> Membership::report(size_t index) {
   std::optional<Report> found;
   Term newest = 0;
   for (size_t number = 0; number < stores_.count(); ++number) {
-    StoreNode* store = stores_.running(number);
-    replica::ReplicaGroup* group =
-        store ? store->server().replica().find(stores_.copyset_id(index)) : nullptr;
+    replica::ReplicaGroup* group = stores_.replica(number, index);
     if (!group || !group->is_leader() || group->raft().term() <= newest) continue;
     raft::Group& raft = group->raft();
     newest = raft.term();
@@ -88,6 +91,10 @@ void Membership::act() {
     if (wants_death_ && die()) return;
     if (wants_loss_ && lose_majority()) return;
   }
+  if (random_.chance(plan_.limit_chance)) {
+    const copyset::SyncLimits limits = draw_limits(plan_.fill_kib_min, plan_.fill_kib_max);
+    send(any_store(), [limits](copyset::StoreServer& server) { server.set_limits(limits); });
+  }
   const size_t index = random_.below(routes_.size());
   if (const auto seen = report(index)) return disturb(index, *seen);
 }
@@ -99,8 +106,7 @@ bool Membership::die() {
   for (size_t index = 0; index < routes_.size() && !victim; ++index) {
     const auto seen = report(index);
     if (!seen) continue;
-    raft::Group& raft =
-        stores_.running(seen->store)->server().replica().find(stores_.copyset_id(index))->raft();
+    raft::Group& raft = stores_.replica(seen->store, index)->raft();
     for (const raft::Progress& each : raft.progress()) {
       if (each.syncing && raft::is_voter(seen->config, each.store)) victim = seen->store;
     }
@@ -112,17 +118,20 @@ bool Membership::die() {
   return true;
 }
 
-// Two at once, at a moment when others have all that was committed: then nothing that was
-// acknowledged may be missing afterwards (decisions/0018).
+// At a moment when others have all that was committed: then nothing that was acknowledged may be
+// missing afterwards (decisions/0018). Or when they have not: then replicas must become equal
+// again.
 bool Membership::lose_majority() {
-  const size_t first = any_store(), second = any_store();
-  const std::set<size_t> lost = {first, second};
-  if (lost.size() != 2 || !stores_.running(first) || !stores_.running(second)) return false;
-  std::set<size_t> bereft;
+  std::set<size_t> lost;
+  while (lost.size() < stores_.count() - voters_) lost.insert(any_store());
+  if (!std::ranges::all_of(lost, [this](size_t each) { return stores_.running(each); }))
+    return false;
+  std::set<size_t> bereft, behind;
   std::vector<std::vector<size_t>> routes(routes_.size());
   for (size_t index = 0; index < routes_.size(); ++index) {
     const auto seen = report(index);
-    if (!seen || !seen->committed || !keeps_all(index, lost)) return false;
+    if (!seen || !seen->committed) return false;
+    if (!keeps_all(index, lost)) behind.insert(index);
     size_t voters = 0, left = 0;
     for (uint8_t i = 0; i < seen->config.count; ++i) {
       const raft::Member& member = seen->config.members[i];
@@ -134,8 +143,15 @@ bool Membership::lose_majority() {
     }
     if (2 * left <= voters) bereft.insert(index);
   }
-  if (bereft.empty()) return false;
+  if (bereft.empty() || behind.empty() == plan_.loses_history) return false;
+  if (!std::ranges::includes(bereft, behind)) return false;
+  if (plan_.loses_history) {
+    if (!std::ranges::all_of(bereft, [&](size_t index) { return can_go_on(index, lost); }))
+      return false;
+    for (size_t index : bereft) lose_history(index);
+  }
   wants_loss_ = false;
+  lost_ns_ = world_.now_ns();
   written_off_ = bereft;
   routes_ = std::move(routes);
   for (size_t number : lost) {
@@ -150,26 +166,52 @@ bool Membership::lose_majority() {
   return true;
 }
 
+void Membership::lose_history(size_t index) {
+  ++verdict_.counts["histories_lost"];
+  stores_.checker().history_lost(stores_.copyset_id(index));
+  for (size_t number = 0; number < stores_.count(); ++number) {
+    if (!raft::is_voter(report(index)->config, StoreNodes::store_id(number)))
+      leftovers_.insert({index, number});
+  }
+}
+
+// Voters stay, and all of them are in step with the leader, if behind it: decisions/0018 says what
+// becomes of one that is being filled, or just was.
+bool Membership::can_go_on(size_t index, const std::set<size_t>& lost) {
+  const Report seen = *report(index);
+  const std::vector<raft::Progress> followers =
+      stores_.replica(seen.store, index)->raft().progress();
+  bool any = false;
+  for (size_t number = 0; number < stores_.count(); ++number) {
+    const StoreId store = StoreNodes::store_id(number);
+    if (lost.contains(number) || !raft::is_voter(seen.config, store)) continue;
+    replica::ReplicaGroup* group = stores_.replica(number, index);
+    const auto progress = std::ranges::find(followers, store, &raft::Progress::store);
+    if (!group || !is_whole_voter(group->raft(), number) || in_doubt(index, number) ||
+        group->raft().term() != seen.at.leader_term || !(group->raft().config() == seen.config) ||
+        (progress != followers.end() && progress->syncing))
+      return false;
+    any = true;
+  }
+  return any;
+}
+
 // A voter that stays has durably whatever anybody knows to be committed.
 bool Membership::keeps_all(size_t index, const std::set<size_t>& lost) {
-  const CopysetId id = stores_.copyset_id(index);
   Index commit = 0;
   Term term = 0;
   for (size_t number = 0; number < stores_.count(); ++number) {
-    StoreNode* store = stores_.running(number);
-    replica::ReplicaGroup* group = store ? store->server().replica().find(id) : nullptr;
+    replica::ReplicaGroup* group = stores_.replica(number, index);
     if (!group || group->raft().commit() <= commit) continue;
     commit = group->raft().commit();
     term = group->raft().term_at(commit);
   }
   for (size_t number = 0; number < stores_.count(); ++number) {
-    StoreNode* store = lost.contains(number) ? nullptr : stores_.running(number);
-    replica::ReplicaGroup* group = store ? store->server().replica().find(id) : nullptr;
+    replica::ReplicaGroup* group = lost.contains(number) ? nullptr : stores_.replica(number, index);
     if (!group) continue;
     const raft::Group& raft = group->raft();
-    if (!raft.damaged() && !raft.syncing() &&
-        raft::is_voter(raft.config(), StoreNodes::store_id(number)) &&
-        raft.durable_index() >= commit && raft.term_at(commit) == term)
+    if (is_whole_voter(raft, number) && raft.durable_index() >= commit &&
+        raft.term_at(commit) == term)
       return true;
   }
   return false;
@@ -245,29 +287,30 @@ void Membership::disturb(size_t index, const Report& seen) {
   }
   if (dice < 40) {
     const size_t store = any_store();
-    if (seen.config.count < kVoters + 2)
+    if (seen.config.count < voters_ + 2)
       change(index, seen, MemberChange::kAddLearner, StoreNodes::store_id(store));
     return;
   }
   if (dice < 62) {
+    if (!random_.chance(plan_.promote_chance)) return;
     for (uint8_t i = 0; i < seen.config.count; ++i) {
       const raft::Member& each = seen.config.members[i];
-      if (each.role == raft::MemberRole::kLearner && raft::voters_in(seen.config) <= kVoters)
+      if (each.role == raft::MemberRole::kLearner && raft::voters_in(seen.config) <= voters_)
         return change(index, seen, MemberChange::kPromote, each.store);
     }
     return;
   }
-  if (dice < 74) return change(index, seen, MemberChange::kRemove, member.store);
+  if (dice < 74) {
+    if (member.role == raft::MemberRole::kVoter || random_.chance(plan_.promote_chance))
+      change(index, seen, MemberChange::kRemove, member.store);
+    return;
+  }
   if (dice < 80) return change(index, seen, MemberChange::kPrefer, member.store);
   if (dice < 85) {
     tell(index, "store" + std::to_string(number_of(member.store)) + " is to lead");
     return send(seen.store, [this, index, to = member.store](copyset::StoreServer& server) {
       (void)server.transfer(stores_.copyset_id(index), to);
     });
-  }
-  if (dice < 87) {
-    const copyset::SyncLimits limits = draw_limits(1);
-    return send(any_store(), [limits](copyset::StoreServer& server) { server.set_limits(limits); });
   }
   if (!seen.committed) return;
   for (size_t number = 0; number < stores_.count(); ++number) {
@@ -280,8 +323,9 @@ void Membership::tell(size_t index, const std::string& what) {
   world_.tell("director", "copyset " + std::to_string(index) + ": " + what);
 }
 
-copyset::SyncLimits Membership::draw_limits(uint64_t mib_min) {
-  const uint64_t bytes = random_.chance(0.5) ? 0 : random_.between(mib_min, 64) << 20;
+copyset::SyncLimits Membership::draw_limits(uint64_t kib_min, uint64_t kib_max) {
+  const uint64_t bytes =
+      random_.chance(0.3) ? 0 : (kib_min + random_.skewed(kib_max - kib_min)) << 10;
   return {bytes, static_cast<uint32_t>(random_.below(3))};
 }
 
@@ -292,19 +336,24 @@ void Membership::send(size_t store, std::function<void(copyset::StoreServer&)> o
     const uint64_t late = copy == 1 || (!healing_ && random_.chance(plan_.late_chance))
                               ? random_.below(3 * kSecond)
                               : random_.below(5 * kMillisecond);
-    world_.after(late, [this, store, order] {
+    world_.after(late, [this, store, order, healing = healing_] {
+      if (healing != healing_) return;  // it would undo what has been found to be in order
       if (StoreNode* node = stores_.running(store)) node->call(order);
     });
   }
 }
 
 void Membership::change(size_t index, const Report& seen, MemberChange kind, const StoreId& store) {
-  const copyset::MemberOrder order{stores_.copyset_id(index), kind, store, kVoters};
+  const copyset::MemberOrder order{stores_.copyset_id(index), kind, store, voters_};
   static const char* const kChanges[] = {" becomes a learner", " becomes a voter",
                                          " is no member any more", " is preferred as leader"};
   const std::string what =
       "store" + std::to_string(number_of(store)) + kChanges[static_cast<size_t>(kind)];
   send(seen.store, [this, order, index, what](copyset::StoreServer& server) {
+    // A leader that takes the lost for alive might give up a majority that is left.
+    if (!lost_.empty() && world_.now_ns() < lost_ns_ + 2 * kSecond) return;
+    const bool adds = order.change == MemberChange::kAddLearner;
+    if (adds && leftovers_.contains({index, number_of(order.store)})) return;
     server.change_members(order, [this, index, what](const copyset::MemberOutcome& outcome) {
       if (outcome.applied) tell(index, what);
       if (outcome.applied) ++verdict_.counts["member_changes"];
@@ -332,14 +381,18 @@ void Membership::join(size_t index, size_t store) {
 
 void Membership::remove(size_t index, size_t store, const copyset::CommittedConfig& without) {
   send(store, [this, index, store, without](copyset::StoreServer& server) {
-    if (!server.replica().find(stores_.copyset_id(index))) return;
     const std::pair<size_t, size_t> key{index, store};
+    const bool had = server.replica().find(stores_.copyset_id(index)) != nullptr;
+    if (!had && !leftovers_.contains(key)) return;  // its removal may not be durable yet
     server.remove_replica(
-        stores_.copyset_id(index), without, [this, key, joins = joins_[key]](bool removed) {
+        stores_.copyset_id(index), without, [this, key, had, joins = joins_[key]](bool removed) {
           if (!removed) return;
+          leftovers_.erase(key);
+          if (!had) return;
           ++verdict_.counts["removals"];
           tell(key.first, "store" + std::to_string(key.second) + " has no replica any more");
           if (joins_[key] == joins) removed_.insert(key);
+          if (!healing_ && random_.chance(plan_.again_chance)) join(key.first, key.second);
         });
   });
 }
@@ -351,7 +404,7 @@ void Membership::heal() {
   healing_ = true;
   running_ = false;
   for (size_t number = 0; number < stores_.count(); ++number) {
-    const copyset::SyncLimits limits = draw_limits(16);
+    const copyset::SyncLimits limits = draw_limits(16 << 10, 64 << 10);
     send(number, [limits](copyset::StoreServer& server) { server.set_limits(limits); });
   }
   mend();
@@ -362,7 +415,7 @@ void Membership::mend() {
   world_.after(30 * kMillisecond, [this] { mend(); });
 }
 
-// One step towards three voters on stores that are alive, and nothing anywhere else.
+// One step towards its voters on stores that are alive, and nothing anywhere else.
 void Membership::mend(size_t index) {
   const auto seen = report(index);
   if (!seen || !seen->committed) return;
@@ -375,8 +428,9 @@ void Membership::mend(size_t index) {
     const bool runs = stores_.running(number) != nullptr;
     if (member.role == raft::MemberRole::kLearner) {
       // Only a learner may be without its replica yet: a voter never loses it.
-      if (runs && !has_replica(index, number)) join(index, number);
-      (runs ? learner : dead) = member.store;
+      if (!runs) return change(index, *seen, MemberChange::kRemove, member.store);
+      if (!has_replica(index, number)) join(index, number);
+      learner = member.store;
     } else if (!runs) {
       dead = member.store;
     } else {
@@ -384,11 +438,12 @@ void Membership::mend(size_t index) {
       if (number != seen->store) spare = member.store;
     }
   }
-  if (alive < kVoters && learner) return change(index, *seen, MemberChange::kPromote, *learner);
-  if (alive < kVoters) {
+  if (alive < voters_ && learner) return change(index, *seen, MemberChange::kPromote, *learner);
+  if (alive < voters_ && config.count < kReplicasMax) {
     for (size_t number = 0; number < stores_.count(); ++number) {
       const StoreId store = StoreNodes::store_id(number);
       if (!stores_.running(number) || raft::find_member(config, store)) continue;
+      if (leftovers_.contains({index, number})) return remove(index, number, seen->at);
       join(index, number);
       return change(index, *seen, MemberChange::kAddLearner, store);
     }
@@ -396,7 +451,7 @@ void Membership::mend(size_t index) {
   }
   if (dead) return change(index, *seen, MemberChange::kRemove, *dead);
   if (learner) return change(index, *seen, MemberChange::kRemove, *learner);
-  if (alive > kVoters && spare) return change(index, *seen, MemberChange::kRemove, *spare);
+  if (alive > voters_ && spare) return change(index, *seen, MemberChange::kRemove, *spare);
   for (size_t number = 0; number < stores_.count(); ++number) {
     if (has_replica(index, number) && !raft::find_member(config, StoreNodes::store_id(number)))
       remove(index, number, seen->at);
@@ -414,11 +469,11 @@ bool Membership::healed(std::string* why) {
     std::vector<size_t> members;
     for (uint8_t i = 0; i < seen->config.count; ++i)
       members.push_back(number_of(seen->config.members[i].store));
-    const bool good = members.size() == kVoters && raft::voters_in(seen->config) == kVoters &&
+    const bool good = members.size() == voters_ && raft::voters_in(seen->config) == voters_ &&
                       std::all_of(members.begin(), members.end(),
                                   [&](size_t number) { return has_replica(index, number); });
     if (!good) {
-      *why = name + " has not three voters on stores that run:";
+      *why = name + " has not its voters on stores that run:";
       for (uint8_t i = 0; i < seen->config.count; ++i) {
         const raft::Member& member = seen->config.members[i];
         const size_t number = number_of(member.store);

@@ -70,8 +70,7 @@ void Nemesis::revive_later(Node& node, uint64_t delay_ns) {
 // Where a disk is rotten nothing else is lost for good, and where a store is lost no other one
 // finds its log unreadable from then on: that would be two of three.
 Node& Nemesis::bury(Node& chosen) {
-  const bool rots = plan_.weight[static_cast<size_t>(Fault::kBitRot)] ||
-                    plan_.weight[static_cast<size_t>(Fault::kLostWrite)];
+  const bool rots = plan_.rots();
   Node& node = rots ? world_.node(unlucky_) : chosen;
   if (buried_.count(&node)) return node;
   if (node.state == NodeState::kUp || node.state == NodeState::kPaused)

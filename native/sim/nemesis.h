@@ -10,7 +10,9 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "native/sim/plan.h"
@@ -28,6 +30,7 @@ struct NemesisTargets {
   // Whom it leads with, besides, and a command that moves its leadership.
   std::function<std::vector<uint32_t>(uint32_t leader)> followers;
   std::function<void(uint32_t leader, uint64_t random)> transfer;
+  std::function<void(uint32_t node)> transfer_to;  // of whatever others lead
   // Until then nobody else proposes where the node leads now; null: others decide that.
   std::function<void(uint32_t leader, uint64_t until_ns)> leave_to;
   uint64_t lease_ns = 0, election_ns = 0;  // of the stores
@@ -39,6 +42,8 @@ struct NemesisTargets {
   std::function<bool(Node& node)> whole;
   // A node that is being filled by its leader (R10); null: none, or nobody knows.
   std::function<Node*(uint64_t random)> filled;
+  // A leader, and one that it fills and that has no majority with it.
+  std::function<std::optional<std::pair<uint32_t, uint32_t>>()> filling;
 };
 
 class Nemesis {
@@ -75,6 +80,8 @@ class Nemesis {
   bool attack_by_interrupting();
   void attack_by_late_requests(uint32_t leader, const std::vector<uint32_t>& followers);
   void attack_by_starving(uint32_t leader, const std::vector<uint32_t>& followers);
+  void await_filling(uint64_t until_ns);
+  void attack_by_parting(uint32_t leader, uint32_t follower);
   bool attack_by_damage(uint32_t leader, const std::vector<uint32_t>& followers);
   void isolate_from_stores(uint32_t node, uint64_t for_ns);
   void cut_pair(uint32_t a, uint32_t b, uint64_t for_ns);

@@ -22,6 +22,7 @@ constexpr std::array<uint32_t, kFaults> kLog = {14, 6, 2, 3, 1, 3, 2, 1, 1, 2, 1
 constexpr std::array<uint32_t, kFaults> kSync = {14, 2, 4, 6, 1, 3, 1, 1, 1, 2, 0, 0, 1, 0, 0, 8};
 constexpr std::array<uint32_t, kFaults> kMembers = {20, 2, 3, 2, 1, 2, 1, 2,
                                                     1,  1, 0, 0, 0, 0, 0, 4};
+constexpr std::array<uint32_t, kFaults> kFills = {8, 1, 2, 5, 1, 4, 3, 3, 1, 1, 0, 0, 0, 0, 0, 40};
 constexpr std::array<uint32_t, kFaults> kDisk = {8, 3, 2, 2, 1, 1, 1, 1, 1, 2, 1, 0, 6, 6, 6, 5};
 
 // All that happens, happens to few copysets.
@@ -29,6 +30,16 @@ void few_copysets(Plan& plan, Random& random) {
   plan.copysets = random.chance(0.5) ? 1 : 2;
   plan.groups = random.between(1, 2);
   plan.stores = random.chance(0.8) ? 3 : 4;
+}
+
+void hot_sectors(Plan& plan, uint32_t units) {
+  plan.load.hot_units = units;
+  plan.load.windows_min = 1;
+  plan.load.windows_max = 2;
+}
+
+void without_fences(DirectorPlan& director) {
+  director.exclusive = director.shared = director.detach = director.remove = 0;
 }
 
 void short_clocks(Plan& plan, Random& random) {
@@ -74,7 +85,7 @@ void leases(Plan& plan, Random& random) {
   plan.director.shared = 40;  // two clients, of which one knows of a new leader before the other
   plan.director.exclusive = plan.director.detach = 4;
   plan.director.remove = 0;
-  plan.load.hot_units = 32;
+  hot_sectors(plan, 32);
   plan.load.think_ns_max = random.between(1, 5) * kMillisecond;
   plan.client.request_timeout_ns = 0;  // each client its own
 }
@@ -88,7 +99,7 @@ void fencing(Plan& plan, Random& random) {
   plan.director.exclusive = 70;
   plan.director.remove = 2;
   plan.director.kill_old_chance = 0.1;
-  plan.load.hot_units = 32;
+  hot_sectors(plan, 32);
   plan.load.think_ns_max = random.between(0, 3) * kMillisecond;
   plan.world.disk.write_ns_max = random.between(1, 30) * kMillisecond;
 }
@@ -105,7 +116,7 @@ void retries(Plan& plan, Random& random) {
   plan.director.transfer = 100;
   plan.director.exclusive = plan.director.shared = plan.director.detach = 5;
   plan.director.remove = 0;
-  plan.load.hot_units = 16;
+  hot_sectors(plan, 16);
   if (random.chance(0.4)) plan.server.raft.inflight_bytes_max = random.between(4, 16) << 10;
   plan.load.think_ns_max = random.between(1, 4) * kMillisecond;
 }
@@ -161,7 +172,7 @@ void members(Plan& plan, Random& random) {
   plan.members.late_chance = random.chance(0.5) ? 0.1 : 0.4;
   plan.members.again_chance = 0.3;
   plan.members.death_chance = 0.2;
-  if (plan.stores == 5 && random.chance(0.4)) plan.members.majority_chance = 1;
+  plan.members.loses_majority = random.chance(0.2);
   plan.server.checkpoint_interval_ns = random.between(50, 1000) * kMillisecond;
   plan.director.interval_ns_max = random.between(500, 2000) * kMillisecond;
   plan.load.think_ns_max = random.between(2, 20) * kMillisecond;
@@ -172,6 +183,42 @@ void members(Plan& plan, Random& random) {
     plan.load.heavy = true;
     plan.load.think_ns_max = random.between(1, 4) * kMillisecond;
   }
+}
+
+// Little data that is seldom overwritten, and logs that keep nothing: whoever lags is filled,
+// slowly, by leaders that were filled themselves, and what a filling misses stays missing (R10).
+void fills(Plan& plan, Random& random) {
+  plan.faults.weight = kFills;
+  if (random.chance(0.2)) plan.faults.weight[static_cast<size_t>(Fault::kBitRot)] = 3;
+  plan.faults.parting = true;
+  plan.faults.interval_ns = random.between(300, 900) * kMillisecond;
+  plan.faults.down_ns_max = kSecond;
+  if (random.chance(0.7)) short_clocks(plan, random);
+  plan.stores = random.between(4, 5);
+  plan.copysets = random.between(1, 2);
+  plan.trim_interval_ns = random.between(20, 200) * kMillisecond;
+  plan.server.checkpoint_interval_ns = random.between(30, 200) * kMillisecond;
+  if (random.chance(0.7)) plan.server.sync_bytes_inflight_max = kBlockBytes << random.below(3);
+  plan.members.chance = 1;
+  plan.members.interval_ns_max = random.between(10, 100) * kMillisecond;
+  plan.members.promote_chance = random.chance(0.7) ? 0.05 : 0.5;
+  plan.members.again_chance = 0.4;
+  plan.members.limit_chance = 0.3;
+  plan.members.fill_kib_min = 128;
+  plan.members.fill_kib_max = 16 << 10;
+  plan.members.death_chance = 0.1;
+  plan.members.loses_majority = plan.members.loses_history = random.chance(0.2);
+  plan.director.interval_ns_max = random.between(100, 1000) * kMillisecond;
+  plan.director.exclusive = plan.director.shared = plan.director.detach = 3;
+  plan.director.remove = 1;
+  plan.server.raft.prefer_after_ns = 0;
+  if (plan.members.loses_history) without_fences(plan.director);  // they would be lost, too
+  plan.load.hot_units = static_cast<uint32_t>(64 << random.below(3));
+  plan.load.windows_min = 3;
+  plan.load.windows_max = 12;
+  plan.load.stay_ns = random.between(50, 400) * kMillisecond;
+  plan.load.think_ns_max = random.between(2, 10) * kMillisecond;
+  plan.safety_ns = 15 * kSecond;
 }
 
 void space(Plan& plan, Random& random) {
@@ -222,10 +269,11 @@ struct Theme {
   uint32_t weight, weight_small;  // in the whole and in the small simulation
   void (*apply)(Plan&, Random&);
 };
-constexpr Theme kThemes[] = {
-    {"mixed", 18, 12, mixed},    {"sync", 12, 14, sync},      {"leases", 22, 40, leases},
-    {"fencing", 10, 0, fencing}, {"retries", 16, 0, retries}, {"log", 8, 8, log},
-    {"space", 10, 0, space},     {"disk", 14, 26, disk},      {"members", 10, 0, members}};
+constexpr Theme kThemes[] = {{"mixed", 18, 12, mixed},    {"sync", 12, 14, sync},
+                             {"leases", 22, 40, leases},  {"fencing", 10, 0, fencing},
+                             {"retries", 16, 0, retries}, {"log", 8, 8, log},
+                             {"space", 10, 0, space},     {"disk", 14, 26, disk},
+                             {"members", 10, 0, members}, {"fills", 20, 0, fills}};
 
 const Theme& theme_of(Random& random, bool whole, std::string_view wanted) {
   uint32_t total = 0;
@@ -240,6 +288,31 @@ const Theme& theme_of(Random& random, bool whole, std::string_view wanted) {
     pick -= weight;
   }
   return kThemes[0];
+}
+
+// Themes are written for three replicas, and keep as many stores beside them with any other number.
+// Faults stay within what that number survives.
+void choose_replicas(Plan& plan, Random& random) {
+  constexpr size_t kOthers[] = {1, 2, 2, 4, 5, 5};
+  // Where stores are full, one of two holds its copyset up.
+  if (!plan.load.small_stores && random.chance(plan.trim_interval_ns ? 0.4 : 0.15))
+    plan.replicas = kOthers[random.below(std::size(kOthers))];
+  plan.stores = plan.stores + plan.replicas - 3;
+  if (plan.replicas < 3) plan.members.death_chance = 0;
+  // Of two, one that loses pages while voters change may leave none that can be elected.
+  const bool loses_pages =
+      plan.faults.rots() || plan.faults.weight[static_cast<size_t>(Fault::kIoError)];
+  if (plan.replicas == 2 && loses_pages) plan.members.chance = 0;
+  if (plan.replicas == 1) {
+    plan.members.loses_majority = plan.members.loses_history = false;
+    for (Fault damage : {Fault::kIoError, Fault::kBitRot, Fault::kLostWrite})
+      plan.faults.weight[static_cast<size_t>(damage)] = 0;
+    plan.faults.weight[static_cast<size_t>(Fault::kCrash)] += 4;  // some fault that finds a victim
+  }
+  if (plan.members.loses_majority) {
+    plan.stores = plan.replicas + (plan.replicas + 1) / 2;
+    plan.faults.weight[static_cast<size_t>(Fault::kBitRot)] = 0;  // of the last copy, perhaps
+  }
 }
 
 // Of 5,000 operations one sees some dozen faults: more of both would be what further seeds are for.
@@ -271,9 +344,7 @@ void change(Plan& plan, const PlanChanges& changes) {
   if (changes.depth) plan.load.depth_max = std::min(plan.load.depth_max, changes.depth);
   plan.load.depth_min = std::min(plan.load.depth_min, plan.load.depth_max);
   if (changes.no_transfers) plan.director.transfer = 0;
-  if (changes.no_fences)
-    plan.director.exclusive = plan.director.shared = plan.director.detach = plan.director.remove =
-        0;
+  if (changes.no_fences) without_fences(plan.director);
 }
 
 }  // namespace
@@ -298,6 +369,11 @@ uint64_t wal_settled_bytes(const Plan& plan) {
 
 bool FaultPlan::any() const {
   return std::any_of(weight.begin(), weight.end(), [](uint32_t each) { return each != 0; });
+}
+
+bool FaultPlan::rots() const {
+  return weight[static_cast<size_t>(Fault::kBitRot)] ||
+         weight[static_cast<size_t>(Fault::kLostWrite)];
 }
 
 Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
@@ -327,6 +403,7 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
   const Theme& theme = theme_of(random, whole, changes.theme);
   plan.theme = theme.name;
   theme.apply(plan, random);
+  if (whole) choose_replicas(plan, random);
   if (!whole) {  // a small log, too (a segment counts half, and 8 MiB are reserved)
     if (plan.wal_segment_bytes && plan.payload_bytes_max <= 64 * 1024) {
       plan.wal_segment_bytes = 1ull << 20;
@@ -347,8 +424,9 @@ std::string describe(const Plan& plan) {
   for (size_t i = 0; i < kFaults; ++i) {
     if (plan.faults.weight[i]) out += " " + std::string(kNames[i]);
   }
-  out += "; " + std::to_string(plan.stores) + " stores, lease " +
-         std::to_string(plan.server.raft.lease_ns / kMillisecond) + " ms, a command every " +
+  out += "; " + std::to_string(plan.replicas) + " replicas on " + std::to_string(plan.stores) +
+         " stores, lease " + std::to_string(plan.server.raft.lease_ns / kMillisecond) +
+         " ms, a command every " +
          std::to_string(plan.director.interval_ns_max / 2 / kMillisecond) + " ms";
   return out;
 }

@@ -49,9 +49,11 @@ struct FaultPlan {
   double leader_chance = 0;      // a victim is a store that leads something
   bool late_requests = false;    // attacks are mostly of clients' bytes that arrive late
   bool overtake = false;         // attacks are mostly of a leader that others go on without
+  bool parting = false;          // attacks are mostly of a leader and one that it fills
   bool straddle_leases = false;  // pauses and cuts of about the length of a lease and an election
   uint64_t down_ns_max = 5 * kSecond;
   bool any() const;
+  bool rots() const;  // a disk changes or forgets what it holds
 };
 
 struct DirectorPlan {
@@ -67,15 +69,24 @@ struct MemberPlan {
   double chance = 0.8;  // that replicas move at all
   uint64_t interval_ns_max = 400 * kMillisecond;
   double late_chance = 0.1, again_chance = 0.15;  // of an order
-  double death_chance = 0.4;                      // one store is lost for good
-  double majority_chance = 0;  // of five, two at once, and what is left of copysets goes on
+  double promote_chance = 1;                      // small: learners stay what they are for long
+  double limit_chance = 0.02;  // with an order: a store gets another limit for being filled
+  uint64_t fill_kib_min = 1 << 10, fill_kib_max = 64 << 10;  // a second
+  double death_chance = 0.4;                                 // one store is lost for good
+  // So many are lost at once that copysets have no majority, and what is left of these goes on.
+  // `loses_history`: also when it lacks what was committed (decisions/0018).
+  bool loses_majority = false, loses_history = false;
 };
 
 struct LoadPlan {
   uint32_t depth_min = 1, depth_max = 8;  // of a client
   uint64_t think_ns_max = 20 * kMillisecond;
-  uint32_t hot_units = 0;  // windows of so many units of 512 bytes; 0: various
-  bool heavy = false;      // fills the WAL
+  uint32_t hot_units = 0;                     // windows of so many units of 512 bytes; 0: various
+  uint32_t windows_min = 2, windows_max = 6;  // of a volume
+  // Not 0: a volume's clients stay with one window for so long, or rest, and wipe it now and then.
+  // What is elsewhere is not overwritten, and copysets are idle.
+  uint64_t stay_ns = 0;
+  bool heavy = false;                                     // fills the WAL
   uint32_t large_percent = 10, large_percent_heavy = 60;  // of requests, of up to a megabyte
   double blocks_chance = 0.1, short_chance = 0.6;  // of the others: whole blocks; few sectors
   uint32_t zeroes_percent = 12;
@@ -93,6 +104,10 @@ struct Plan {
   LoadPlan load;
   // stores
   size_t stores = 3, copysets = 4, groups = 2;  // groups: of the small simulation
+  size_t replicas = 3;                          // of the pool
+  // Not 0: about so often a store forgets the entries that its checkpoint has, as it does when it
+  // is short of room. Who lags is filled then, without the cost of a log that goes round.
+  uint64_t trim_interval_ns = 0;
   uint64_t data_bytes = 96ull << 20;
   uint64_t data_bytes_more = 0;  // that the first store has beside: full later than the others (R8)
   uint64_t wal_bytes = 64ull << 20, wal_segment_bytes = 0;

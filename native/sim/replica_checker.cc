@@ -27,7 +27,7 @@ void ReplicaChecker::look_at_config(uint32_t store, raft::Group& group, Seen& se
   };
   if (!(at->second == config)) return bad("another configuration is committed there");
   if (fresh && at->first != 0) ++verdict_.counts["configurations"];
-  if (fresh && raft::voters_in(config) < kVotersMin && !written_off_.contains(group.id()))
+  if (fresh && raft::voters_in(config) < replicas_ && !written_off_.contains(group.id()))
     bad("too few voters");
 }
 
@@ -42,6 +42,7 @@ void ReplicaChecker::look_at_applied(uint32_t store, const raft::Group& group, S
 
 void ReplicaChecker::recovered(const StoreId& store, const raft::Group& group) {
   if (group.damaged() || group.syncing() || group.config().count == 0) return;
+  if (history_lost_.contains(group.id())) return;
   const auto at = counted_.find({group.id(), store});
   if (at == counted_.end() || group.last_index() >= at->second.index) return;
   verdict_.fail("R2, R3 durable", "store " + store.text().substr(0, 2) + " copyset " +
@@ -61,6 +62,7 @@ void ReplicaChecker::look_at_leader(uint32_t store, raft::Group& group, uint64_t
                                              std::to_string(id) + " in term " +
                                              std::to_string(group.term()));
   }
+  if (history_lost_.contains(id)) return;
   for (const raft::Progress& each : group.progress()) {
     Counted& counted = counted_[{id, each.store}];
     if (group.term() < counted.term) continue;
@@ -92,10 +94,11 @@ void ReplicaChecker::look(uint32_t store, raft::Group& group, uint64_t local_now
   // Removed, and joined again: another life.
   if (seen.life != &group || group.config_index() < seen.config_index || group.config().count == 0)
     seen = {.life = &group, .looked = seen.looked, .committed_config = Seen::kNone};
-  look_at_config(store, group, seen);
-  look_at_applied(store, group, seen);
   tell_leader(store, group, seen);
   if (group.role() == raft::Role::kLeader) look_at_leader(store, group, local_now_ns);
+  if (history_lost_.contains(id)) return;
+  look_at_config(store, group, seen);
+  look_at_applied(store, group, seen);
   const Index commit = std::min(group.commit(), group.last_index());
   for (Index index = std::max(seen.looked + 1, group.first_index()); index <= commit; ++index) {
     const Term term = group.term_at(index);

@@ -2,8 +2,8 @@
 //  - one leader per term (R9 rests on it);
 //  - log matching: what is committed at an index is the same entry everywhere, for ever, and terms
 //  do not go back;
-//  - one configuration per index, with fewer than three voters only after a majority was lost for
-//  good;
+//  - one configuration per index, with fewer voters than the pool has replicas only after a
+//  majority was lost for good;
 //  - a leader with a valid lease has applied everything that was acknowledged to anybody (R9: no
 //  stale read);
 //  - a replica that restarts still has every committed entry that its leader counted it for (R2,
@@ -25,7 +25,7 @@ namespace curve::sim {
 
 class ReplicaChecker {
  public:
-  explicit ReplicaChecker(Verdict& verdict) : verdict_(verdict) {}
+  ReplicaChecker(Verdict& verdict, size_t replicas) : verdict_(verdict), replicas_(replicas) {}
   // Call often, for every group of every running store.
   void look(uint32_t store, raft::Group& group, uint64_t local_now_ns);
   // A proposal at `index` was answered with success.
@@ -41,6 +41,9 @@ class ReplicaChecker {
   void restarted(uint32_t store);
   // Its majority is lost for good: what is left goes on with fewer voters for a while.
   void written_off(CopysetId group) { written_off_.insert(group); }
+  // And so may be entries that were committed: from here on only leaders are looked at.
+  void history_lost(CopysetId group) { history_lost_.insert(group); }
+  bool any_history_lost() const { return !history_lost_.empty(); }
   // After each restart, for every group: what it had acknowledged and was committed is still there
   // (R2, R3), unless it says itself that it is damaged.
   void recovered(const StoreId& store, const raft::Group& group);
@@ -60,13 +63,13 @@ class ReplicaChecker {
   void tell_leader(uint32_t store, const raft::Group& group, Seen& seen);
   void look_at_leader(uint32_t store, raft::Group& group, uint64_t local_now_ns);
   Verdict& verdict_;
+  const size_t replicas_;  // of the pool
   std::map<std::pair<CopysetId, Term>, uint32_t> leaders_;
   std::map<CopysetId, std::vector<Term>> committed_;  // by index; 0: not seen yet
   std::map<std::pair<CopysetId, uint32_t>, Seen> seen_;
   std::map<CopysetId, Index> acknowledged_;
   std::map<CopysetId, std::map<Index, raft::Config>> configs_;  // committed
-  std::set<CopysetId> written_off_;
-  static constexpr size_t kVotersMin = 3;
+  std::set<CopysetId> written_off_, history_lost_;
   struct Counted {
     Term term = 0;  // of the leader that counts
     Index index = 0;

@@ -1,6 +1,7 @@
 // run_spine(): chunkservers, volume clients, director and nemesis; see simulation.h.
 #include <memory>
 
+#include "native/sim/content_checker.h"
 #include "native/sim/convergence.h"
 #include "native/sim/director.h"
 #include "native/sim/nemesis.h"
@@ -22,7 +23,7 @@ ClusterShape make_shape(World& world, const Plan& plan, Random random) {
     std::vector<size_t> all;
     for (size_t number = 0; number < plan.stores; ++number) all.push_back(number);
     random.shuffle(all);
-    all.resize(3);
+    all.resize(plan.replicas);
     shape.copysets.push_back(std::move(all));
   }
   if (random.chance(0.3)) {
@@ -46,12 +47,14 @@ RunResult run_spine(const RunOptions& options) {
   const ClusterShape shape = make_shape(world, plan, random.split("shape"));
   StoreNodes stores(world, verdict, shape.stores, shape.copysets, plan, shape.secret);
   Director director(world, verdict, plan, shape, stores, random.split("director"));
+  ContentChecker contents(verdict, stores, director);
   NemesisTargets targets;
   targets.stores = shape.stores;
   targets.others = shape.clients;
   targets.leader = [&stores](uint64_t pick) { return stores.leader(pick); };
   targets.followers = [&stores](uint32_t leader) { return stores.followers(leader); };
   targets.transfer = [&stores](uint32_t leader, uint64_t pick) { stores.transfer(leader, pick); };
+  targets.transfer_to = [&stores](uint32_t node) { stores.transfer_to(node); };
   targets.lease_ns = plan.server.raft.lease_ns;
   targets.election_ns = plan.server.raft.election_max_ns;
   targets.log_path = "/store/wal";
@@ -59,18 +62,21 @@ RunResult run_spine(const RunOptions& options) {
   targets.wreck = [&stores](Node& node, Random& stream) { stores.wreck(node, stream); };
   targets.whole = [&stores](Node& node) { return stores.whole(node); };
   targets.filled = [&stores](uint64_t pick) { return stores.filled(pick); };
+  targets.filling = [&stores] { return stores.filling(); };
   Nemesis nemesis(world, verdict, plan.faults, targets, random.split("nemesis"));
   stores.on_ended([&nemesis](Node& node) { nemesis.process_ended(node); });
   std::unique_ptr<Membership> membership;
-  if (shape.stores.size() > 3 && random.split("membership").chance(plan.members.chance)) {
+  if (plan.stores > plan.replicas && random.split("membership").chance(plan.members.chance)) {
     membership = std::make_unique<Membership>(
-        world, verdict, plan.members, stores, random.split("members"),
-        [&] { return nemesis.may_bury(); },
+        world, verdict, plan, stores, random.split("members"), [&] { return nemesis.may_bury(); },
         [&](Node& node) {
           Node& lost = nemesis.bury(node);
           world.after(lost.random.below(5 * kSecond), [&stores, &lost] { stores.take_out(lost); });
         });
     membership->on_change = [&] { director.routes_changed(); };
+    membership->in_doubt = [&](size_t index, size_t store) {
+      return contents.in_doubt(index, store);
+    };
     membership->tell_fences = [&](size_t index, size_t leader, std::function<void()> told) {
       director.tell_fences(index, leader, std::move(told));
     };
@@ -81,6 +87,7 @@ RunResult run_spine(const RunOptions& options) {
   stores.on_moved([&director] { director.routes_changed(); });
   stores.start_all();
   stores.watch();
+  contents.watch();
   director.start();
   // The first attachment is made in peace, so that every run has something to check.
   world.run_until([&] { return verdict.failed() || director.idle(); }, 5 * kSecond);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "native/base/placement.h"
+#include "native/raft/config.h"
 #include "native/sim/disk.h"
 #include "native/wal/format.h"
 
@@ -35,7 +36,7 @@ StoreNodes::StoreNodes(World& world, Verdict& verdict, std::vector<uint32_t> nod
       copysets_(genesis_),
       plan_(plan),
       secret_(std::move(secret)),
-      checker_(verdict),
+      checker_(verdict, plan.replicas),
       store_checker_(world, verdict, checker_, nodes_),
       counted_(nodes_.size()),
       ports_(nodes_.size(), 7000) {}
@@ -88,6 +89,7 @@ StoreNode* StoreNodes::running(size_t number) {
 void StoreNodes::start_all() {
   for (size_t number = 0; number < nodes_.size(); ++number) {
     world_.start(node(number), [this, number](io::Loop& loop) { return boot(number, loop); });
+    if (plan_.trim_interval_ns) trim(number);
   }
 }
 
@@ -162,51 +164,68 @@ void StoreNodes::form(size_t number, copyset::StoreServer& server) {
   }
 }
 
+replica::ReplicaGroup* StoreNodes::replica(size_t number, size_t index) {
+  StoreNode* store = running(number);
+  return store ? store->server().replica().find(copyset_id(index)) : nullptr;
+}
+
 uint32_t StoreNodes::leader(uint64_t random) {
   for (size_t i = 0; i < copysets_.size(); ++i) {
-    const size_t index = (random + i) % copysets_.size();
-    for (size_t number : copysets_[index]) {
-      StoreNode* store = running(number);
-      const replica::ReplicaGroup* group =
-          store ? store->server().replica().find(copyset_id(index)) : nullptr;
-      if (group && group->is_leader()) return node(number).id;
+    for (size_t number = 0; number < nodes_.size(); ++number) {
+      const replica::ReplicaGroup* group = replica(number, (random + i) % copysets_.size());
+      if (group && group->is_leader()) return nodes_[number];
     }
   }
   return nodes_[random % nodes_.size()];
 }
 
-std::vector<size_t> StoreNodes::led_by(uint32_t leader) {
-  std::vector<size_t> out;
+std::vector<replica::ReplicaGroup*> StoreNodes::led_by(uint32_t leader) {
+  std::vector<replica::ReplicaGroup*> out;
   for (size_t index = 0; index < copysets_.size(); ++index) {
-    for (size_t number : copysets_[index]) {
-      if (nodes_[number] != leader) continue;
-      StoreNode* store = running(number);
-      const replica::ReplicaGroup* group =
-          store ? store->server().replica().find(copyset_id(index)) : nullptr;
-      if (group && group->is_leader()) out.push_back(index);
-    }
+    replica::ReplicaGroup* group = replica(number_of(leader), index);
+    if (group && group->is_leader()) out.push_back(group);
   }
   return out;
 }
 
 std::vector<uint32_t> StoreNodes::followers(uint32_t leader) {
   std::vector<uint32_t> out;
-  const std::vector<size_t> led = led_by(leader);
-  if (led.empty()) return out;
-  for (size_t number : copysets_[led.front()]) {
-    if (nodes_[number] != leader) out.push_back(nodes_[number]);
+  const auto led = led_by(leader);
+  for (size_t number = 0; number < nodes_.size() && !led.empty(); ++number) {
+    if (nodes_[number] != leader && raft::find_member(led[0]->raft().config(), store_id(number)))
+      out.push_back(nodes_[number]);
   }
   return out;
 }
 
 void StoreNodes::transfer(uint32_t leader, uint64_t random) {
-  for (size_t index : led_by(leader)) {
-    const std::vector<size_t>& members = copysets_[index];
-    const StoreId to = store_id(members[random % members.size()]);
-    running(number_of(leader))->call([id = copyset_id(index), to](copyset::StoreServer& server) {
+  for (replica::ReplicaGroup* group : led_by(leader)) {
+    const raft::Config& config = group->raft().config();
+    const StoreId to = config.members[random % config.count].store;
+    running(number_of(leader))->call([id = group->id(), to](copyset::StoreServer& server) {
       (void)server.transfer(id, to);
     });
   }
+}
+
+void StoreNodes::transfer_to(uint32_t node) {
+  for (size_t number = 0; number < nodes_.size(); ++number) {
+    for (replica::ReplicaGroup* group : led_by(nodes_[number])) {
+      running(number)->call([id = group->id(), to = store_id(number_of(node))](
+                                copyset::StoreServer& server) { (void)server.transfer(id, to); });
+    }
+  }
+}
+
+void StoreNodes::trim(size_t number) {
+  if (StoreNode* store = running(number)) {
+    store->call([](copyset::StoreServer& server) {
+      for (const auto& [id, group] : server.replica().groups())
+        server.replica().trim_through(*group, group->checkpointed());
+    });
+  }
+  world_.after(node(number).random.below(2 * plan_.trim_interval_ns),
+               [this, number] { trim(number); });
 }
 
 size_t StoreNodes::number_of(uint32_t node) const {
@@ -231,6 +250,21 @@ Node* StoreNodes::filled(uint64_t random) {
     }
   }
   return nullptr;
+}
+
+std::optional<std::pair<uint32_t, uint32_t>> StoreNodes::filling() {
+  for (size_t number = 0; number < nodes_.size(); ++number) {
+    for (size_t index = 0; index < copysets_.size(); ++index) {
+      replica::ReplicaGroup* group = replica(number, index);
+      if (!group || !group->raft().syncing()) continue;
+      const raft::Config& config = group->raft().config();
+      if (raft::is_voter(config, store_id(number)) && raft::voters_in(config) < 5) continue;
+      for (size_t leader = 0; leader < nodes_.size(); ++leader) {
+        if (store_id(leader) == group->raft().leader()) return {{nodes_[leader], nodes_[number]}};
+      }
+    }
+  }
+  return std::nullopt;
 }
 
 void StoreNodes::rot(Node& at, Random& random) {

@@ -5,7 +5,9 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "native/base/buffer.h"
@@ -52,6 +54,7 @@ class StoreNodes {
   // Those that have a copyset with it that it leads; and a transfer of one of these.
   std::vector<uint32_t> followers(uint32_t leader);
   void transfer(uint32_t leader, uint64_t random);
+  void transfer_to(uint32_t node);  // of all copysets in which it votes
   // Flips a bit of what is stored, of a data block, of a metadata page, or of what the WAL made
   // durable a while ago.
   void rot(Node& node, Random& random);
@@ -61,6 +64,7 @@ class StoreNodes {
   void wreck(Node& node, Random& random);
   Node* filled(uint64_t random);  // one with a replica that is being filled; null: none
   bool whole(const Node& node);   // it runs, and none of its replicas is damaged
+  std::optional<std::pair<uint32_t, uint32_t>> filling();  // NemesisTargets
   static StoreId store_id(size_t number);
   // Where it listens now; a start may change that, and then `on_moved` runs.
   io::Address address(size_t number) const;
@@ -70,7 +74,8 @@ class StoreNodes {
   void take_out(const Node& lost);
   size_t count() const { return nodes_.size(); }
   Node& node(size_t number) { return world_.node(nodes_[number]); }
-  StoreNode* running(size_t number);  // null when down or paused
+  StoreNode* running(size_t number);                            // null when down or paused
+  replica::ReplicaGroup* replica(size_t number, size_t index);  // null: it does not run one
   CopysetId copyset_id(size_t index) const;
   const std::vector<std::vector<size_t>>& copysets() const { return copysets_; }
   // Who holds a copyset now; genesis names those of the constructor for ever.
@@ -93,6 +98,8 @@ class StoreNodes {
   io::Address peer_address(size_t number) const {
     return taken_out_.contains(number) ? io::Address{} : address(number);
   }
+  std::vector<replica::ReplicaGroup*> led_by(uint32_t node);
+  void trim(size_t number);  // again and again: Plan::trim_interval_ns
   void look_at(size_t number, StoreNode& store);
   void rot_log(Node& at, StoreNode& store, Random& random);
   bool rot_sector(Node& at, StoreNode& store, Random& random);
@@ -111,8 +118,6 @@ class StoreNodes {
   std::vector<std::vector<size_t>> copysets_;
   const Plan& plan_;
   std::vector<std::byte> secret_;
-  // Of the copysets that the node leads now.
-  std::vector<size_t> led_by(uint32_t node);
   ReplicaChecker checker_;
   StoreChecker store_checker_;
   std::set<uint32_t> wrecked_;  // nodes

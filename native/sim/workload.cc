@@ -70,6 +70,8 @@ void Workload::arm_tick() {
 
 void Workload::tick() {
   if (!issuing_) return;
+  if (options_.stay_ns && stay().split("rest").chance(0.25))
+    return loop_.arm(&timer_, loop_.now_ns() + options_.stay_ns / 4);
   issue();
   waiting_ = inflight_ >= options_.depth;
   if (!waiting_) arm_tick();
@@ -84,13 +86,22 @@ Workload::Request* Workload::free_request() {
   return requests_.back().get();
 }
 
+// The same for all clients of the volume while they stay with one window.
+Random Workload::stay() const {
+  return Random(mix64(world_.now_ns() / options_.stay_ns) ^ history_.windows[0].first);
+}
+
+// Windows beyond the size that this client knows are not there yet (the first one always is).
+Window Workload::pick_window() {
+  const uint64_t pick = options_.stay_ns ? stay().next() : random_.next();
+  const Window& window = history_.windows[pick % history_.windows.size()];
+  const bool known = (window.first + window.count) * kUnitBytes <= client_->size_bytes();
+  return known ? window : history_.windows[0];
+}
+
 // Mostly small; everything from 512 bytes to a megabyte, aligned in every way.
 Window Workload::pick_range(uint64_t alignment_units) {
-  // Windows beyond the size that this client knows are not there yet (history_.windows[0] always
-  // is).
-  Window window = history_.windows[random_.below(history_.windows.size())];
-  if ((window.first + window.count) * kUnitBytes > client_->size_bytes())
-    window = history_.windows[0];
+  const Window window = pick_window();
   uint64_t units = 1;
   uint64_t align = alignment_units;
   if (random_.below(100) < options_.large_percent) {
@@ -146,7 +157,12 @@ void Workload::prepare(Request& request) {
   } else {
     io.type = IoType::kFlush;
   }
-  const Window range = pick_range(align);
+  const bool wipes = options_.stay_ns && stay().split("wipe").chance(0.4);  // pages become empty
+  if (wipes && io.type != IoType::kRead) {
+    io.type = IoType::kDiscard;
+    io.no_unmap = false;
+  }
+  const Window range = wipes ? pick_window() : pick_range(align);
   request.first_unit = range.first;
   request.units = range.count;
 }

@@ -41,6 +41,7 @@ struct WorkloadOptions {
   uint32_t large_percent = 10;                     // so many percent are of up to a megabyte
   double blocks_chance = 0.1, short_chance = 0.6;  // of the others: LoadPlan
   uint32_t zeroes_percent = 12;                    // discards and write-zeroes
+  uint64_t stay_ns = 0;                            // LoadPlan
   bool small_stores = false;                       // they may become full
   client::ClientOptions client;
 };
@@ -77,6 +78,8 @@ class Workload final : public Process {
   void tell(const Request& request);
   void finished_write(Request& request);
   void finished_read(Request& request);
+  Random stay() const;
+  Window pick_window();
   Window pick_range(uint64_t alignment_units);
   void next_sweep();
   Request* free_request();
