@@ -403,21 +403,13 @@ struct FillOfLearner : FillByTwo {
     run_until([] {}, [&] { return leader_of(copyset) == behind && in_step(); });
     leader = behind;
   }
-  void join(int i) {
-    bool done = false;
-    run_until([&] { servers[i]->join({copyset}, [&](auto) { done = true; }); },
-              [&] { return done; });
-  }
   MemberOutcome change(MemberChange kind, int i) {
-    std::optional<MemberOutcome> outcome;
-    const MemberOrder order{copyset, kind, servers[i]->store_id(), 2};
-    run_until([&] { servers[leader]->change_members(order, [&](auto got) { outcome = got; }); },
-              [&] { return outcome.has_value(); });
-    EXPECT_TRUE(outcome->applied) << outcome->busy;
-    return *outcome;
+    const MemberOutcome outcome = order(leader, {copyset, kind, servers[i]->store_id(), 2});
+    EXPECT_TRUE(outcome.applied) << outcome.busy;
+    return outcome;
   }
   void add_learner() {
-    join(kLearner);
+    join(kLearner, {copyset});
     change(MemberChange::kAddLearner, kLearner);
   }
   void begin_slow_fill() {
@@ -505,7 +497,7 @@ TEST_F(FillOfLearnerInPieces, ByAStoreThatHasLeftAndJoinedAgain) {
   run_until(
       [&] { servers[first]->remove_replica(copyset, without, [&](bool ok) { removed = ok; }); },
       [&] { return removed; });
-  join(first);
+  join(first, {copyset});
   servers[kLearner]->set_limits({});
   wait(kSecond);
   world->network().heal_all();

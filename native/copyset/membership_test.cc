@@ -39,34 +39,6 @@ struct Membership : Spine {
     return kPieces * data.size();
   }
 
-  std::vector<CopysetId> join(int i, std::vector<CopysetId> copysets) {
-    bool answered = false;
-    std::vector<CopysetId> joined;
-    run_until(
-        [&] {
-          servers[i]->join(copysets, [&](std::vector<CopysetId> here) {
-            joined = std::move(here);
-            answered = true;
-          });
-        },
-        [&] { return answered; });
-    return joined;
-  }
-
-  MemberOutcome order(int at, CopysetId copyset, MemberChange change, const StoreId& member) {
-    bool answered = false;
-    MemberOutcome outcome;
-    run_until(
-        [&] {
-          servers[at]->change_members({copyset, change, member, 3}, [&](MemberOutcome result) {
-            outcome = std::move(result);
-            answered = true;
-          });
-        },
-        [&] { return answered; });
-    return outcome;
-  }
-
   // Asks whoever leads until it is done.
   MemberOutcome change(CopysetId copyset, MemberChange kind, const StoreId& member) {
     MemberOutcome outcome;
@@ -74,7 +46,7 @@ struct Membership : Spine {
     while (!outcome.applied && loop->now_ns() < until) {
       int at = -1;
       run_until([] {}, [&] { return (at = leader(copyset)) >= 0; });
-      outcome = order(at, copyset, kind, member);
+      outcome = order(at, {copyset, kind, member, 3});
     }
     EXPECT_TRUE(outcome.applied) << outcome.busy;
     return outcome;
@@ -91,13 +63,6 @@ struct Membership : Spine {
         },
         [&] { return answered; });
     return removed;
-  }
-
-  void checkpoint(int i) {
-    Code code = Code::kBusy;
-    run_until([&] { servers[i]->checkpoint_now([&](Code result) { code = result; }); },
-              [&] { return code != Code::kBusy; });
-    EXPECT_EQ(code, Code::kOk);
   }
 
   // Replaces `from` by `to` in all copysets; the index of each last configuration.
@@ -381,7 +346,7 @@ TEST_F(Membership, AReplicaThatKeepsUpStaysWhileAnotherDoesNot) {
     return true;
   };
   run_until([] {}, [&] { return !keeps_up(); });
-  const MemberOutcome outcome = order(at, copyset, MemberChange::kRemove, healthy);
+  const MemberOutcome outcome = order(at, {copyset, MemberChange::kRemove, healthy, 3});
   EXPECT_FALSE(outcome.applied);
   EXPECT_NE(outcome.busy.find("another voter does not"), std::string::npos) << outcome.busy;
   change(copyset, MemberChange::kRemove, gone);
@@ -391,21 +356,21 @@ TEST_F(Membership, OrdersOutOfPlaceAreRefusedWithAReason) {
   const CopysetId copyset = id(0);
   run_until([] {}, [&] { return leader(copyset) >= 0; });
   const int at = leader(copyset), other = (at + 1) % 3;
-  MemberOutcome outcome = order(other, copyset, MemberChange::kAddLearner, store(3));
+  MemberOutcome outcome = order(other, {copyset, MemberChange::kAddLearner, store(3), 3});
   EXPECT_FALSE(outcome.applied);
   EXPECT_EQ(outcome.leader, store(at));
-  outcome = order(at, copyset, MemberChange::kRemove, store(at));
+  outcome = order(at, {copyset, MemberChange::kRemove, store(at), 3});
   EXPECT_FALSE(outcome.applied);
   EXPECT_NE(outcome.busy.find("transfer"), std::string::npos);
-  outcome = order(at, copyset, MemberChange::kRemove, store(other));
+  outcome = order(at, {copyset, MemberChange::kRemove, store(other), 3});
   EXPECT_NE(outcome.busy.find("leave 2 voters"), std::string::npos) << outcome.busy;
-  outcome = order(at, copyset, MemberChange::kPromote, store(3));
+  outcome = order(at, {copyset, MemberChange::kPromote, store(3), 3});
   EXPECT_NE(outcome.busy.find("no member"), std::string::npos) << outcome.busy;
-  outcome = order(at, copyset, MemberChange::kPrefer, store(3));
+  outcome = order(at, {copyset, MemberChange::kPrefer, store(3), 3});
   EXPECT_FALSE(outcome.applied);
   // A learner that has no replica yet is not promoted.
   change(copyset, MemberChange::kAddLearner, store(3));
-  outcome = order(at, copyset, MemberChange::kPromote, store(3));
+  outcome = order(at, {copyset, MemberChange::kPromote, store(3), 3});
   EXPECT_FALSE(outcome.applied);
   EXPECT_FALSE(outcome.busy.empty());
   EXPECT_EQ(join(3, {copyset}).size(), 1u);

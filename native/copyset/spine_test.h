@@ -11,6 +11,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -286,6 +287,27 @@ struct Spine : testing::Test {
           }
         },
         [&] { return formed == wanted && leaders() == kCopysets; });
+  }
+
+  std::vector<CopysetId> join(int i, std::vector<CopysetId> copysets) {
+    bool answered = false;
+    std::vector<CopysetId> joined;
+    run_until(
+        [&] {
+          servers[i]->join(copysets, [&](std::vector<CopysetId> here) {
+            joined = std::move(here);
+            answered = true;
+          });
+        },
+        [&] { return answered; });
+    return joined;
+  }
+
+  MemberOutcome order(int at, const MemberOrder& wanted) {
+    std::optional<MemberOutcome> outcome;
+    run_until([&] { servers[at]->change_members(wanted, [&](auto got) { outcome = got; }); },
+              [&] { return outcome.has_value(); });
+    return outcome.value_or(MemberOutcome{});
   }
 
   uint32_t leaders() {

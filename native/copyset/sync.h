@@ -82,6 +82,7 @@ static_assert(sizeof(SyncPage) == 40);
 // what a leader keeps of its own (a quarter).
 inline constexpr uint64_t kLastPassShare = 64;
 inline constexpr uint64_t kSpaceAgainNs = 1'000'000'000;  // who waits for space looks again
+inline constexpr uint32_t kSyncPagesAtOnce = 512;         // in a turn of the loop
 
 // The leader's side. Holds per peer and copyset the list of pages made at kBegin, and which blocks
 // have moved to the store since, until the peer is filled.

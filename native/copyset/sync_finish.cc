@@ -24,7 +24,7 @@ void SyncTarget::finish() {
   const uint64_t now = server_.loop.now_ns();
   if (now < ask_after_ns_) return;  // with a later pump()
   // R10: it has voted in a write-off meanwhile, for a log that may end before S.
-  if (copyset_.group->raft().term() >= begun_in_ + raft::kTermsUnheardOf) return lost();
+  if (raft::history_may_be_lost(begun_in_, copyset_.group->raft().term())) return lost();
   const bool fences_fit =
       server_.filled_fences_fit(copyset_) || CURVE_MUTANT("liveness_filled_fences_do_not_fit");
   if (!fences_fit) return wait_for_fences();

@@ -24,6 +24,8 @@ namespace curve::raft {
 // By how much a write-off, or an election by all (R3), raises the term: what was committed before
 // it may be lost.
 inline constexpr Term kTermsUnheardOf = 1 << 20;
+// One of them lies between the two terms.
+constexpr bool history_may_be_lost(Term then, Term now) { return now >= then + kTermsUnheardOf; }
 
 class Host;
 struct GroupCore;

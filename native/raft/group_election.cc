@@ -197,7 +197,7 @@ void GroupCore::on_vote_outcome() {
       break;
   }
   // R10: who is being filled is to see by the term that its pages may be ahead of the log.
-  const bool unnoticed = won_by_all() && hard.term < log.last_term() + kTermsUnheardOf &&
+  const bool unnoticed = won_by_all() && !history_may_be_lost(log.last_term(), hard.term) &&
                          !CURVE_MUTANT("r10_election_by_all_goes_unnoticed");
   if (role == Role::kPreCandidate || unnoticed) return become_candidate(transferred, unnoticed);
   become_leader();
