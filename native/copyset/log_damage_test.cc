@@ -48,6 +48,24 @@ struct LogDamage : SimulatedSpine {
     for (const CopysetStatus& status : servers[i]->status(true).copysets) count += status.damaged;
     return count;
   }
+  // Asks the first store, which leads the copyset, until it is done; the configuration it made.
+  CommittedConfig change(CopysetId id, MemberChange kind, int i) {
+    bool asked = false;
+    MemberOutcome last;
+    const auto answered = [&](const MemberOutcome& outcome) { asked = false, last = outcome; };
+    run_until([] {},
+              [&] {
+                if (!last.applied && !std::exchange(asked, true))
+                  servers[0]->change_members({id, kind, servers[i]->store_id(), 1}, answered);
+                return last.applied;
+              });
+    return {last.config_index, servers[0]->replica().find(id)->raft().term()};
+  }
+  void make_voter(CopysetId id, int i) {
+    join(i, {id});
+    change(id, MemberChange::kAddLearner, i);
+    change(id, MemberChange::kPromote, i);
+  }
 
   std::vector<std::byte> data = pattern(4096, 1);
 };
@@ -56,12 +74,12 @@ struct LogDamage : SimulatedSpine {
 // block. It stays in the log, and is read from a peer.
 struct FreshLog : LogDamage {
   FreshLog() { options.checkpoint_idle_ns = options.wal.idle_publish_ns = 600 * kSecond; }
-  // Where the log of a store that is stopped has appends that say that there is a replica.
-  std::set<uint64_t> group_records(int i, const StoreId& id) {
+  // The pages at which the log of a store that is stopped has appends with such a record.
+  std::set<uint64_t> appends_with(wal::RecordType type, int i, const StoreId& id) {
     std::set<uint64_t> appends;
     const std::string path = directory / std::to_string(i) / "wal";
     const auto log = wal::Wal::inspect(loop_of(i), pool, path, id, [&](const auto& record) {
-      if (record.type != wal::RecordType::kGroup) return;
+      if (record.type != type) return;
       const uint64_t position = wal::Wal::place_position(record.place);
       appends.insert((wal::kDataOffset + position) / sim::kPageBytes);
     });
@@ -122,7 +140,7 @@ TEST_F(FreshLog, SaysWhatWasKeptOfIt) {
 TEST_F(FreshLog, ThatIsDamagedAnywhereHasAllReplicas) {
   const StoreId id = servers[0]->store_id();
   stop_server(0);
-  const std::set<uint64_t> appends = group_records(0, id);
+  const std::set<uint64_t> appends = appends_with(wal::RecordType::kGroup, 0, id);
   ASSERT_GE(appends.size(), 2u);
   for (const uint64_t append : appends) {
     flip_bit(0, append);
@@ -192,7 +210,7 @@ TEST_F(OneReplica, HoldsUpOnlyWhoNeedsWhatItCannotRead) {
 TEST_F(FreshLog, ThatHasLostItsReplicasGetsThemAgain) {
   const StoreId id = servers[0]->store_id();
   stop_server(0);
-  for (const uint64_t append : group_records(0, id)) flip_bit(0, append);
+  for (const uint64_t append : appends_with(wal::RecordType::kGroup, 0, id)) flip_bit(0, append);
   open_server(0);
   ASSERT_EQ(servers[0]->status(true).copysets.size(), 0u);
   introduce(0);
@@ -383,32 +401,111 @@ TEST_F(LogOfOne, IsKeptByAPassThatIsStopped) {
   expect_last();
 }
 
+// R1: the third store has said that its replica is removed, and is killed before a checkpoint has
+// that. Its next start cannot read the record, so the replica is there again.
+struct LostRemoval : FreshLog {
+  void SetUp() override {
+    FreshLog::SetUp();
+    while (base::copyset_id(kPool, base::copyset_index(5, offset / kChunkBytes, kCopysets)) != id)
+      offset += kChunkBytes;
+    write();
+    checkpoint(2);
+    without = change(id, MemberChange::kRemove, 2);
+    store = servers[2]->store_id();
+    remove_and_kill();
+    removal_page = *appends_with(wal::RecordType::kRemoved, 2, store).begin();
+    flip_bit(2, removal_page);
+    start_again(2);
+    ASSERT_NE(replica(), nullptr);
+  }
+  void write() {
+    data = pattern(4096, ++writes + 1);
+    ASSERT_EQ(io(client::IoType::kWrite, offset, data), Code::kOk);
+  }
+  void remove_and_kill() {
+    slow_disk(2, kSecond, 1000, "data");  // the checkpoint comes too late
+    bool removed = false;
+    const auto answered = [&](bool result) { removed = result; };
+    run_until([&] { servers[2]->remove_replica(id, without, answered); }, [&] { return removed; });
+    write_all();  // the log goes on behind the record
+    kill_server(2);
+  }
+  // It acknowledges a write that only one other store has. At its next start the record is there.
+  void vote_and_find_removal() {
+    make_voter(id, 2);
+    run_until([] {}, [&] { return damaged(2) == 0; });
+    stop_server(1);
+    write();
+    const Index acknowledged = replica()->raft().last_index();
+    kill_server(2);
+    flip_bit(2, removal_page);
+    start_again(2);
+    ASSERT_NE(replica(), nullptr);
+    EXPECT_FALSE(replica()->raft().damaged());
+    EXPECT_EQ(replica()->raft().last_index(), acknowledged);
+    run_until([] {}, [&] { return in_step(); });
+    EXPECT_TRUE(contents(2) == contents(0));
+  }
+  replica::ReplicaGroup* replica() { return servers[2]->replica().find(id); }
+
+  const CopysetId id = base::copyset_id(kPool, 0);
+  uint64_t offset = 0;  // of the volume, in that copyset
+  uint64_t removal_page = 0;
+  uint32_t writes = 0;
+  StoreId store;
+  CommittedConfig without;
+};
+
+TEST_F(LostRemoval, LeavesADamagedReplicaThatCanBeRemovedAgain) {
+  write();
+  wait(3 * kSecond);
+  EXPECT_TRUE(replica()->raft().damaged());
+  remove_and_kill();
+  start_again(2);
+  EXPECT_EQ(replica(), nullptr);
+}
+
+TEST_F(LostRemoval, ThatIsFoundLaterRemovesNoVoter) { vote_and_find_removal(); }
+
+// The checkpoint has the replica, but not the entry that it had logged last and not applied.
+TEST_F(LostRemoval, ThatIsFoundBehindACheckpointTakesNoEntries) {
+  const raft::Group& raft = replica()->raft();
+  ASSERT_GT(raft.last_index(), raft.applied());
+  checkpoint(2);
+  vote_and_find_removal();
+}
+
+// What says that the start went on with the replica is lost instead.
+TEST_F(LostRemoval, ThatIsFoundBesideOtherDamageRemovesNoVoter) {
+  make_voter(id, 2);
+  write();
+  kill_server(2);
+  for (const uint64_t page : appends_with(wal::RecordType::kKept, 2, store)) flip_bit(2, page);
+  flip_bit(2, removal_page);
+  start_again(2);
+  ASSERT_NE(replica(), nullptr);
+  EXPECT_TRUE(replica()->raft().damaged());
+  run_until([] {}, [&] { return damaged(2) == 0 && in_step(); });
+  EXPECT_TRUE(contents(2) == contents(0));
+}
+
+TEST_F(LostRemoval, ThatIsFoundLaterLeavesTheNextRemovalStanding) {
+  remove_and_kill();
+  flip_bit(2, removal_page);
+  start_again(2);
+  EXPECT_EQ(replica(), nullptr);
+}
+
 // The first store is the only voter, as after a write-off.
 struct Alone : FreshLog {
   int members_of(uint32_t) const override { return 1; }
-  void change(CopysetId id, MemberChange kind, int i) {
-    bool asked = false, applied = false;
-    const auto answered = [&](const MemberOutcome& outcome) {
-      asked = false, applied = outcome.applied;
-    };
-    run_until([] {},
-              [&] {
-                if (!applied && !std::exchange(asked, true))
-                  servers[0]->change_members({id, kind, servers[i]->store_id(), 1}, answered);
-                return applied;
-              });
-  }
 };
 
 // The configurations with the others are behind the damage.
 TEST_F(Alone, IsNotSoAgainAfterDamage) {
   const CopysetId id = base::copyset_id(kPool, base::copyset_index(5, 0, kCopysets));
   for (int i = 0; i < 200; ++i) ASSERT_EQ(io(client::IoType::kWrite, 0, data), Code::kOk);
-  for (const int i : {1, 2}) {
-    run_until([&] { servers[i]->join({id}, [](auto) {}); }, [] { return true; });
-    change(id, MemberChange::kAddLearner, i);
-    change(id, MemberChange::kPromote, i);
-  }
+  for (const int i : {1, 2}) make_voter(id, i);
   close_client();
   for (const int i : {0, 1, 2}) kill_server(i);
   damage_log(0);

@@ -62,11 +62,35 @@ struct Replica::Recovering {
   GroupBlob blob;
   uint64_t position = 0;  // of the blob: what the log says before that is in it
   std::unique_ptr<wal::GroupLog> log;
+  // The replica as it was, while a removal is the last record of the group.
+  std::unique_ptr<Recovering> before_removal;
+
   void begin(const GroupBlob& from) {
     blob = from;
     log = std::make_unique<wal::GroupLog>(blob.applied, blob.applied_term, blob.commit);
     log->term = blob.hard.term;
     log->vote = blob.hard.vote;
+  }
+  // At a record of type kGroup or kRemoved.
+  void begin_anew(wal::RecordType type, GroupBlob from, uint64_t from_position) {
+    std::unique_ptr<Recovering> before;
+    if (type == wal::RecordType::kRemoved) {
+      take_removal_back();
+      if (log && !blob.removed) before = std::make_unique<Recovering>(std::move(*this));
+    }
+    begin(from);
+    position = from_position;
+    before_removal = std::move(before);
+  }
+  void add(const wal::RecoveredRecord& record) {
+    take_removal_back();
+    if (!blob.removed) log->add(record);
+  }
+  // R3: a removed replica logs nothing. If it does, a start could not read the removal and has gone
+  // on with it. It may be a voter again by now, so the removal stays lost.
+  void take_removal_back() {
+    const auto before = std::move(before_removal);
+    if (before && !CURVE_MUTANT("r3_removal_comes_back")) *this = std::move(*before);
   }
   // As far as the log was read.
   raft::Config config() const {
@@ -89,7 +113,9 @@ Result<wal::RecoveryReport> Replica::recover(const std::map<CopysetId, GroupBlob
   const auto count_gaps = [&](uint32_t before_this) {
     if (std::exchange(gaps, before_this) == before_this) return;
     for (auto& [id, each] : found) {
-      if (!is_alone(each.config())) each.log->gap();
+      for (Recovering* life : {&each, each.before_removal.get()}) {
+        if (life && !is_alone(life->config())) life->log->gap();
+      }
     }
   };
   auto report = wal_.recover([&](const wal::RecoveredRecord& record) {
@@ -101,7 +127,8 @@ Result<wal::RecoveryReport> Replica::recover(const std::map<CopysetId, GroupBlob
       case wal::RecordType::kRemoved: {
         // R1: what an earlier replica of this group logged here is none of the next one's.
         if (in_checkpoint && it != found.end()) {
-          if (!CURVE_MUTANT("r1_earlier_life_counts")) it->second.begin(it->second.blob);
+          if (!CURVE_MUTANT("r1_earlier_life_counts"))
+            it->second.begin_anew(record.type, it->second.blob, it->second.position);
           return;
         }
         auto blob = decode_group_blob(record.head);
@@ -109,15 +136,14 @@ Result<wal::RecoveryReport> Replica::recover(const std::map<CopysetId, GroupBlob
           error = blob.error();
           return;
         }
-        found[record.group].begin(*blob);
-        found[record.group].position = wal::Wal::place_position(record.place);
+        found[record.group].begin_anew(record.type, *blob, wal::Wal::place_position(record.place));
         return;
       }
       case wal::RecordType::kLocal:
         if (!in_checkpoint) machine_.recovered_local(record.group, record);
         return;
       default:
-        if (it != found.end() && !it->second.blob.removed) it->second.log->add(record);
+        if (it != found.end()) it->second.add(record);
         return;
     }
   });
