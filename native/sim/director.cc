@@ -115,9 +115,13 @@ void Director::applied(uint64_t id, const std::vector<CopysetId>& copysets) {
   done();
 }
 
+const std::vector<size_t>& Director::stores_of(size_t index) const {
+  return route ? route(index) : shape_.copysets[index];
+}
+
 void Director::transfer_some() {
   const size_t index = random_.below(shape_.copysets.size());
-  const std::vector<size_t>& members = route ? route(index) : shape_.copysets[index];
+  const std::vector<size_t>& members = stores_of(index);
   const size_t to = members[random_.below(members.size())];
   world_.tell("director",
               "copyset " + std::to_string(index) + ": store" + std::to_string(to) + " is to lead");
@@ -185,8 +189,7 @@ client::VolumeMap Director::map_of(const Volume& volume, Epoch epoch) const {
   }
   for (size_t index = 0; index < shape_.copysets.size(); ++index) {
     client::CopysetRoute to;
-    for (size_t member : route ? route(index) : shape_.copysets[index])
-      to.stores.push_back(static_cast<uint16_t>(member));
+    for (size_t member : stores_of(index)) to.stores.push_back(static_cast<uint16_t>(member));
     to.preferred = static_cast<uint8_t>(index % to.stores.size());
     map.copysets.push_back(std::move(to));
   }

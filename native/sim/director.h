@@ -92,6 +92,7 @@ class Director {
   void attach(Volume& volume, bool shared);
   void detach(Volume& volume);
   void remove(Volume& volume, bool another);
+  const std::vector<size_t>& stores_of(size_t index) const;
   void transfer_some();
   void begin_job(Job job);
   void push(uint64_t id);

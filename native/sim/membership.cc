@@ -39,13 +39,6 @@ void Membership::start() {
   world_.after(random_.below(kSecond), [this] { watch(); });
 }
 
-size_t Membership::number_of(const StoreId& store) const {
-  for (size_t number = 0; number < stores_.count(); ++number) {
-    if (StoreNodes::store_id(number) == store) return number;
-  }
-  return 0;
-}
-
 // What the leader of the highest term says; a deposed one that does not know it may be that.
 std::optional<Membership::Report> Membership::report(size_t index) {
   std::optional<Report> found;
@@ -60,20 +53,30 @@ std::optional<Membership::Report> Membership::report(size_t index) {
   return found;
 }
 
+// R1: neither genesis, repeated at every start, nor a restart brings a removed replica back. Damage
+// of the log may take the record of the removal; then the replica must come back as damaged (R3).
+void Membership::check_removals() {
+  for (const auto& [key, removed_ns] : removed_ns_) {
+    const auto [index, store] = key;
+    if (!has_replica(index, store) ||
+        stores_.store_checker().found_damaged_since(stores_.node(store), stores_.copyset_id(index),
+                                                    removed_ns))
+      continue;
+    verdict_.fail("R1 removal", "store " + std::to_string(store) + " has copyset " +
+                                    std::to_string(index) + " again, which it was to forget");
+  }
+}
+
 // Volume maps follow the members with a delay.
 void Membership::watch() {
+  check_removals();
   bool changed = false;
-  for (const auto& [index, store] : removed_) {
-    if (has_replica(index, store))
-      verdict_.fail("R1 removal", "store " + std::to_string(store) + " has copyset " +
-                                      std::to_string(index) + " again, which it was to forget");
-  }
   for (size_t index = 0; index < routes_.size(); ++index) {
     const auto seen = report(index);
     if (!seen || !seen->committed) continue;
     std::vector<size_t> route;
     for (uint8_t i = 0; i < seen->config.count; ++i)
-      route.push_back(number_of(seen->config.members[i].store));
+      route.push_back(StoreNodes::number_of(seen->config.members[i].store));
     if (route == routes_[index]) continue;
     routes_[index] = std::move(route);
     changed = true;
@@ -135,7 +138,7 @@ bool Membership::lose_majority() {
     size_t voters = 0, left = 0;
     for (uint8_t i = 0; i < seen->config.count; ++i) {
       const raft::Member& member = seen->config.members[i];
-      const size_t number = number_of(member.store);
+      const size_t number = StoreNodes::number_of(member.store);
       routes[index].push_back(number);
       if (member.role != raft::MemberRole::kVoter) continue;
       ++voters;
@@ -307,7 +310,7 @@ void Membership::disturb(size_t index, const Report& seen) {
   }
   if (dice < 80) return change(index, seen, MemberChange::kPrefer, member.store);
   if (dice < 85) {
-    tell(index, "store" + std::to_string(number_of(member.store)) + " is to lead");
+    tell(index, "store" + std::to_string(StoreNodes::number_of(member.store)) + " is to lead");
     return send(seen.store, [this, index, to = member.store](copyset::StoreServer& server) {
       (void)server.transfer(stores_.copyset_id(index), to);
     });
@@ -348,12 +351,12 @@ void Membership::change(size_t index, const Report& seen, MemberChange kind, con
   static const char* const kChanges[] = {" becomes a learner", " becomes a voter",
                                          " is no member any more", " is preferred as leader"};
   const std::string what =
-      "store" + std::to_string(number_of(store)) + kChanges[static_cast<size_t>(kind)];
+      "store" + std::to_string(StoreNodes::number_of(store)) + kChanges[static_cast<size_t>(kind)];
   send(seen.store, [this, order, index, what](copyset::StoreServer& server) {
     // A leader that takes the lost for alive might give up a majority that is left.
     if (!lost_.empty() && world_.now_ns() < lost_ns_ + 2 * kSecond) return;
     const bool adds = order.change == MemberChange::kAddLearner;
-    if (adds && leftovers_.contains({index, number_of(order.store)})) return;
+    if (adds && leftovers_.contains({index, StoreNodes::number_of(order.store)})) return;
     server.change_members(order, [this, index, what](const copyset::MemberOutcome& outcome) {
       if (outcome.applied) tell(index, what);
       if (outcome.applied) ++verdict_.counts["member_changes"];
@@ -368,7 +371,7 @@ void Membership::join(size_t index, size_t store) {
   const bool again = random_.chance(plan_.again_chance);
   send(store, [this, index, store, again](copyset::StoreServer& server) {
     ++joins_[{index, store}];
-    removed_.erase({index, store});
+    removed_ns_.erase({index, store});
     verdict_.counts["joins_again"] += again && !server.replica().find(stores_.copyset_id(index));
     if (again) stores_.store_checker().joins_again(stores_.node(store), stores_.copyset_id(index));
     const auto joined = [this, index, store](const std::vector<CopysetId>& here) {
@@ -391,7 +394,7 @@ void Membership::remove(size_t index, size_t store, const copyset::CommittedConf
           if (!had) return;
           ++verdict_.counts["removals"];
           tell(key.first, "store" + std::to_string(key.second) + " has no replica any more");
-          if (joins_[key] == joins) removed_.insert(key);
+          if (joins_[key] == joins) removed_ns_[key] = world_.now_ns();
           if (!healing_ && random_.chance(plan_.again_chance)) join(key.first, key.second);
         });
   });
@@ -424,7 +427,7 @@ void Membership::mend(size_t index) {
   std::optional<StoreId> dead, learner, spare;
   for (uint8_t i = 0; i < config.count; ++i) {
     const raft::Member& member = config.members[i];
-    const size_t number = number_of(member.store);
+    const size_t number = StoreNodes::number_of(member.store);
     const bool runs = stores_.running(number) != nullptr;
     if (member.role == raft::MemberRole::kLearner) {
       // Only a learner may be without its replica yet: a voter never loses it.
@@ -468,7 +471,7 @@ bool Membership::healed(std::string* why) {
     }
     std::vector<size_t> members;
     for (uint8_t i = 0; i < seen->config.count; ++i)
-      members.push_back(number_of(seen->config.members[i].store));
+      members.push_back(StoreNodes::number_of(seen->config.members[i].store));
     const bool good = members.size() == voters_ && raft::voters_in(seen->config) == voters_ &&
                       std::all_of(members.begin(), members.end(),
                                   [&](size_t number) { return has_replica(index, number); });
@@ -476,7 +479,7 @@ bool Membership::healed(std::string* why) {
       *why = name + " has not its voters on stores that run:";
       for (uint8_t i = 0; i < seen->config.count; ++i) {
         const raft::Member& member = seen->config.members[i];
-        const size_t number = number_of(member.store);
+        const size_t number = StoreNodes::number_of(member.store);
         *why += (member.role == raft::MemberRole::kVoter ? " voter " : " learner ") +
                 std::to_string(number) + (has_replica(index, number) ? "" : " without replica");
       }

@@ -40,6 +40,7 @@ class Membership {
     bool committed = false;
   };
   std::optional<Report> report(size_t index);
+  void check_removals();
   void watch();
   void act();
   bool die();
@@ -61,7 +62,6 @@ class Membership {
   copyset::SyncLimits draw_limits(uint64_t kib_min, uint64_t kib_max);  // a second
   void send(size_t store, std::function<void(copyset::StoreServer&)> order);
   bool has_replica(size_t index, size_t store) { return stores_.replica(store, index) != nullptr; }
-  size_t number_of(const StoreId& store) const;
   size_t any_store() { return random_.below(stores_.count()); }
 
   World& world_;
@@ -79,10 +79,9 @@ class Membership {
   std::set<size_t> written_off_;  // copysets that are to go on without them
   std::string refusal_;           // of an order, the last one, for messages
   std::vector<std::vector<size_t>> routes_;
-  // (copyset, store) whose removal was answered, with no order to join since: genesis, repeated at
-  // every start, does not bring it back, nor does a restart (R1).
-  std::set<std::pair<size_t, size_t>> removed_;
-  // Likewise those that may hold more of a history than was left of it. They become members again
+  // (copyset, store) whose removal was answered, and when, with no order to join since.
+  std::map<std::pair<size_t, size_t>, uint64_t> removed_ns_;
+  // (copyset, store) that may hold more of a history than was left of it. They become members again
   // only after their removal.
   std::set<std::pair<size_t, size_t>> leftovers_;
   std::map<std::pair<size_t, size_t>, uint64_t> joins_;  // orders so far

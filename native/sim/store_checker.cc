@@ -21,6 +21,8 @@ void StoreChecker::recovered(const Node& at, copyset::StoreServer& server) {
     verdict_.fail("map", at.name + " after its restart: " + consistent.error().message);
   for (const auto& [id, group] : server.replica().groups()) {
     replicas_.recovered(server.store_id(), group->raft());
+    if (group->raft().damaged() && status.wal_damaged)
+      found_damaged_ns_[{at.id, id}] = world_.now_ns();
     if (group->raft().damaged() && whole && !lost_.contains({at.id, id}))
       verdict_.fail("R3 recovery", at.name + " finds damage of a copyset where there is none: " +
                                        describe(group->raft()));
@@ -44,6 +46,11 @@ bool StoreChecker::may_hold_damage(const Node& at) const {
   if (!filled_.contains(at.id)) return false;
   return std::any_of(stores_.begin(), stores_.end(),
                      [this](uint32_t each) { return world_.node(each).disk->ever_harmed(); });
+}
+
+bool StoreChecker::found_damaged_since(const Node& at, CopysetId copyset, uint64_t world_ns) const {
+  const auto found = found_damaged_ns_.find({at.id, copyset});
+  return found != found_damaged_ns_.end() && found->second >= world_ns;
 }
 
 }  // namespace curve::sim

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <utility>
 #include <vector>
@@ -34,6 +35,8 @@ class StoreChecker {
   // It is to take a replica for one that it had and lost (R3): that is damaged until it is filled.
   void joins_again(const Node& at, CopysetId copyset) { lost_.insert({at.id, copyset}); }
   bool may_hold_damage(const Node& at) const;
+  // A start since then has found its log damaged, and this replica with it (R3).
+  bool found_damaged_since(const Node& at, CopysetId copyset, uint64_t world_ns) const;
 
  private:
   World& world_;
@@ -42,6 +45,7 @@ class StoreChecker {
   const std::vector<uint32_t> stores_;  // nodes
   std::set<uint32_t> filled_;
   std::set<std::pair<uint32_t, CopysetId>> lost_;
+  std::map<std::pair<uint32_t, CopysetId>, uint64_t> found_damaged_ns_;  // the last time
 };
 
 }  // namespace curve::sim

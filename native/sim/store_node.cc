@@ -8,6 +8,11 @@
 #include "native/wal/format.h"
 
 namespace curve::sim {
+namespace {
+
+constexpr size_t kFirstStoreByte = 0x10;  // what the id of store 0 begins with
+
+}  // namespace
 
 StoreNode::~StoreNode() = default;
 
@@ -43,10 +48,12 @@ StoreNodes::StoreNodes(World& world, Verdict& verdict, std::vector<uint32_t> nod
 
 StoreId StoreNodes::store_id(size_t number) {
   StoreId id;
-  id.bytes[0] = static_cast<uint8_t>(0x10 + number);
+  id.bytes[0] = static_cast<uint8_t>(kFirstStoreByte + number);
   id.bytes[15] = static_cast<uint8_t>(mix64(number));
   return id;
 }
+
+size_t StoreNodes::number_of(const StoreId& store) { return store.bytes[0] - kFirstStoreByte; }
 
 io::Address StoreNodes::address(size_t number) const {
   return {world_.node(nodes_[number]).name + ":" + std::to_string(ports_[number])};
@@ -259,9 +266,8 @@ std::optional<std::pair<uint32_t, uint32_t>> StoreNodes::filling() {
       if (!group || !group->raft().syncing()) continue;
       const raft::Config& config = group->raft().config();
       if (raft::is_voter(config, store_id(number)) && raft::voters_in(config) < 5) continue;
-      for (size_t leader = 0; leader < nodes_.size(); ++leader) {
-        if (store_id(leader) == group->raft().leader()) return {{nodes_[leader], nodes_[number]}};
-      }
+      if (const StoreId& leader = group->raft().leader(); !leader.is_none())
+        return {{nodes_[number_of(leader)], nodes_[number]}};
     }
   }
   return std::nullopt;

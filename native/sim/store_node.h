@@ -66,6 +66,7 @@ class StoreNodes {
   bool whole(const Node& node);   // it runs, and none of its replicas is damaged
   std::optional<std::pair<uint32_t, uint32_t>> filling();  // NemesisTargets
   static StoreId store_id(size_t number);
+  static size_t number_of(const StoreId& store);  // of one that store_id() has made
   // Where it listens now; a start may change that, and then `on_moved` runs.
   io::Address address(size_t number) const;
   void on_moved(std::function<void()> moved) { moved_ = std::move(moved); }
