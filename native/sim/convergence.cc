@@ -78,6 +78,9 @@ void Convergence::run() {
   read_all();
   settle();
   repair();
+  // R8: an append of a deposed leader, held up by a cut, may have come behind the last pass. What
+  // was set aside for it goes with the next one.
+  if (any_reserved()) settle();
   if (verdict_.failed()) return;
   ContentChecker(verdict_, stores_, director_).check();
   if (stores_.checker().any_history_lost()) return;  // acknowledged writes with it
@@ -227,6 +230,14 @@ bool Convergence::lags(size_t number) {
 uint64_t Convergence::blocks_free(size_t number) {
   const copyset::ServerStatus status = stores_.running(number)->server().status(false);
   return status.blocks_free + status.blocks_pending_free - status.blocks_reserved;
+}
+
+bool Convergence::any_reserved() {
+  for (size_t number = 0; number < stores_.count(); ++number) {
+    StoreNode* store = stores_.running(number);
+    if (store && store->server().status(false).blocks_reserved != 0) return true;
+  }
+  return false;
 }
 
 // What the other replicas of all that is on the store hold does not fit into it.

@@ -36,6 +36,7 @@ class Convergence {
   bool quiet(std::string* why);
   bool lags(size_t number);
   uint64_t blocks_free(size_t number);
+  bool any_reserved();
   bool needs_more_than_it_has(size_t number);
   void make_space();
 
