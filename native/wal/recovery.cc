@@ -475,12 +475,17 @@ Outcome Recovery::raise_generation() {
   if (!CURVE_MUTANT("r3_wal_generation_not_raised")) {
     ++next.generation;
     auto& boundaries = next.boundaries;
+    // R3: a life that left nothing may have begun at the end of the segment before. What it had cut
+    // there stays dead only if this boundary lies there, too.
+    uint64_t position = expected_.position;
     while (!boundaries.empty() && (boundaries.back().position >= expected_.position ||
-                                   boundaries.back().sequence >= expected_.sequence))
+                                   boundaries.back().sequence >= expected_.sequence)) {
+      if (boundaries.back().sequence == expected_.sequence && !CURVE_MUTANT("r3_boundary_moves_on"))
+        position = std::min(position, boundaries.back().position);
       boundaries.pop_back();
+    }
     if (boundaries.size() == kBoundariesMax) boundaries.erase(boundaries.begin());
-    boundaries.push_back(
-        {next.generation, expected_.position, expected_.sequence, expected_.link, 0});
+    boundaries.push_back({next.generation, position, expected_.sequence, expected_.link, 0});
   }
   next.watermark = std::min(watermark_, expected_.sequence - 1);
   next.damage_position = report_.damaged ? report_.damage_position : 0;

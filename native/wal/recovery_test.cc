@@ -188,6 +188,41 @@ TEST(RecoveryTable, AWholeAppendBehindATornOneIsCutWithItAndStaysDead) {
   EXPECT_EQ(log.seen_ids(), ids(1, 4));
 }
 
+// The next id from `from` on whose append is one record with that many sectors of inline payload.
+uint64_t id_with_sectors(uint64_t from, uint64_t sectors) {
+  for (;; ++from) {
+    const auto items = Content::of(from).items;
+    if (items.size() == 1 && !items[0].external && items[0].crcs.size() == sectors) return from;
+  }
+}
+
+// Three lives write the same sequence number: the first at the end of a segment, the others, which
+// need more room, at the start of the next. The first two are torn.
+TEST(RecoveryTable, WhatWasCutStaysDeadWhenTheNextCutIsInTheNextSegment) {
+  int straddled = 0;
+  for (uint64_t count = 1; count <= 20; ++count) {
+    Chain log(count, {.idle_publish_ns = ~0ull >> 1});
+    const auto tear = [&](uint64_t id) {
+      log.append_and_settle(id);
+      const Known torn = log.known(id);
+      log.crash(sim::CrashKind::kKill);
+      log.flip_at(torn.position + torn.header_bytes + 77);
+      EXPECT_TRUE(log.start());
+      return torn.position / log.wal().segment_bytes();
+    };
+    const uint64_t first_segment = tear(id_with_sectors(100, 1));
+    straddled += tear(id_with_sectors(1000, 4)) != first_segment;
+    const uint64_t acknowledged = id_with_sectors(2000, 4);
+    log.append_and_settle(acknowledged);
+    log.restart();
+    std::vector<uint64_t> wanted = ids(1, count);
+    wanted.push_back(acknowledged);
+    EXPECT_EQ(log.seen_ids(), wanted);
+    EXPECT_FALSE(log.report().damaged) << log.report().damage;
+  }
+  EXPECT_GT(straddled, 0);
+}
+
 TEST(RecoveryTable, AnUnreadableRegionIsJumpedOver) {
   Chain log(60);
   log.crash(sim::CrashKind::kKill);
