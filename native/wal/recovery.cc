@@ -71,6 +71,7 @@ class Recovery {
   }
   void walk();
   Probe probe(uint64_t position);
+  bool was_cut(uint64_t position);
   bool take_footer();
   void take(const AppendHeader& header, std::span<const std::byte> used);
   void accept(const AppendHeader& header, std::span<const std::byte> used, bool promised,
@@ -100,6 +101,9 @@ class Recovery {
   uint64_t damages_ = 0;
   uint64_t newer_generation_ = 0;  // an append of it was found though the anchor does not know it
   uint64_t newer_position_ = 0;
+  struct {
+    uint64_t position = 0, sequence = 0, generation = 0;  // sequence 0: there is none
+  } next_segment_;                                        // its first append, for was_cut()
 };
 
 Result<RecoveryReport> Recovery::run() {
@@ -144,6 +148,10 @@ void Recovery::walk() {
   while (expected_.position < limit() && !newer_generation_) {
     if (take_footer()) continue;
     const uint64_t here = expected_.position;
+    if (was_cut(here) && !CURVE_MUTANT("r3_cut_is_forgotten")) {
+      expected_.position = anchor_.segment_end(here);
+      continue;
+    }
     Probe found = probe(here);
     if (found.found != Found::kNext && here % anchor_.segment_bytes != 0 &&
         anchor_.segment_end(here) < limit()) {
@@ -216,6 +224,20 @@ Recovery::Probe Recovery::probe(uint64_t position) {
   else
     out.found = Found::kWrongLink;
   return out;
+}
+
+// R3: before its oldest boundary the anchor does not know where a start has cut. It has cut this
+// append if a later generation begins the next segment with the same sequence.
+bool Recovery::was_cut(uint64_t position) {
+  const uint64_t next = anchor_.segment_end(position);
+  if (!anchor_.writer_of(position).older || next >= limit()) return false;
+  if (next_segment_.position != next) {
+    const Probe first = probe(next);
+    next_segment_ = {next, first.genuine() ? first.header.sequence : 0, first.header.generation};
+  }
+  if (next_segment_.sequence != expected_.sequence) return false;
+  const Probe here = probe(position);
+  return here.found == Found::kNext && here.header.generation < next_segment_.generation;
 }
 
 // The footer of a sealed segment stands for its appends if it continues the log without a gap and

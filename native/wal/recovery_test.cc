@@ -196,27 +196,53 @@ uint64_t id_with_sectors(uint64_t from, uint64_t sectors) {
   }
 }
 
+// A life ends with a torn payload of that append, and the next one begins; in which segment it was.
+uint64_t tear(TestLog& log, uint64_t id) {
+  log.append_and_settle(id);
+  const Known torn = log.known(id);
+  log.crash(sim::CrashKind::kKill);
+  log.flip_at(torn.position + torn.header_bytes + 77);
+  EXPECT_TRUE(log.start());
+  return torn.position / log.wal().segment_bytes();
+}
+
 // Three lives write the same sequence number: the first at the end of a segment, the others, which
 // need more room, at the start of the next. The first two are torn.
 TEST(RecoveryTable, WhatWasCutStaysDeadWhenTheNextCutIsInTheNextSegment) {
   int straddled = 0;
   for (uint64_t count = 1; count <= 20; ++count) {
     Chain log(count, {.idle_publish_ns = ~0ull >> 1});
-    const auto tear = [&](uint64_t id) {
-      log.append_and_settle(id);
-      const Known torn = log.known(id);
-      log.crash(sim::CrashKind::kKill);
-      log.flip_at(torn.position + torn.header_bytes + 77);
-      EXPECT_TRUE(log.start());
-      return torn.position / log.wal().segment_bytes();
-    };
-    const uint64_t first_segment = tear(id_with_sectors(100, 1));
-    straddled += tear(id_with_sectors(1000, 4)) != first_segment;
+    const uint64_t first_segment = tear(log, id_with_sectors(100, 1));
+    straddled += tear(log, id_with_sectors(1000, 4)) != first_segment;
     const uint64_t acknowledged = id_with_sectors(2000, 4);
     log.append_and_settle(acknowledged);
     log.restart();
     std::vector<uint64_t> wanted = ids(1, count);
     wanted.push_back(acknowledged);
+    EXPECT_EQ(log.seen_ids(), wanted);
+    EXPECT_FALSE(log.report().damaged) << log.report().damage;
+  }
+  EXPECT_GT(straddled, 0);
+}
+
+// The anchor has lost the boundary to later ones, and the segment its footer.
+TEST(RecoveryTable, WhatWasCutStaysDeadBeforeTheOldestBoundary) {
+  int straddled = 0;
+  for (uint64_t count = 1; count <= 10; ++count) {
+    Chain log(count, {.segments = 16, .idle_publish_ns = ~0ull >> 1});
+    const uint64_t segment = tear(log, id_with_sectors(100, 1));
+    const uint64_t segment_end = (segment + 1) * log.wal().segment_bytes();
+    std::vector<uint64_t> wanted = ids(1, count);
+    for (uint64_t life = 0; life <= kBoundariesMax; ++life) {
+      wanted.push_back(id_with_sectors(wanted.back() + 1000, life == 0 ? 4 : 1));
+      log.append_and_settle(wanted.back());
+      log.restart();
+    }
+    if (log.known(wanted[count]).position != segment_end) continue;
+    ++straddled;
+    log.crash(sim::CrashKind::kKill);
+    log.flip_at(segment_end - kSectorBytes + 8);
+    ASSERT_TRUE(log.start());
     EXPECT_EQ(log.seen_ids(), wanted);
     EXPECT_FALSE(log.report().damaged) << log.report().damage;
   }
