@@ -50,15 +50,11 @@ struct LogDamage : SimulatedSpine {
   }
   // Asks the first store, which leads the copyset, until it is done; the configuration it made.
   CommittedConfig change(CopysetId id, MemberChange kind, int i) {
-    bool asked = false;
     MemberOutcome last;
-    const auto answered = [&](const MemberOutcome& outcome) { asked = false, last = outcome; };
-    run_until([] {},
-              [&] {
-                if (!last.applied && !std::exchange(asked, true))
-                  servers[0]->change_members({id, kind, servers[i]->store_id(), 1}, answered);
-                return last.applied;
-              });
+    const uint64_t until = loop->now_ns() + kGiveUpNs;
+    while (!last.applied && loop->now_ns() < until)
+      last = order(0, {id, kind, servers[i]->store_id(), 1});
+    EXPECT_TRUE(last.applied) << last.busy;
     return {last.config_index, servers[0]->replica().find(id)->raft().term()};
   }
   void make_voter(CopysetId id, int i) {
