@@ -170,11 +170,8 @@ bool Disk::fails(double chance) {
 
 void Disk::refuse_last_until(uint64_t world_ns, const std::string& path, uint64_t bytes) {
   const VirtualFile* file = find(path);
-  refuse_until_ = file ? world_ns : 0;
-  if (!file) return;
-  refused_path_ = path;
-  refused_from_ = file->last_write - std::min(file->last_write, bytes);
-  refused_to_ = file->last_write + kPageBytes;
+  const uint64_t last = file ? file->last_write : 0;
+  refuse_until(file ? world_ns : 0, path, last - std::min(last, bytes), last + kPageBytes);
 }
 
 bool Disk::refuses_read(const VirtualFile& file, uint64_t offset, uint64_t bytes) {

@@ -118,6 +118,10 @@ class Disk {
   void lose_blocks_until(uint64_t world_ns, double lost_chance, double misdirected_chance) {
     lose_until_ = world_ns, lost_chance_ = lost_chance, misdirected_chance_ = misdirected_chance;
   }
+  // The device does not give back these bytes of `path`.
+  void refuse_until(uint64_t world_ns, const std::string& path, uint64_t from, uint64_t to) {
+    refuse_until_ = world_ns, refused_path_ = path, refused_from_ = from, refused_to_ = to;
+  }
   // The device does not give back what it wrote last in `path`, and so many bytes before it.
   void refuse_last_until(uint64_t world_ns, const std::string& path, uint64_t bytes);
   // Data at rest was changed, or a write was lost, since the run began.

@@ -3,6 +3,9 @@
 // is compared with what was promised.
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <optional>
+
 #include "native/wal/test_log.h"
 
 namespace curve::wal {
@@ -82,6 +85,109 @@ TEST(CrashMatrix, NothingAcknowledgedIsLostNothingDeadComesBack) {
   EXPECT_GT(torn, 50u);  // the adversary did something
   EXPECT_GT(cut, 20u);
 }
+
+// Many starts within what the log retains, each after a few appends: cuts follow cuts, also across
+// the end of a segment, and the anchor forgets boundaries. Footers are lost on the way.
+struct ShortLives {
+  explicit ShortLives(uint64_t seed)
+      : random(sim::Random(seed).split("lives")),
+        log(seed, {.segments = random.between(5, 24),
+                   .inflight_appends_max = static_cast<uint32_t>(random.between(1, 4))}) {}
+
+  // The power goes with the last appends in flight.
+  void live() {
+    const uint64_t start = log.wal().start_position(), segment_bytes = log.wal().segment_bytes();
+    if (log.wal().head_position() + 2 * segment_bytes > start + log.wal().capacity_bytes())
+      log.release(start + segment_bytes);
+    for (uint64_t left = random.chance(0.3) ? random.between(1, 3) : 0; left > 0; --left) {
+      if (log.append(next_id++)) log.settle();
+    }
+    for (uint64_t left = random.below(4); left > 0; --left) log.append(next_id++);
+    log.run_for(random.below(100 * sim::kMicrosecond));
+    retained_from = log.wal().start_position();
+    const uint64_t head_segment = log.wal().head_position() / segment_bytes;
+    log.crash(sim::CrashKind::kPower);
+    if (hidden_footer && random.chance(0.3)) show_footer();
+    if (random.chance(0.3)) hide_footer(head_segment + 1 - random.skewed(head_segment));
+  }
+  // A footer cannot be read; if it is the one that was hidden last, perhaps only for a while.
+  void hide_footer(uint64_t segment) {
+    const uint64_t offset = log.file_offset((segment + 1) * Shape().segment_bytes - kSectorBytes);
+    if (std::memcmp(page_at(offset).data(), &kFooterMagic, sizeof kFooterMagic) != 0) return;
+    log.flip(offset);
+    hidden_footer = {offset, page_at(offset)};
+  }
+  void show_footer() {
+    if (page_at(hidden_footer->first) == hidden_footer->second) log.flip(hidden_footer->first);
+    hidden_footer.reset();
+  }
+  sim::PageBytes page_at(uint64_t offset) {
+    sim::PageBytes page;
+    log.file().read(offset, page);
+    return page;
+  }
+  // One append that an earlier start has taken cannot be read, or can be read again.
+  void harm_or_mend() {
+    const auto& model = log.model();
+    if (!harmed.empty() && random.chance(0.5)) {
+      const auto which = harmed.begin() + static_cast<ptrdiff_t>(random.below(harmed.size()));
+      if (which->position >= retained_from) log.flip_at(which->position + kHarmedByte);
+      harmed.erase(which);
+    } else if (!model.empty()) {
+      const Known& k = model[model.size() - random.skewed(model.size())];
+      if (!k.recovered || k.position < retained_from || is_harmed(k.id)) return;
+      log.flip_at(k.position + kHarmedByte);
+      harmed.push_back(k);
+      ever_harmed = true;
+    }
+  }
+  bool is_harmed(uint64_t id) const {
+    return std::ranges::any_of(harmed, [id](const Known& k) { return k.id == id; });
+  }
+  // What is harmed may be missing if the start says so, and stays in the model.
+  void check() {
+    std::vector<uint64_t> lost;
+    if (ever_harmed && log.report().damaged) {
+      lost.push_back(0);  // damage is remembered, also when nothing is missing any more
+      for (const Known& k : harmed) lost.push_back(k.id);
+    }
+    log.check(lost);
+    auto& model = log.model();
+    for (const Known& k : harmed) {
+      const auto at = std::ranges::lower_bound(model, k.sequence, {}, &Known::sequence);
+      if (at == model.end() || at->id != k.id) model.insert(at, k);
+    }
+  }
+
+  static constexpr uint64_t kHarmedByte = 40;  // of the header
+  sim::Random random;
+  TestLog log;
+  uint64_t next_id = 1, retained_from = 0;
+  std::vector<Known> harmed;
+  bool ever_harmed = false;
+  std::optional<std::pair<uint64_t, sim::PageBytes>> hidden_footer;  // offset, as it is now
+};
+
+void live_short_lives(double harm_chance) {
+  uint64_t cut = 0;
+  for (uint64_t seed = 1; seed <= seeds(20); ++seed) {
+    ShortLives lives(seed);
+    for (int life = 0; life < 200; ++life) {
+      SCOPED_TRACE("seed " + std::to_string(seed) + ", life " + std::to_string(life));
+      lives.live();
+      if (lives.random.chance(harm_chance)) lives.harm_or_mend();
+      ASSERT_TRUE(lives.log.start()) << lives.log.refusal();
+      cut += lives.log.report().torn_tail;
+      lives.check();
+      if (testing::Test::HasFailure()) return;
+    }
+  }
+  EXPECT_GT(cut, 10 * seeds(20));
+}
+
+TEST(CrashMatrix, ShortLivesLoseNothingAndReviveNothing) { live_short_lives(0); }
+
+TEST(CrashMatrix, ShortLivesBesideDamageThatComesAndGoes) { live_short_lives(0.2); }
 
 // R7: the log is full, a release is under way, and the power goes at some moment of it.
 TEST(CrashMatrix, ASegmentIsUsedAgainOnlyAfterItsAnchorIsDurable) {

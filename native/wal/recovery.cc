@@ -69,11 +69,16 @@ class Recovery {
     return (anchor_.segment_of(anchor_.start_position) + anchor_.segment_count) *
            anchor_.segment_bytes;
   }
+  Error silent_device() const {
+    return {Code::kIo, "WAL " + s_.path + ": the device gives errors for all that is read; " +
+                           "nothing was changed, start again when it answers"};
+  }
   void walk();
   Probe probe(uint64_t position);
   bool was_cut(uint64_t position);
   bool take_footer();
   void take(const AppendHeader& header, std::span<const std::byte> used);
+  void accept_promised();  // of those that are held
   void accept(const AppendHeader& header, std::span<const std::byte> used, bool promised,
               uint32_t gaps);
   void visit_records(const AppendHeader& header, std::span<const std::byte> used, bool promised,
@@ -82,10 +87,13 @@ class Recovery {
   void scan(uint64_t from, uint64_t to, OnGenuine on_genuine);
   Behind look_behind(Found found);
   bool resume_behind_damage(Found found, const Behind& behind);
-  Promise promise_of(uint64_t sequence, uint64_t watermark) const;
+  Promise promise_of(uint64_t sequence) const;
   void settle_window();
   bool payloads_match(const Held& held);
   void note_damage(Found found, uint64_t position, uint64_t whole_again);
+  bool is_older_footer(uint64_t position, uint64_t generation);
+  std::vector<uint64_t> leftovers(const Boundary& from, const Boundary& to);
+  Outcome erase_leftovers();
   Outcome raise_generation();
 
   Wal::State& s_;
@@ -135,9 +143,7 @@ Result<RecoveryReport> Recovery::look() {
                                      std::to_string(anchor_.generation) +
                                      "; the device lost writes of both anchors"};
   settle_window();
-  if (reader_.silent())
-    return Error{Code::kIo, "WAL " + s_.path + ": the device gives errors for all that is read; " +
-                                "nothing was changed, start again when it answers"};
+  if (reader_.silent()) return silent_device();
   report_.torn_position = report_.torn_tail ? expected_.position : 0;
   report_.gaps = gaps_;
   report_.generation = anchor_.generation;
@@ -172,15 +178,19 @@ void Recovery::walk() {
     }
     if (found.found == Found::kUnreadable && all_zero(reader_.at(here, kSectorBytes)))
       found.found = Found::kNothing;
-    // Looked for once: before the furthest append known, the log goes on anyway.
-    const Behind behind = here < furthest_position_ ? Behind{furthest_position_, 0, watermark_}
-                                                    : look_behind(found.found);
-    Promise promise = promise_of(expected_.sequence, behind.watermark);
+    // Not looked for again where it is known that this one was promised, and that the log goes on.
+    const bool known = here < furthest_position_ &&
+                       (expected_.sequence <= watermark_ || CURVE_MUTANT("r3_looks_behind_once"));
+    const Behind behind =
+        known ? Behind{furthest_position_, 0, watermark_} : look_behind(found.found);
+    // R3: also an append that is cut tells what had been promised before it.
+    if (!CURVE_MUTANT("r3_cut_watermark_is_ignored") || behind.watermark >= expected_.sequence)
+      watermark_ = std::max(watermark_, behind.watermark);
+    Promise promise = promise_of(expected_.sequence);
     // A torn write can be read. What the device refuses to give was whole once, for all that
     // anybody knows.
     if (promise == Promise::kNone && found.read_error) promise = Promise::kAnchor;
     if (recovery_action(found.found, promise) == Action::kDamage) {
-      watermark_ = std::max(watermark_, behind.watermark);
       furthest_position_ = std::max(furthest_position_, behind.last_position);
       if (resume_behind_damage(found.found, behind)) continue;
       return;
@@ -195,9 +205,9 @@ void Recovery::walk() {
   }
 }
 
-Promise Recovery::promise_of(uint64_t sequence, uint64_t watermark) const {
+Promise Recovery::promise_of(uint64_t sequence) const {
   if (CURVE_MUTANT("r3_wal_cut_acknowledged")) return Promise::kNone;
-  if (sequence <= std::max(watermark, watermark_)) return Promise::kWatermark;
+  if (sequence <= watermark_) return Promise::kWatermark;
   if (sequence < anchor_.newest().sequence) return Promise::kAnchor;
   return Promise::kNone;
 }
@@ -226,8 +236,9 @@ Recovery::Probe Recovery::probe(uint64_t position) {
   return out;
 }
 
-// R3: before its oldest boundary the anchor does not know where a start has cut. It has cut this
-// append if a later generation begins the next segment with the same sequence.
+// R3: before its oldest boundary the anchor does not know where a start has cut, and what could not
+// be read when the boundary left was not erased. This append was cut if a later generation begins
+// the next segment with the same sequence.
 bool Recovery::was_cut(uint64_t position) {
   const uint64_t next = anchor_.segment_end(position);
   if (!anchor_.writer_of(position).older || next >= limit()) return false;
@@ -294,15 +305,19 @@ bool Recovery::take_footer() {
 void Recovery::take(const AppendHeader& header, std::span<const std::byte> used) {
   expected_ = {header.position + header.total_bytes(), header.sequence + 1, header.crc, false};
   watermark_ = std::max(watermark_, header.watermark);
+  accept_promised();
+  if (header.sequence <= watermark_)
+    accept(header, used, true, gaps_);
+  else
+    held_.push_back({header, {used.begin(), used.end()}, gaps_});
+}
+
+void Recovery::accept_promised() {
   while (!held_.empty() && held_.front().header.sequence <= watermark_) {
     const Held& held = held_.front();
     accept(held.header, held.used, true, CURVE_MUTANT("r3_gap_before_held") ? gaps_ : held.gaps);
     held_.pop_front();
   }
-  if (header.sequence <= watermark_)
-    accept(header, used, true, gaps_);
-  else
-    held_.push_back({header, {used.begin(), used.end()}, gaps_});
 }
 
 void Recovery::accept(const AppendHeader& header, std::span<const std::byte> used, bool promised,
@@ -435,6 +450,7 @@ void Recovery::note_damage(Found found, uint64_t position, uint64_t whole_again)
 // The final window: whole appends that no watermark covers. Torn inline payloads end the log,
 // except where an earlier recovery had already taken the append.
 void Recovery::settle_window() {
+  accept_promised();
   if (CURVE_MUTANT("r3_wal_cut_window")) {  // one torn payload, and all of the window goes
     for (const Held& each : held_) {
       if (payloads_match(each)) continue;
@@ -448,7 +464,7 @@ void Recovery::settle_window() {
     Held& held = held_.front();
     const AppendHeader& header = held.header;
     const Found found = payloads_match(held) ? Found::kNext : Found::kTornPayload;
-    Promise promise = promise_of(header.sequence, 0);
+    Promise promise = promise_of(header.sequence);
     if (promise == Promise::kNone && reader_.failed(header.position, header.total_bytes()))
       promise = Promise::kAnchor;
     switch (recovery_action(found, promise)) {
@@ -487,11 +503,48 @@ bool Recovery::payloads_match(const Held& held) {
   return true;
 }
 
+bool Recovery::is_older_footer(uint64_t position, uint64_t generation) {
+  FooterTrailer trailer;
+  return position + kSectorBytes == anchor_.segment_end(position) &&
+         check_footer(reader_.at(position, kSectorBytes), anchor_.log_id, anchor_.segment_bytes,
+                      &trailer) &&
+         trailer.generation < generation && !CURVE_MUTANT("r3_old_footer_comes_back");
+}
+
+// The sectors between two boundaries in which an earlier generation has left the start of an append
+// or a footer.
+std::vector<uint64_t> Recovery::leftovers(const Boundary& from, const Boundary& to) {
+  std::vector<uint64_t> out;
+  for (uint64_t at = std::max(from.position, anchor_.start_position); at < to.position;) {
+    const Probe found = probe(at);
+    if ((found.found == Found::kStale && found.header.position == at) ||
+        is_older_footer(at, from.generation))
+      out.push_back(at);
+    at += found.genuine() ? found.header.total_bytes() : kSectorBytes;
+  }
+  return out;
+}
+
+// R3: the oldest boundary leaves the anchor, and with it what says that its leftovers are dead.
+Outcome Recovery::erase_leftovers() {
+  if (CURVE_MUTANT("r3_leftovers_stay")) return {};
+  const auto positions = leftovers(anchor_.boundaries[0], anchor_.boundaries[1]);
+  if (reader_.silent()) return silent_device();
+  const AlignedBytes zeros = take_aligned(kSectorBytes);
+  std::memset(zeros.get(), 0, kSectorBytes);
+  for (const uint64_t position : positions) {
+    const uint64_t offset = anchor_.file_offset(position);
+    if (const int error = s_.file.write_sync(offset, {zeros.get(), kSectorBytes}); error < 0)
+      return Error{Code::kIo, "WAL " + s_.path + ": cannot write at offset " +
+                                  std::to_string(offset) + ": " + std::strerror(-error)};
+  }
+  return {};
+}
+
 // What was read may still be in the device's cache (the process was killed, not the machine): it is
 // made durable before the anchor says that it is part of the log. Only then may anything be
 // appended.
 Outcome Recovery::raise_generation() {
-  int error = s_.file.sync_sync();
   Anchor next = anchor_;
   ++next.anchor_sequence;
   if (!CURVE_MUTANT("r3_wal_generation_not_raised")) {
@@ -506,11 +559,15 @@ Outcome Recovery::raise_generation() {
         position = std::min(position, boundaries.back().position);
       boundaries.pop_back();
     }
-    if (boundaries.size() == kBoundariesMax) boundaries.erase(boundaries.begin());
+    if (boundaries.size() == kBoundariesMax) {
+      if (Outcome erased = erase_leftovers(); !erased) return erased;
+      boundaries.erase(boundaries.begin());
+    }
     boundaries.push_back({next.generation, position, expected_.sequence, expected_.link, 0});
   }
   next.watermark = std::min(watermark_, expected_.sequence - 1);
   next.damage_position = report_.damaged ? report_.damage_position : 0;
+  int error = s_.file.sync_sync();
   if (error >= 0) error = s_.write_anchor_sync(next);
   if (error < 0)
     return Error{Code::kIo,
@@ -524,7 +581,11 @@ Outcome Recovery::raise_generation() {
   s_.next_sequence = expected_.sequence;
   s_.last_link = expected_.link;
   s_.done_sequence = s_.published_sequence = s_.anchor.watermark;
-  if (!entered || s_.draft.segment != anchor_.segment_of(s_.head)) s_.draft.usable = false;
+  // A footer that lacks the last appends would hide them when they can be read again.
+  const bool whole = s_.draft.last_sequence + 1 == expected_.sequence ||
+                     CURVE_MUTANT("r3_footer_hides_lost_appends");
+  if (!entered || !whole || s_.draft.segment != anchor_.segment_of(s_.head))
+    s_.draft.usable = false;
   s_.recovered = true;
   return {};
 }

@@ -188,11 +188,14 @@ TEST(RecoveryTable, AWholeAppendBehindATornOneIsCutWithItAndStaysDead) {
   EXPECT_EQ(log.seen_ids(), ids(1, 4));
 }
 
-// The next id from `from` on whose append is one record with that many sectors of inline payload.
+// The next id from `from` on whose append is one short record with that many sectors of inline
+// payload.
 uint64_t id_with_sectors(uint64_t from, uint64_t sectors) {
   for (;; ++from) {
     const auto items = Content::of(from).items;
-    if (items.size() == 1 && !items[0].external && items[0].crcs.size() == sectors) return from;
+    if (items.size() == 1 && items[0].head.size() < 100 && !items[0].external &&
+        items[0].crcs.size() == sectors)
+      return from;
   }
 }
 
@@ -225,26 +228,84 @@ TEST(RecoveryTable, WhatWasCutStaysDeadWhenTheNextCutIsInTheNextSegment) {
   EXPECT_GT(straddled, 0);
 }
 
-// The anchor has lost the boundary to later ones, and the segment its footer.
+// The anchor has lost the boundary to later ones, and the segment its footer. What was cut cannot
+// be read until then, so it is not erased.
 TEST(RecoveryTable, WhatWasCutStaysDeadBeforeTheOldestBoundary) {
   int straddled = 0;
   for (uint64_t count = 1; count <= 10; ++count) {
     Chain log(count, {.segments = 16, .idle_publish_ns = ~0ull >> 1});
-    const uint64_t segment = tear(log, id_with_sectors(100, 1));
-    const uint64_t segment_end = (segment + 1) * log.wal().segment_bytes();
+    const uint64_t torn = id_with_sectors(100, 1);
+    const uint64_t segment_end = (tear(log, torn) + 1) * log.wal().segment_bytes();
+    const uint64_t torn_offset = log.file_offset(log.known(torn).position);
     std::vector<uint64_t> wanted = ids(1, count);
-    for (uint64_t life = 0; life <= kBoundariesMax; ++life) {
-      wanted.push_back(id_with_sectors(wanted.back() + 1000, life == 0 ? 4 : 1));
+    wanted.push_back(id_with_sectors(1000, 4));
+    log.append_and_settle(wanted.back());
+    if (log.known(wanted.back()).position != segment_end) continue;
+    ++straddled;
+    log.node().disk->refuse_until(~0ull, TestLog::kPath, torn_offset, torn_offset + kSectorBytes);
+    for (uint64_t life = 0; life < kBoundariesMax; ++life) {
+      wanted.push_back(id_with_sectors(wanted.back() + 1, 1));
       log.append_and_settle(wanted.back());
       log.restart();
     }
-    if (log.known(wanted[count]).position != segment_end) continue;
-    ++straddled;
     log.crash(sim::CrashKind::kKill);
+    log.node().disk->refuse_until(0, {}, 0, 0);
     log.flip_at(segment_end - kSectorBytes + 8);
     ASSERT_TRUE(log.start());
     EXPECT_EQ(log.seen_ids(), wanted);
     EXPECT_FALSE(log.report().damaged) << log.report().damage;
+  }
+  EXPECT_GT(straddled, 0);
+}
+
+// Only the append behind the torn one says that the one before was acknowledged.
+TEST(RecoveryTable, TheWatermarkOfAnAppendThatIsCutCounts) {
+  int staggered = 0;
+  for (uint64_t seed = 1; seed <= 10; ++seed) {
+    TestLog log(seed, {.segment_bytes = 1 << 20, .idle_publish_ns = ~0ull >> 1});
+    const uint64_t acknowledged = id_with_sectors(100, 1);
+    ASSERT_TRUE(log.append(acknowledged) && log.append(1));
+    log.settle_externals();
+    log.world().run_until([&] { return log.known(acknowledged).done; }, sim::kSecond);
+    if (log.known(1).done) continue;
+    ++staggered;
+    log.append_and_settle(2);
+    log.crash(sim::CrashKind::kKill);
+    log.flip_at(log.known(1).position + 40);
+    log.flip_at(log.known(acknowledged).position + log.known(acknowledged).header_bytes);
+    for (int start = 0; start < 2; ++start) {
+      ASSERT_TRUE(log.start());
+      ASSERT_EQ(log.seen_ids(), std::vector{acknowledged});
+      EXPECT_TRUE(log.seen()[0].promised);
+      log.crash(sim::CrashKind::kKill);
+    }
+  }
+  EXPECT_GT(staggered, 0);
+}
+
+// Of a far segment, the look behind the first damage sees the first append only. That was in flight
+// with the one before it, which is the second damage.
+TEST(RecoveryTable, DamageFarBehindDamageIsNotTakenForTheEnd) {
+  int straddled = 0;
+  for (uint64_t pairs = 8; pairs <= 24; ++pairs) {
+    TestLog log(pairs, {.segments = 32, .idle_publish_ns = ~0ull >> 1});
+    for (uint64_t id = 1; id <= 2 * pairs; id += 2) {
+      ASSERT_TRUE(log.append(id) && log.append(id + 1));
+      log.settle();
+    }
+    const uint64_t segment_bytes = log.wal().segment_bytes();
+    const uint64_t last_segment = log.wal().segment_start(log.known(2 * pairs).position);
+    uint64_t before = 2 * pairs;
+    while (log.known(before).position >= last_segment) --before;
+    if (before % 2 == 0 || before + 1 == 2 * pairs) continue;
+    ++straddled;
+    log.crash(sim::CrashKind::kKill);
+    for (uint64_t end = 2 * segment_bytes; end <= last_segment; end += segment_bytes)
+      log.flip_at(end - kSectorBytes + 8);  // the footer
+    for (uint64_t id : {uint64_t{1}, before}) log.flip_at(log.known(id).position + 40);
+    ASSERT_TRUE(log.start());
+    EXPECT_EQ(log.seen_ids(), ids(1, 2 * pairs, {1, before}));
+    EXPECT_EQ(log.report().damage_position, last_segment);
   }
   EXPECT_GT(straddled, 0);
 }
@@ -350,6 +411,41 @@ TEST(Footer, AFooterIsNotBelievedOnceItsSegmentWasCutAndWrittenOn) {
     log.check();
     EXPECT_EQ(log.seen_ids().back(), id);
   }
+}
+
+// A segment is sealed and the first append of the next one torn. The start behind that cannot read
+// the footer, and writes a small append before it. The footer that lists this one is never written.
+TEST(Footer, AnOldOneStaysDeadBeforeTheOldestBoundary) {
+  TestLog log(1, {.segments = 32, .idle_publish_ns = ~0ull >> 1});
+  std::vector<uint64_t> wanted;
+  uint64_t id = 0;
+  const auto append = [&](uint64_t sectors) {
+    wanted.push_back(id = id_with_sectors(id + 1, sectors));
+    log.append_and_settle(id);
+    return log.known(id).position;
+  };
+  for (int i = 0; i < 10; ++i) append(0);
+  const uint64_t segment_end = append(4);
+  ASSERT_EQ(segment_end, 2 * log.wal().segment_bytes());
+  log.run_for(sim::kSecond);  // the footer
+  log.crash(sim::CrashKind::kKill);
+  const uint64_t footer_offset = log.file_offset(segment_end - 2 * kSectorBytes);
+  sim::PageBytes footer[2];
+  for (uint64_t i : {0, 1}) log.file().read(footer_offset + i * kSectorBytes, footer[i]);
+  log.flip_at(segment_end - kSectorBytes);
+  log.flip_at(segment_end + 40);
+  wanted.pop_back();
+  ASSERT_TRUE(log.start());
+  ASSERT_LT(append(0), segment_end);
+  append(4);
+  log.restart();
+  for (uint64_t i : {0, 1}) log.file().put(footer_offset + i * kSectorBytes, footer[i]);
+  for (uint64_t life = 0; life < kBoundariesMax; ++life) {
+    append(0);
+    log.restart();
+  }
+  EXPECT_EQ(log.seen_ids(), wanted);
+  EXPECT_FALSE(log.report().damaged) << log.report().damage;
 }
 
 // --- anchors ---
