@@ -493,10 +493,7 @@ TEST_F(FillOfLearnerInPieces, ByAStoreThatHasLeftAndJoinedAgain) {
   wait(100 * kMillisecond);
   const CommittedConfig without{change(MemberChange::kRemove, first).config_index,
                                 status_of(leader).term};
-  bool removed = false;
-  run_until(
-      [&] { servers[first]->remove_replica(copyset, without, [&](bool ok) { removed = ok; }); },
-      [&] { return removed; });
+  ASSERT_TRUE(remove(first, copyset, without));
   join(first, {copyset});
   servers[kLearner]->set_limits({});
   wait(kSecond);

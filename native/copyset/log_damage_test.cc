@@ -420,9 +420,7 @@ struct LostRemoval : FreshLog {
   }
   void remove_and_kill() {
     slow_disk(2, kSecond, 1000, "data");  // the checkpoint comes too late
-    bool removed = false;
-    const auto answered = [&](bool result) { removed = result; };
-    run_until([&] { servers[2]->remove_replica(id, without, answered); }, [&] { return removed; });
+    ASSERT_TRUE(remove(2, id, without));
     write_all();  // the log goes on behind the record
     kill_server(2);
   }

@@ -52,19 +52,6 @@ struct Membership : Spine {
     return outcome;
   }
 
-  bool remove(int i, CopysetId copyset, Index config_index, Term leader_term = 1) {
-    bool answered = false, removed = false;
-    run_until(
-        [&] {
-          servers[i]->remove_replica(copyset, {config_index, leader_term}, [&](bool result) {
-            removed = result;
-            answered = true;
-          });
-        },
-        [&] { return answered; });
-    return removed;
-  }
-
   // Replaces `from` by `to` in all copysets; the index of each last configuration.
   std::vector<Index> replace(int from, int to) {
     std::vector<Index> last;
@@ -145,8 +132,8 @@ TEST_F(Membership, AReplacedReplicaIsRemovedAndMayComeBack) {
   EXPECT_GT(counters(3).syncs_finished, 0u);
   const raft::HardState promised = servers[1]->replica().find(id(0))->raft().hard();
   for (uint32_t c = 0; c < kCopysets; ++c) {
-    EXPECT_TRUE(remove(1, id(c), last[c]));
-    EXPECT_TRUE(remove(1, id(c), last[c]));
+    EXPECT_TRUE(remove(1, id(c), {last[c], 1}));
+    EXPECT_TRUE(remove(1, id(c), {last[c], 1}));
     EXPECT_EQ(servers[1]->replica().find(id(c)), nullptr);
   }
   run_until([] {}, [&] { return in_step(); });
@@ -173,7 +160,7 @@ TEST_F(Membership, AReplacedReplicaIsRemovedAndMayComeBack) {
   EXPECT_EQ(servers[1]->replica().find(id(0))->raft().hard(), promised);
   EXPECT_EQ(servers[1]->replica().find(id(0))->raft().config().count, 0);
   last = replace(0, 1);
-  for (uint32_t c = 0; c < kCopysets; ++c) EXPECT_TRUE(remove(0, id(c), last[c]));
+  for (uint32_t c = 0; c < kCopysets; ++c) EXPECT_TRUE(remove(0, id(c), {last[c], 1}));
   run_until([] {}, [&] { return in_step(); });
   EXPECT_TRUE(contents(1) == contents(3));
   close_client();
@@ -324,8 +311,8 @@ TEST_F(Membership, ALearnerThatOnlyALostLeaderKnewIsRemoved) {
   EXPECT_EQ(now.config_index(), 0u);
   EXPECT_EQ(stray.term_at(stray.config_index()), term);
   // What the lost leader said before it changed the members says nothing of that change.
-  EXPECT_FALSE(remove(3, copyset, 0, term));
-  EXPECT_TRUE(remove(3, copyset, 0, now.term()));
+  EXPECT_FALSE(remove(3, copyset, {0, term}));
+  EXPECT_TRUE(remove(3, copyset, {0, now.term()}));
   EXPECT_EQ(servers[3]->replica().find(copyset), nullptr);
 }
 
@@ -377,9 +364,9 @@ TEST_F(Membership, OrdersOutOfPlaceAreRefusedWithAReason) {
   const Index promoted = change(copyset, MemberChange::kPromote, store(3)).config_index;
   change(copyset, MemberChange::kPrefer, store(3));
   // A removal that was overtaken: it is a member since.
-  EXPECT_FALSE(remove(3, copyset, promoted - 1));
+  EXPECT_FALSE(remove(3, copyset, {promoted - 1, 1}));
   EXPECT_NE(servers[3]->replica().find(copyset), nullptr);
-  EXPECT_TRUE(remove(3, id(1), 7));  // there is none
+  EXPECT_TRUE(remove(3, id(1), {7, 1}));  // there is none
 }
 
 }  // namespace

@@ -303,6 +303,13 @@ struct Spine : testing::Test {
     return joined;
   }
 
+  bool remove(int i, CopysetId copyset, const CommittedConfig& without) {
+    std::optional<bool> removed;
+    run_until([&] { servers[i]->remove_replica(copyset, without, [&](bool ok) { removed = ok; }); },
+              [&] { return removed.has_value(); });
+    return removed.value_or(false);
+  }
+
   MemberOutcome order(int at, const MemberOrder& wanted) {
     std::optional<MemberOutcome> outcome;
     run_until([&] { servers[at]->change_members(wanted, [&](auto got) { outcome = got; }); },
