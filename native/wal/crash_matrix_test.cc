@@ -131,12 +131,12 @@ struct ShortLives {
     const auto& model = log.model();
     if (!harmed.empty() && random.chance(0.5)) {
       const auto which = harmed.begin() + static_cast<ptrdiff_t>(random.below(harmed.size()));
-      if (which->position >= retained_from) log.flip_at(which->position + kHarmedByte);
+      if (which->position >= retained_from) log.flip_header(*which);
       harmed.erase(which);
     } else if (!model.empty()) {
       const Known& k = model[model.size() - random.skewed(model.size())];
       if (!k.recovered || k.position < retained_from || is_harmed(k.id)) return;
-      log.flip_at(k.position + kHarmedByte);
+      log.flip_header(k);
       harmed.push_back(k);
       ever_harmed = true;
     }
@@ -159,7 +159,6 @@ struct ShortLives {
     }
   }
 
-  static constexpr uint64_t kHarmedByte = 40;  // of the header
   sim::Random random;
   TestLog log;
   uint64_t next_id = 1, retained_from = 0;

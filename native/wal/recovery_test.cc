@@ -18,7 +18,7 @@ struct Chain : TestLog {
     for (uint64_t id = 1; id <= count; ++id) append_and_settle(id);
     for (const Known& k : model()) at.push_back(k);
   }
-  void harm_header(uint64_t id) { flip_at(at[id - 1].position + 40); }
+  void harm_header(uint64_t id) { flip_header(at[id - 1]); }
   void zero(uint64_t id) {
     for (uint64_t p = at[id - 1].position; p < at[id - 1].position + at[id - 1].bytes;
          p += kSectorBytes)
@@ -28,7 +28,7 @@ struct Chain : TestLog {
   bool harm_payload(uint64_t id) {
     const Known& k = at[id - 1];
     if (k.bytes <= k.header_bytes) return false;
-    flip_at(k.position + k.header_bytes + 77);
+    flip_payload(k);
     return true;
   }
   uint64_t with_payload(uint64_t from) const {
@@ -204,7 +204,7 @@ uint64_t tear(TestLog& log, uint64_t id) {
   log.append_and_settle(id);
   const Known torn = log.known(id);
   log.crash(sim::CrashKind::kKill);
-  log.flip_at(torn.position + torn.header_bytes + 77);
+  log.flip_payload(torn);
   EXPECT_TRUE(log.start());
   return torn.position / log.wal().segment_bytes();
 }
@@ -250,7 +250,7 @@ TEST(RecoveryTable, WhatWasCutStaysDeadBeforeTheOldestBoundary) {
     }
     log.crash(sim::CrashKind::kKill);
     log.node().disk->refuse_until(0, {}, 0, 0);
-    log.flip_at(segment_end - kSectorBytes + 8);
+    log.flip_footer(segment_end);
     ASSERT_TRUE(log.start());
     EXPECT_EQ(log.seen_ids(), wanted);
     EXPECT_FALSE(log.report().damaged) << log.report().damage;
@@ -271,8 +271,8 @@ TEST(RecoveryTable, TheWatermarkOfAnAppendThatIsCutCounts) {
     ++staggered;
     log.append_and_settle(2);
     log.crash(sim::CrashKind::kKill);
-    log.flip_at(log.known(1).position + 40);
-    log.flip_at(log.known(acknowledged).position + log.known(acknowledged).header_bytes);
+    log.flip_header(log.known(1));
+    log.flip_payload(log.known(acknowledged));
     for (int start = 0; start < 2; ++start) {
       ASSERT_TRUE(log.start());
       ASSERT_EQ(log.seen_ids(), std::vector{acknowledged});
@@ -301,8 +301,8 @@ TEST(RecoveryTable, DamageFarBehindDamageIsNotTakenForTheEnd) {
     ++straddled;
     log.crash(sim::CrashKind::kKill);
     for (uint64_t end = 2 * segment_bytes; end <= last_segment; end += segment_bytes)
-      log.flip_at(end - kSectorBytes + 8);  // the footer
-    for (uint64_t id : {uint64_t{1}, before}) log.flip_at(log.known(id).position + 40);
+      log.flip_footer(end);
+    for (uint64_t id : {uint64_t{1}, before}) log.flip_header(log.known(id));
     ASSERT_TRUE(log.start());
     EXPECT_EQ(log.seen_ids(), ids(1, 2 * pairs, {1, before}));
     EXPECT_EQ(log.report().damage_position, last_segment);
@@ -432,8 +432,8 @@ TEST(Footer, AnOldOneStaysDeadBeforeTheOldestBoundary) {
   const uint64_t footer_offset = log.file_offset(segment_end - 2 * kSectorBytes);
   sim::PageBytes footer[2];
   for (uint64_t i : {0, 1}) log.file().read(footer_offset + i * kSectorBytes, footer[i]);
-  log.flip_at(segment_end - kSectorBytes);
-  log.flip_at(segment_end + 40);
+  log.flip_footer(segment_end);
+  log.flip_header(log.known(id));
   wanted.pop_back();
   ASSERT_TRUE(log.start());
   ASSERT_LT(append(0), segment_end);

@@ -310,6 +310,10 @@ class TestLog {
     file.make_page(offset / sim::kPageBytes)[offset % sim::kPageBytes] ^= std::byte{0x10};
   }
   void flip_at(uint64_t position) { flip(file_offset(position)); }
+  // Each of these mends what it has harmed before.
+  void flip_header(const Known& k) { flip_at(k.position + 40); }
+  void flip_payload(const Known& k) { flip_at(k.position + k.header_bytes + 77); }
+  void flip_footer(uint64_t segment_end) { flip_at(segment_end - kSectorBytes + 8); }
 
   Wal& wal() { return *process().wal; }
   TestProcess& process() { return static_cast<TestProcess&>(*node_.process); }
