@@ -11,9 +11,10 @@
 #include <utility>
 #include <vector>
 
-// Instead of the C library's: a test may have larger pages than this machine.
+// Instead of the C library's: a test may have larger pages than this machine. For our code only
+// (the linker's --wrap): the thread sanitizer asks, too, before any function of ours can run.
 static int page_bytes = static_cast<int>(sysconf(_SC_PAGESIZE));
-extern "C" int getpagesize() noexcept { return page_bytes; }
+extern "C" int __wrap_getpagesize() { return page_bytes; }
 
 namespace curve::base {
 namespace {
