@@ -1,9 +1,12 @@
 // Metaservers that come and go: every plan from every start, then real nodes that lose their disks.
 #include "native/metanode/membership.h"
 
+#include <poll.h>
+
 #include <bit>
 #include <filesystem>
 
+#include "native/base/log.h"
 #include "native/metanode/test_metaservers.h"
 #include "native/raft/config.h"
 #include "native/raft/quorum.h"
@@ -221,22 +224,42 @@ TEST_F(Metaservers, TwoListsDoNotTakeTurns) {
 
 // Its raft goes on, and with nothing to commit nobody would notice.
 TEST_F(Metaservers, OneWhoseStateMachineHangsDoesNotLeadOn) {
+  static std::atomic<size_t> hand_overs;
+  base::set_log_sink(
+      [](void*, base::LogLevel, std::string_view line) {
+        if (line.find("control_silent") != line.npos) ++hand_overs;
+      },
+      nullptr);
   for (const size_t i : {0, 1, 2}) start(i, list({0, 1, 2}), true);
-  ASSERT_TRUE(goes_on());
-  const auto leading = [&] {
-    return std::find_if(running_.begin(), running_.end(),
-                        [](auto& each) { return each.second->status().role == "leader"; });
+  EXPECT_TRUE(goes_on());
+  const auto leader_but = [&](const TestMember* other) -> TestMember* {
+    for (auto& [number, member] : running_)
+      if (member.get() != other && member->status().role == "leader") return member.get();
+    return nullptr;
   };
-  ASSERT_TRUE(eventually([&] { return leading() != running_.end(); }));
-  TestMember& hung = *leading()->second;
-  hung.hang(true);
-  EXPECT_TRUE(eventually([&] {  // its own status is of before
-    return std::any_of(running_.begin(), running_.end(), [&](auto& each) {
-      return each.second.get() != &hung && each.second->status().role == "leader";
-    });
+  EXPECT_TRUE(eventually([&] {  // a busy machine has elections for other reasons, too
+    TestMember* hung = leader_but(nullptr);
+    if (!hung) return false;
+    const size_t before = hand_overs;
+    hung->hang(true);
+    const bool replaced = eventually([&] { return leader_but(hung); });  // its status is of before
+    hung->hang(false);
+    return goes_on() && replaced && hand_overs > before;
   }));
-  hung.hang(false);
-  ASSERT_TRUE(goes_on());
+  running_.clear();
+  base::set_log_sink(nullptr, nullptr);
+}
+
+// Whether the newest of those who have dialled `listener` still waited; then it has given up since.
+bool a_dial_ends(int listener) {
+  pollfd dial{.fd = -1, .events = POLLRDHUP, .revents = 0};
+  for (int next; (next = ::accept(listener, nullptr, nullptr)) >= 0; dial.fd = next)
+    if (dial.fd >= 0) ::close(dial.fd);
+  if (dial.fd < 0) return false;
+  const auto has_ended = [&] { return ::poll(&dial, 1, 0) == 1; };
+  const bool ends = !has_ended() && eventually(has_ended);
+  ::close(dial.fd);
+  return ends;
 }
 
 // Addresses may be wrong, or lead to a host that says nothing: a dial that ends so must not count
@@ -244,30 +267,24 @@ TEST_F(Metaservers, OneWhoseStateMachineHangsDoesNotLeadOn) {
 TEST_F(Metaservers, WhoCannotBeDialledDialsItself) {
   for (const size_t i : {0, 1, 2}) start(i, list({0, 1, 2}), true);
   ASSERT_TRUE(goes_on());
-  const int silent = ::socket(AF_INET, SOCK_STREAM, 0);
+  const int silent = ::socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
   sockaddr_in address{};
   address.sin_family = AF_INET;
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
   socklen_t length = sizeof address;
   ASSERT_EQ(::bind(silent, reinterpret_cast<sockaddr*>(&address), length), 0);
-  ASSERT_EQ(::listen(silent, 16), 0);
+  ASSERT_EQ(::listen(silent, 64), 0);
   ASSERT_EQ(::getsockname(silent, reinterpret_cast<sockaddr*>(&address), &length), 0);
   auto wrong = list({0, 1, 2});
   wrong[1].address = "127.0.0.1:" + std::to_string(ntohs(address.sin_port));
   start(0, std::move(wrong));
-  running_.erase(2);
-  ASSERT_TRUE(goes_on());
   const auto leads = [&] { return running_[0]->status().role == "leader"; };
   EXPECT_TRUE(eventually([&] {  // it goes on where it leads, for only there would it count
-    if (!leads()) {
-      running_.erase(1);
-      start(1, list({0, 1, 2}));
-      goes_on();
-      return false;
-    }
+    if (!leads()) start(2, list({0, 1, 2}));
+    start(1, list({0, 1, 2}));
+    if (!goes_on() || !leads()) return false;
     const Term term = running_[0]->status().term;
-    std::this_thread::sleep_for(std::chrono::seconds(3));
-    return leads() && running_[0]->status().term == term;
+    return a_dial_ends(silent) && goes_on() && running_[0]->status().term == term;
   }));
   ::close(silent);
 }
