@@ -286,6 +286,8 @@ TEST_F(Metaservers, WhoCannotBeDialledDialsItself) {
     const Term term = running_[0]->status().term;
     return a_dial_ends(silent) && goes_on() && running_[0]->status().term == term;
   }));
+  running_.erase(2);
+  EXPECT_TRUE(goes_on());
   ::close(silent);
 }
 
