@@ -1,2 +1,11 @@
 """Native core, bound through Cython. Only curve_py.client, metaserver.adapters and
 chunkserver.store look in here, and who needs a checksum."""
+
+from importlib.util import find_spec
+
+# Python prefers its current directory to what is installed, and a checkout has only the sources.
+if find_spec(f"{__name__}.checksum") is None:
+    raise ImportError(
+        f"{__path__[0]} has no compiled extension: this is the checkout, not the installed package."
+        " Start Python in another directory, or as `python -P`. tools/quickstart installs it."
+    )

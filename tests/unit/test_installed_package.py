@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import importlib.metadata
-from pathlib import PurePosixPath
+import os
+import subprocess
+import sys
+from pathlib import Path, PurePosixPath
 
 import pytest
 
@@ -37,3 +40,18 @@ def test_types_are_published(files: list[PurePosixPath]) -> None:
 def test_console_scripts_load(script: str) -> None:
     (entry,) = importlib.metadata.entry_points(group="console_scripts", name=script)
     assert callable(entry.load())
+
+
+def test_who_imports_the_checkout_is_told_what_to_do() -> None:
+    def imported(*options: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
+            [sys.executable, "-B", *options, "-c", "import curve_py.client"],
+            cwd=Path(__file__).parents[2],
+            env={name: value for name, value in os.environ.items() if name != "PYTHONSAFEPATH"},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+
+    assert "python -P" in imported().stderr
+    assert imported("-P").returncode == 0
