@@ -96,6 +96,20 @@ def test_a_tiny_suite(cluster: RunningCluster, tmp_path: Path) -> None:
     assert {figure["ratio"] for figure in same["figures"]} == {1.0}
 
 
+@needs_fio
+@pytest.mark.usefixtures("programs")
+def test_a_restart_is_measured(cluster: RunningCluster, tmp_path: Path) -> None:
+    """So small a volume fills no log: it is killed when the writes end."""
+    report = tmp_path / "a.json"
+    command = ["bench", "run", "scenario:restart", "--volume-size", "64MiB", "--seconds", "1"]
+    done = cluster.run(*command, "--json", str(report), json=False)
+    assert done.returncode == 0, done.stderr
+    [result] = json.loads(report.read_text())["results"]
+    [run] = result["runs"]
+    assert run["measures"]["serving_seconds"] > 0
+    assert 0 < run["measures"]["wal_used_percent"] < 100
+
+
 # Below nohup, which these tests may run under, nobody is ended by SIGHUP.
 HEARS = ["env", "--default-signal=HUP", sys.executable]
 

@@ -6,16 +6,17 @@ completion. Invariant: a run that saw an I/O error has no figures.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from curve_py.cli.bench.ending import run_program
+from curve_py.cli.bench.ending import child_process, run_program
 from curve_py.cli.bench.suites import Job
 from curve_py.errors import CurveError, InternalError
 
@@ -97,23 +98,46 @@ def run(
 
     Raises CurveError: fio cannot be started, ends with an error, saw an I/O error, hangs.
     """
-    for old in directory.glob("log_*.log"):
-        old.unlink()
-    file = directory / f"{job.name}.fio"
-    file.write_text(job_file(job, fio.volumes, size_bytes, seconds))
-    command = [str(fio.program), "--output-format=json", str(file)]
+    command = _prepare(fio, job, size_bytes, seconds, directory)
     limit = (seconds or size_bytes / 1024**2) + _SPARE_SECONDS
     done = run_program(command, limit, started, cwd=directory, env=os.environ | fio.environment)
     if done.returncode != 0:
-        words = _last_words(done.stderr, done.stdout)
-        raise CurveError(f"fio ended with {done.returncode}: {words}")
+        raise _ended(done.returncode, done.stdout, done.stderr)
     logs = {kind: _read(directory / f"log_{kind}.log") for kind in ("iops", "lat")}
     return parse(done.stdout, logs["iops"], logs["lat"])
 
 
-def _last_words(errors: str, output: str) -> str:
+@contextlib.contextmanager
+def running(
+    fio: Fio, job: Job, size_bytes: int, seconds: float, directory: Path
+) -> Iterator[Callable[[], bool]]:
+    """`run` as a load beside the caller: without figures, and killed afterwards.
+
+    Gives a function that says whether it goes on. That raises CurveError if fio has failed.
+    """
+    command = _prepare(fio, job, size_bytes, seconds, directory)
+    with child_process(command, cwd=directory, env=os.environ | fio.environment) as child:
+
+        def goes_on() -> bool:
+            if child.poll():
+                raise _ended(child.returncode, *child.communicate())
+            return child.returncode is None
+
+        yield goes_on
+
+
+def _prepare(fio: Fio, job: Job, size_bytes: int, seconds: float, directory: Path) -> list[str]:
+    """Writes the job file; gives the command."""
+    for old in directory.glob("log_*.log"):
+        old.unlink()
+    file = directory / f"{job.name}.fio"
+    file.write_text(job_file(job, fio.volumes, size_bytes, seconds))
+    return [str(fio.program), "--output-format=json", str(file)]
+
+
+def _ended(code: int, output: str, errors: str) -> CurveError:
     lines = [line.strip() for line in (errors.strip() or output.strip()).splitlines()]
-    return " | ".join(lines[-3:])
+    return CurveError(f"fio ended with {code}: {' | '.join(lines[-3:])}")
 
 
 def _read(path: Path) -> str:
