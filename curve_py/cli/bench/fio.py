@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -18,7 +19,7 @@ from typing import Any
 
 from curve_py.cli.bench.ending import child_process, run_program
 from curve_py.cli.bench.suites import Job
-from curve_py.errors import CurveError, InternalError
+from curve_py.errors import CurveError, CurveTimeoutError, InternalError
 
 WINDOW_MS = 250  # of the figures over time
 _PERCENTILES = {"50.000000": "p50", "90.000000": "p90", "99.000000": "p99", "99.900000": "p999"}
@@ -113,14 +114,18 @@ def running(
 ) -> Iterator[Callable[[], bool]]:
     """`run` as a load beside the caller: without figures, and killed afterwards.
 
-    Gives a function that says whether it goes on. That raises CurveError if fio has failed.
+    Gives a function that says whether it goes on. That raises CurveError: fio has failed, hangs.
     """
     command = _prepare(fio, job, size_bytes, seconds, directory)
+    limit = seconds + _SPARE_SECONDS
+    deadline = time.monotonic() + limit
     with child_process(command, cwd=directory, env=os.environ | fio.environment) as child:
 
         def goes_on() -> bool:
             if child.poll():
                 raise _ended(child.returncode, *child.communicate())
+            if child.returncode is None and time.monotonic() > deadline:
+                raise CurveTimeoutError(f"fio did not end within {limit:.0f} s.")
             return child.returncode is None
 
         yield goes_on
