@@ -2,6 +2,8 @@ image:
   repository: curve
   tag: ""            # the chart's appVersion
   pullPolicy: IfNotPresent
+# Secrets for private registries, used by every Pod: [{ name: my-registry }].
+imagePullSecrets: []
 
 # Secret with the key "secret": 64 hexadecimal digits. Made once, before the chart:
 #   kubectl create secret generic curve-secret --from-literal=secret=$(head -c32 /dev/urandom | xxd -p -c64)

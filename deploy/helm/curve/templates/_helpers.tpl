@@ -6,6 +6,15 @@
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end -}}
 
+{{- define "curve.imagePullSecrets" -}}
+{{- with .Values.imagePullSecrets -}}
+imagePullSecrets:
+{{- range . }}
+  - name: {{ kindIs "string" . | ternary (dict "name" .) . | dig "name" "" | quote }}
+{{- end }}
+{{- end -}}
+{{- end -}}
+
 {{- define "curve.labels" -}}
 app.kubernetes.io/name: curve
 app.kubernetes.io/instance: {{ .Release.Name }}
