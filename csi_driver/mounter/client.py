@@ -14,6 +14,7 @@ import json
 import os
 import socket
 import sys
+from collections.abc import Sequence
 from itertools import count
 from typing import Any
 
@@ -30,7 +31,7 @@ _LINE_BYTES_MAX = 16 << 20  # the mount table of a busy node
 
 
 class MountError(CsiError):
-    """What a command said; `kind` as in commands.CommandError, or ended: the helper has, and what
+    """What a command said; `kind` as in programs.CommandError, or ended: the helper has, and what
     it was doing may go on.
     """
 
@@ -42,6 +43,7 @@ class MountError(CsiError):
             "occupied": grpc.StatusCode.FAILED_PRECONDITION,
             "refused": grpc.StatusCode.FAILED_PRECONDITION,
             "privilege": grpc.StatusCode.FAILED_PRECONDITION,
+            "limit": grpc.StatusCode.OUT_OF_RANGE,
         }.get(kind, grpc.StatusCode.INTERNAL)
         super().__init__(status, message)
         self.kind = kind
@@ -138,13 +140,16 @@ class Mounter:
         found: str = await self._call("probe", device=device, seconds=QUICK_SECONDS)
         return found
 
-    async def make_file_system(self, device: str, kind: str, uuid: str) -> None:
+    async def make_file_system(
+        self, device: str, kind: str, uuid: str, options: Sequence[str] = ()
+    ) -> None:
         await self._call(
             "make_file_system",
             _LONG_SECONDS + 5,
             device=device,
             kind=kind,
             uuid=uuid,
+            options=list(options),
             seconds=_LONG_SECONDS,
         )
 
@@ -198,7 +203,7 @@ class Mounter:
     async def grow_unmounted(self, device: str) -> bool:
         """ext4, where it could not when it is mounted. Whether it did."""
         done: bool = await self._call(
-            "grow_unmounted", _LONG_SECONDS + 5, device=device, seconds=_LONG_SECONDS / 2
+            "grow_unmounted", _CHECK_SECONDS, device=device, seconds=_CHECK_SECONDS / 4
         )
         return done
 

@@ -1,9 +1,8 @@
 """What the helper process can do: probe, make, check, mount, grow, trim, unmount. All of it blocks.
 
-Owns: which programs are run and what their exit codes mean. No policy: whether a file system may be
-made is decided by staging.py. Invariants: a probe that could not read is an error and never
-"nothing found"; no file system is made where a probe finds anything; programs get no standard
-input, their own process group, and a deadline.
+Owns: the commands and what their outcomes mean; ext4.py and xfs.py know the file systems.
+staging.py decides whether a device may be formatted. Invariants: a probe that could not read is
+an error and never "nothing found"; no file system is created where a probe finds anything.
 """
 
 from __future__ import annotations
@@ -12,65 +11,21 @@ import contextlib
 import ctypes
 import errno
 import os
-import re
-import signal
 import stat
-import subprocess
 from collections.abc import Callable, Iterator
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
+from csi_driver.mounter import ext4, xfs
 from csi_driver.mounter.mount_table import parse_mount_table
+from csi_driver.mounter.programs import CommandError, run
 from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _MNT_DETACH, _UMOUNT_NOFOLLOW = 2, 8
 _EDGE_BYTES = 1 << 20
-_OUTPUT_MAX = 400
 _TRIM_BYTES = 4 << 30
-_LARGE_BYTES = 16 << 30  # for an ext4
-_XFS_IN_PROGRESS = 126  # sb_inprogress in its superblock
-
-
-class CommandError(Exception):
-    """In one sentence; `kind`: failed, busy, missing, dead, timeout, occupied (something else is at
-    the path), refused (by what was asked of it), privilege.
-    """
-
-    def __init__(self, kind: str, message: str) -> None:
-        super().__init__(message)
-        self.kind = kind
-        self.message = message
-
-
-def run(arguments: list[str], seconds: float, accepted: tuple[int, ...] = (0,)) -> tuple[int, str]:
-    """Exit code and standard output. Raises CommandError."""
-    try:
-        process = subprocess.Popen(
-            arguments,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            text=True,
-            errors="replace",
-            start_new_session=True,
-            env={**os.environ, "LC_ALL": "C"},
-        )
-    except FileNotFoundError:
-        raise CommandError("failed", f"The program {arguments[0]} is not installed.") from None
-    try:
-        output, complaint = process.communicate(timeout=seconds)
-    except subprocess.TimeoutExpired:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            process.communicate(timeout=1.0)
-        raise CommandError("timeout", f"{arguments[0]} took more than {seconds:g} s.") from None
-    if process.returncode not in accepted:
-        said = " ".join((complaint or output).split())[-_OUTPUT_MAX:]
-        raise CommandError("failed", f"{arguments[0]} failed ({process.returncode}): {said}")
-    return process.returncode, output
 
 
 def probe(device: str, seconds: float) -> str:
@@ -89,13 +44,7 @@ def probe(device: str, seconds: float) -> str:
         kind = f"partition table {found['PTTYPE']}"
     if not kind and code == 0:
         kind = "an unknown signature"
-    return "" if kind == "xfs" and _is_half_made_xfs(device) else kind
-
-
-def _is_half_made_xfs(device: str) -> bool:
-    with open(device, "rb", buffering=0) as file:
-        file.seek(_XFS_IN_PROGRESS)
-        return file.read(1) != b"\0"
+    return "" if kind == "xfs" and xfs.is_half_made(device) else kind
 
 
 def _read_edges(device: str) -> None:
@@ -110,22 +59,23 @@ def _read_edges(device: str) -> None:
         raise CommandError("failed", f"{device} cannot be read: {error.strerror}.") from None
 
 
-def make_file_system(device: str, kind: str, uuid: str, seconds: float) -> None:
+def make_file_system(device: str, kind: str, uuid: str, options: list[str], seconds: float) -> None:
     """Of whatever an earlier attempt has left nothing stays. Raises "refused" where anything is
     that may have been used: the metaservers can have forgotten it (docs/operations.md).
     """
     if found := probe(device, seconds):
         raise CommandError("refused", f"{device} has {found} on it: no file system is made there.")
     run(["blkdiscard", device], seconds)
-    if kind == "xfs":
-        run(["mkfs.xfs", "-q", "-f", "-K", "-m", f"uuid={uuid}", device], seconds)
-        return
-    # No zeros are written where there are zeros already: the volume stays thin.
-    options = ["-m", "0", "-U", uuid, "-E", "nodiscard,assume_storage_prezeroed=1"]
-    with open(device, "rb", buffering=0) as file:
-        if file.seek(0, os.SEEK_END) > _LARGE_BYTES:
-            options += ["-J", "size=128"]  # MiB; up to 1024 otherwise, all of it allocated
-    run(["mkfs.ext4", "-q", "-F", *options, device], seconds)
+    try:
+        (xfs.make if kind == "xfs" else ext4.make)(device, uuid, options, seconds)
+    except CommandError as error:
+        if not options or error.kind != "failed":
+            raise
+        raise CommandError(
+            "refused",
+            f"{error.message} The volume's mkfsOptions are '{' '.join(options)}'. If they are the "
+            "cause, correct the StorageClass and create the claim again.",
+        ) from None
 
 
 def allocate_log(device: str, kind: str, seconds: float) -> None:
@@ -153,26 +103,8 @@ def allocate_log(device: str, kind: str, seconds: float) -> None:
 
 def _log_offsets(device: str, kind: str, seconds: float) -> list[int]:
     """Of blocks of the volume, in bytes."""
-    if kind == "ext4":
-        size, _ = _ext4_blocks(device, seconds)
-        _, output = run(["debugfs", "-R", "blocks <8>", device], seconds)
-        blocks = [int(word) for word in output.split()]
-    else:
-        fields = "print logstart logblocks blocksize agblocks agblklog"
-        _, output = run(["xfs_db", "-r", "-c", "sb 0", "-c", fields, device], seconds)
-        start, count, size, group_blocks, group_bits = map(int, re.findall(r"= (\d+)", output))
-        first = (start >> group_bits) * group_blocks + start % (1 << group_bits)
-        blocks = list(range(first, first + count))
+    size, blocks = (xfs.log_blocks if kind == "xfs" else ext4.journal_blocks)(device, seconds)
     return sorted({block * size // BLOCK_BYTES * BLOCK_BYTES for block in blocks})
-
-
-def _ext4_blocks(device: str, seconds: float) -> tuple[int, int]:
-    """Their size in bytes, and their number."""
-    _, output = run(["dumpe2fs", "-h", device], seconds)
-    found = dict(re.findall(r"^(Block size|Block count):\s+(\d+)$", output, re.MULTILINE))
-    if len(found) != 2:
-        raise CommandError("failed", f"dumpe2fs does not say the size of what is on {device}.")
-    return int(found["Block size"]), int(found["Block count"])
 
 
 def check(device: str, kind: str, seconds: float) -> None:
@@ -180,7 +112,7 @@ def check(device: str, kind: str, seconds: float) -> None:
     Raises "refused" for one that is damaged or in use.
     """
     if kind == "ext4":
-        _check_ext4(device, [], seconds)
+        ext4.check(device, seconds)
     else:
         os.close(_claimed(device, os.O_RDONLY))
 
@@ -199,29 +131,9 @@ def _claimed(device: str, flags: int) -> int:
         raise CommandError("failed", f"{device} cannot be opened: {error.strerror}.") from None
 
 
-def _check_ext4(device: str, flags: list[str], seconds: float) -> None:
-    code, output = run(["e2fsck", "-p", *flags, device], seconds, accepted=(0, 1, 2, 4, 8))
-    if code >= 4:
-        said = " ".join(output.split())[-_OUTPUT_MAX:]
-        finding = "is damaged" if code & 4 else "cannot be checked"
-        raise CommandError("refused", f"The file system on {device} {finding}: {said}")
-
-
 def grow_unmounted(device: str, seconds: float) -> bool:
-    """ext4, to the whole device, where it could not when it is mounted. Whether it did.
-
-    Not where it can: growing a mounted one is journaled, this is not. Cut off, it needs `check`.
-    """
-    if may_grow_ext4():
-        return False
-    size, count = _ext4_blocks(device, seconds)
-    with open(device, "rb", buffering=0) as file:
-        device_blocks = file.seek(0, os.SEEK_END) // size
-    if device_blocks <= count:
-        return False
-    _check_ext4(device, ["-f"], seconds)
-    run(["resize2fs", device], seconds)
-    return True
+    """Grows an ext4 where this process could not grow it mounted, and returns whether it did."""
+    return not may_grow_ext4() and ext4.grow_unmounted(device, seconds)
 
 
 def mount(source: str, target: str, kind: str, options: list[str], seconds: float) -> None:
@@ -264,26 +176,16 @@ def unmount(target: str, lazily: bool) -> None:
 
 
 def grow(device: str, kind: str, target: str, seconds: float) -> None:
-    """To the whole device, mounted. Changes nothing when it has that size."""
+    """Grows a mounted file system to the size of its device, if it is smaller."""
     if kind == "xfs":
-        run(["xfs_growfs", "-d", target], seconds)
-        return
-    try:
-        run(["resize2fs", device], seconds)
-    except CommandError as error:
-        if "Permission denied" not in error.message or may_grow_ext4():
-            raise
-        raise CommandError(
-            "privilege", "A mounted ext4 grows only by CAP_SYS_RESOURCE, which is missing here."
-        ) from None
+        xfs.grow_mounted(device, target, seconds)
+    else:
+        ext4.grow_mounted(device, seconds)
 
 
 def may_grow_ext4() -> bool:
-    """Whether this process has CAP_SYS_RESOURCE (capabilities(7)), number 24."""
-    for line in Path("/proc/self/status").read_text().splitlines():
-        if line.startswith("CapEff:"):
-            return bool(int(line.split()[1], 16) >> 24 & 1)
-    return True
+    """Whether this process can grow an ext4 that is mounted."""
+    return ext4.may_grow_mounted()
 
 
 def trim(target: str, offset: int, length: int | None, seconds: float) -> int:
@@ -303,12 +205,8 @@ def trim_step(target: str, kind: str, seconds: float) -> int:
     """
     if kind != "xfs":
         return _TRIM_BYTES
-    _, output = run(["xfs_info", target], seconds)
-    group = re.search(r"agsize=(\d+) blks", output)
-    block = re.search(r"data\s*=\s*bsize=(\d+)", output)
-    if group is None or block is None:
-        raise CommandError("failed", f"xfs_info does not say the allocation groups of {target}.")
-    group_bytes = int(group[1]) * int(block[1])
+    layout = xfs.read_layout(target, seconds)
+    group_bytes = layout.group_blocks * layout.block_bytes
     return group_bytes * max(1, _TRIM_BYTES // group_bytes)
 
 

@@ -16,7 +16,8 @@ import sys
 import threading
 from typing import Any
 
-from csi_driver.mounter.commands import COMMANDS, CommandError
+from csi_driver.mounter.commands import COMMANDS
+from csi_driver.mounter.programs import CommandError
 from curve_py.service.structured_log import set_up_logging
 
 _log = logging.getLogger(__name__)

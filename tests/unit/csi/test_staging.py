@@ -103,7 +103,7 @@ class StandIns:
             raise MountError("failed", "cannot be read")
         return self.found
 
-    async def make_file_system(self, device: str, kind: str, uuid: str) -> None:
+    async def make_file_system(self, device: str, kind: str, uuid: str, options: Any = ()) -> None:
         assert (device, uuid) == ("/dev/loop9", UUID)
         self.found = kind
         self.done.append(f"make {kind}")
