@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -89,7 +90,8 @@ class _Wanted:
 
 
 class Controller(ControllerServicer):
-    def __init__(self, client: AsyncMetaClient, topology_key: str) -> None:
+    def __init__(self, client: AsyncMetaClient, topology_key: str, server_claims: str = "") -> None:
+        self._server_claims = re.compile(server_claims)
         self._client = client
         self._pools = Pools(client)
         self._topology_key = topology_key
@@ -128,6 +130,12 @@ class Controller(ControllerServicer):
             for part in ("namespace", "name")
             if (key := f"{KUBERNETES_PREFIX}pvc/{part}") in given
         )
+        if claim and self._server_claims.fullmatch(claim):
+            raise invalid(
+                f"{claim} is a claim of Curve's own servers, which cannot keep their data on a "
+                "Curve volume. It got Curve's StorageClass, probably as the default class. Delete "
+                "the claim and create it with the storageClassName of local disks."
+            )
         requirement = request.accessibility_requirements
         zones = [topology.segments.get(self._topology_key) for topology in requirement.requisite]
         return _Wanted(

@@ -64,7 +64,7 @@ async def serve(settings: CsiSettings, secret: bytes, stop: asyncio.Event) -> No
     agent = AsyncAgentClient(settings.agent_socket)
     funnel = Funnel(settings.call_seconds, registry)
     server = make_server(funnel)
-    controller = Controller(client, settings.topology_key)
+    controller = Controller(client, settings.topology_key, settings.server_claims)
     has_controller = settings.mode in ("controller", "all")
     identity = Identity(settings.driver_name, has_controller)
     tending: list[asyncio.Task[None]] = []

@@ -9,9 +9,10 @@ import re
 from pathlib import Path
 from typing import Literal
 
-from pydantic import Field, model_validator
+from pydantic import Field, field_validator, model_validator
 
 from curve_py.config import Address, ServiceSettings
+from curve_py.types import NODE_CHARACTERS_MAX
 
 _NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
 
@@ -24,8 +25,12 @@ class CsiSettings(ServiceSettings):
         "all", description="which services: controller, node or all"
     )
     metaservers: list[Address] = Field(description="gRPC addresses of all metaservers")
-    node_id: str = Field("", description="name of this node; must be the node agent's")
-    zone: str = Field("default", description="zone of this node")
+    node_id: str = Field(
+        "",
+        max_length=NODE_CHARACTERS_MAX,
+        description="name of this node; must be the node agent's",
+    )
+    zone: str = Field("default", max_length=NODE_CHARACTERS_MAX, description="zone of this node")
     agent_socket: Path = Field(
         Path("/var/lib/curve-agent/agent.sock"), description="socket of the node agent"
     )
@@ -39,6 +44,20 @@ class CsiSettings(ServiceSettings):
     watch_seconds: float = Field(
         10.0, gt=0, description="how often file systems are looked at for growing and trimming"
     )
+    server_claims: str = Field(
+        "",
+        description="regular expression for NAMESPACE/NAME of the claims of Curve's own servers, "
+        "which get no volume",
+    )
+
+    @field_validator("server_claims")
+    @classmethod
+    def _check_server_claims(cls, text: str) -> str:
+        try:
+            re.compile(text)
+        except re.error as error:
+            raise ValueError(f"it is not a regular expression ({error})") from None
+        return text
 
     @property
     def socket(self) -> Path:
@@ -56,6 +75,6 @@ class CsiSettings(ServiceSettings):
             raise ValueError("The list of metaservers is empty.")
         if not _NAME.fullmatch(self.driver_name):
             raise ValueError("The driver_name is a domain name.")
-        if self.mode != "controller" and not 1 <= len(self.node_id) <= 192:
-            raise ValueError("A node needs a node_id of 1 to 192 characters.")
+        if self.mode != "controller" and not self.node_id:
+            raise ValueError("The node service needs a node_id.")
         return self

@@ -25,6 +25,7 @@ REGION_CHUNKS_MAX = 1 << 16
 # Chunk indexes are 32-bit; a last row of stripes may be incomplete.
 VOLUME_BYTES_MAX = (2**32 - STRIPE_COUNT_MAX) * CHUNK_BYTES
 NAME_CHARACTERS_MAX = 128
+NODE_CHARACTERS_MAX = 253  # a node's name in Kubernetes; CSI and the kubelet allow ids of 256 bytes
 PROTOCOL_VERSION = 1
 EXPORT_HOLDER = "NBD export"  # how the holder of an export's attachment begins
 ENV_PREFIX = "CURVE_"  # of settings in the environment

@@ -12,6 +12,7 @@ from typing import Literal
 from pydantic import Field, model_validator
 
 from curve_py.config import Address, ServiceSettings
+from curve_py.types import NODE_CHARACTERS_MAX
 
 _SOCKET_BYTES_MAX = 107
 
@@ -25,7 +26,7 @@ class AgentSettings(ServiceSettings):
     node_id: str = Field(
         default_factory=socket_module.gethostname,
         min_length=1,
-        max_length=192,
+        max_length=NODE_CHARACTERS_MAX,
         description="name of the node, the same for ever; default: the host's name",
     )
     device_type: Literal["auto", "fuse", "nbd"] = Field(

@@ -22,6 +22,8 @@ from metaserver.domain.fencing import REVOKED_MAX_FORMERLY
 
 # In logs from before the leader said to how many nodes a volume may be published.
 PUBLICATIONS_MAX_FORMERLY = 64
+# In logs from before the leader said how long a node's id may be.
+NODE_CHARACTERS_MAX_FORMERLY = 192
 
 # Above a version that somebody has: more changes than were made since.
 VERSIONS_AHEAD = 1 << 32
@@ -160,6 +162,7 @@ class RegisterNode:
     zone: str
     volumes_max: int = 0
     instead_of: str = ""  # a node that is forgotten for it, unless volumes are published to that
+    characters_max: int = NODE_CHARACTERS_MAX_FORMERLY  # a longer id or zone is refused
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from curve_py.types import NODE_CHARACTERS_MAX
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import (
     Attachment,
@@ -34,7 +35,6 @@ from metaserver.domain.fencing import REVOKED_MAX, conflicting, raised
 if TYPE_CHECKING:
     from metaserver.domain.state import MetaState
 
-NODE_CHARACTERS_MAX = 192
 # As many as epochs may be revoked (fencing.py): all nodes may attach anew before the one does that
 # has the oldest attachment.
 PUBLICATIONS_MAX = REVOKED_MAX
@@ -58,7 +58,7 @@ def register_node(state: MetaState, command: cmd.RegisterNode) -> Result:
     ):
         return known
     for what, text in (("id", command.node_id), ("zone", command.zone)):
-        if not 1 <= len(text) <= NODE_CHARACTERS_MAX:
+        if not 1 <= len(text) <= command.characters_max:
             raise RefusedError(
                 Reason.INVALID, f"A node's {what} has 1 to {NODE_CHARACTERS_MAX} characters."
             )
@@ -72,6 +72,16 @@ def register_node(state: MetaState, command: cmd.RegisterNode) -> Result:
     state.nodes[command.node_id] = node
     state.next_version()
     return node
+
+
+def node_characters_max(command: cmd.RegisterNode) -> int:
+    """The limit that the leader puts into the command. Earlier versions stop at a command that
+    names another limit than theirs, so the leader names it only for a node that needs it.
+    """
+    length = max(len(command.node_id), len(command.zone))
+    if cmd.NODE_CHARACTERS_MAX_FORMERLY < length <= NODE_CHARACTERS_MAX:
+        return NODE_CHARACTERS_MAX
+    return cmd.NODE_CHARACTERS_MAX_FORMERLY
 
 
 def node_to_forget(state: MetaState) -> str:

@@ -28,7 +28,7 @@ from curve_py.errors import (
     UnavailableError,
     error_of_kind,
 )
-from curve_py.types import COPYSETS_MAX, REPLICAS_MAX, new_uuid, uuid_text
+from curve_py.types import COPYSETS_MAX, NODE_CHARACTERS_MAX, REPLICAS_MAX, new_uuid, uuid_text
 from curve_py.volume_map import check_numeric_address, split_address
 from metaserver.domain.commands import (
     VERSION_MAX,
@@ -68,6 +68,7 @@ from metaserver.domain.ports import ChunkserverGateway, UnreachableError
 from metaserver.domain.publications import (
     NO_NODE,
     attached_by_hand,
+    node_characters_max,
     node_to_forget,
     publications_max,
 )
@@ -162,8 +163,10 @@ class Metaserver:
         check_numeric_address(chunkserver.data_address)
         split_address(chunkserver.admin_address)
         for what, name in (("zone", chunkserver.zone), ("server", chunkserver.server)):
-            if not name or len(name) > 128:
-                raise InvalidError(f"A chunkserver's {what} is a name of 1 to 128 characters.")
+            if not name or len(name) > NODE_CHARACTERS_MAX:
+                raise InvalidError(
+                    f"A chunkserver's {what} is a name of 1 to {NODE_CHARACTERS_MAX} characters."
+                )
         self.replicator.require_leader()
         known = self.replicator.state.chunkservers.get(chunkserver.store_id)
         if known is not None and not known.is_removed:
@@ -304,6 +307,7 @@ class Metaserver:
             command.volumes_max,
         ):
             return known
+        command = replace(command, characters_max=node_characters_max(command))
         result = await self.change(replace(command, instead_of=node_to_forget(state)))
         assert isinstance(result, Node)
         return result

@@ -148,6 +148,17 @@ def test_many_nodes_that_come_at_once_are_all_let_in(state: MetaState) -> None:
             assert isinstance(run(state, command), Published)
 
 
+def test_only_a_command_that_says_so_registers_a_long_name(state: MetaState) -> None:
+    """A log of an earlier version, which refused such a name, must replay to the same state."""
+    for length, limit in ((192, 192), (193, 253), (253, 253), (254, 192)):
+        command = cmd.RegisterNode(new_id(), 9, "n" * length, "z")
+        assert publications.node_characters_max(command) == limit
+        run(state, command)
+        assert (command.node_id in state.nodes) == (length == 192)
+        run(state, cmd.RegisterNode(new_id(), 9, command.node_id, "z", characters_max=limit))
+        assert (command.node_id in state.nodes) == (length <= 253)
+
+
 def test_nodes_are_registered_once_and_may_move(state: MetaState) -> None:
     moved = run(state, cmd.RegisterNode(new_id(), 9, "n1", "y"))
     assert (moved.zone, moved.registered_at_ms) == ("y", 3)
