@@ -14,6 +14,7 @@
 #include <ctime>
 #include <vector>
 
+#include "native/io/locked_memory.h"
 #include "native/io/uring_backend.h"
 
 namespace curve::io {
@@ -33,8 +34,10 @@ uint64_t clock_ns(clockid_t clock) {
   std::abort();
 }
 
-const char* remedy_of(int error) {
+std::string remedy_of(int error) {
   switch (error) {
+    case ENOMEM:
+      return locked_memory_remedy();
     case ENOSYS:
       return "this kernel has no io_uring; Linux 6.1 or later is needed";
     case EPERM:
@@ -44,8 +47,6 @@ const char* remedy_of(int error) {
              "the container";
     case EINVAL:
       return "this kernel's io_uring is too old; Linux 6.1 or later is needed";
-    case ENOMEM:
-      return "not enough (lockable) memory; raise RLIMIT_MEMLOCK (ulimit -l)";
     case EMFILE:
     case ENFILE:
       return "too many open files; raise RLIMIT_NOFILE (ulimit -n)";
@@ -74,10 +75,18 @@ thread_local LoopsOfThread loops_of_thread;
 uint64_t boot_time_ns() { return clock_ns(CLOCK_BOOTTIME); }
 
 Outcome LoopBackend::create(const LoopOptions& options) {
-  io_uring_params parameters{};
-  parameters.flags = IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN |
-                     IORING_SETUP_TASKRUN_FLAG | IORING_SETUP_R_DISABLED | IORING_SETUP_CLAMP;
-  int error = -io_uring_queue_init_params(options.entries, &ring_, &parameters);
+  const auto create_ring = [this](uint32_t entries) {
+    io_uring_params parameters{};
+    parameters.flags = IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN |
+                       IORING_SETUP_TASKRUN_FLAG | IORING_SETUP_R_DISABLED | IORING_SETUP_CLAMP;
+    return -io_uring_queue_init_params(entries, &ring_, &parameters);
+  };
+  const uint32_t entries = ring_entries_within(raise_locked_memory_limit(), options.entries);
+  int error = create_ring(entries);
+  // Other processes of this user have taken most of the limit. The kernel gives back the memory of
+  // a closed ring only after a moment, so the last attempt is repeated.
+  if (error == ENOMEM)
+    error = outlast(ENOMEM, [&] { return create_ring(std::min(entries, kRingEntriesMin)); });
   if (error == 0) {
     ring_created_ = true;
     event_fd_ = eventfd(0, EFD_CLOEXEC);
@@ -140,7 +149,12 @@ void LoopBackend::arm_wake() {
 
 void LoopBackend::pin(std::vector<std::span<std::byte>> memory) {
   std::vector<iovec> parts;
-  for (std::span<std::byte> each : memory) parts.push_back({each.data(), each.size()});
+  uint64_t bytes = 0;
+  for (std::span<std::byte> each : memory) {
+    parts.push_back({each.data(), each.size()});
+    bytes += each.size();
+  }
+  if (!may_pin(raise_locked_memory_limit(), bytes)) return;
   if (io_uring_register_buffers(&ring_, parts.data(), static_cast<unsigned>(parts.size())) == 0)
     pinned_ = std::move(memory);
 }
