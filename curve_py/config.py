@@ -8,6 +8,7 @@ lists come from the file, or as JSON from the environment; a list of words also 
 from __future__ import annotations
 
 import argparse
+import ipaddress
 import json
 import os
 import tomllib
@@ -39,11 +40,17 @@ def _size(value: Any) -> int:
 
 
 def _address(value: Any) -> str:
+    """An IPv6 address gets its brackets: "$POD_IP:7401" has none, and the port is never absent."""
     try:
-        split_address(str(value))
+        host, port = split_address(str(value))
+        if ":" not in host:
+            return str(value)
+        ipaddress.IPv6Address(host)
+    except ipaddress.AddressValueError:
+        raise ValueError(f"'{value}' is not an address. Write it like [fd00::5]:7000.") from None
     except Exception as error:
         raise ValueError(str(error)) from None
-    return str(value)
+    return f"[{host}]:{port}"
 
 
 def _address_or_none(value: Any) -> str:

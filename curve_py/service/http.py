@@ -79,12 +79,9 @@ class HttpPort:
             return ""
         host, port = split_address(address)
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        listener = socket.socket(family, socket.SOCK_STREAM)
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
-            listener.bind((host, port))
+            listener = _bound_socket(family, host, port)
         except OSError as error:
-            listener.close()
             raise ConfigError(
                 f"The HTTP port {address} cannot be used: {error.strerror or error}."
             ) from None
@@ -115,6 +112,20 @@ class HttpPort:
 
     async def _readyz(self) -> Response:
         return _answer(self._readiness())
+
+
+def _bound_socket(family: socket.AddressFamily, host: str, port: int) -> socket.socket:
+    """Raises OSError."""
+    listener = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if family == socket.AF_INET6:  # [::] takes IPv4 too, whatever net.ipv6.bindv6only says
+            listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        listener.bind((host, port))
+    except OSError:
+        listener.close()
+        raise
+    return listener
 
 
 def _answer(health: Health) -> Response:

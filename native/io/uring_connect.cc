@@ -81,6 +81,9 @@ Error listen_error(const std::string& text, const char* what, int error) {
   } else if (error == EADDRNOTAVAIL) {
     code = Code::kInvalid;
     remedy = "this host does not have that address";
+  } else if (error == EAFNOSUPPORT) {
+    code = Code::kInvalid;
+    remedy = "this kernel has no IPv6; listen on an IPv4 address, such as 0.0.0.0";
   } else if (error == EACCES) {
     remedy = "ports below 1024 and other people's directories need privileges";
   } else if (error == ENOENT) {
@@ -140,7 +143,9 @@ Result<Address> LoopBackend::listen(const Address& address, Listener* listener) 
   const bool is_unix = parsed->family() == AF_UNIX;
   const int fd = socket(parsed->family(), SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (fd < 0) return listen_error(address.text, "cannot make a socket", errno);
-  const int one = 1;
+  const int one = 1, zero = 0;
+  // [::] takes IPv4 too, whatever the sysctl net.ipv6.bindv6only says.
+  if (parsed->family() == AF_INET6) setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &zero, sizeof zero);
   if (!is_unix) {
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
     set_tcp_options(fd);

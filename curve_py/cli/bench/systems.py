@@ -32,7 +32,6 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.volume_map import split_address
 
 _COMMAND_SECONDS = 300.0
 _DRAIN_SECONDS = 600.0
@@ -161,9 +160,9 @@ class CurveSystem:
         """One figure of every chunkserver. Raises UnavailableError."""
         found = []
         for chunkserver in self.local.directory.load().chunkservers:
-            host, port = split_address(chunkserver.http_address)
+            url = f"http://{chunkserver.http_address}/metrics"
             try:
-                with urllib.request.urlopen(f"http://{host}:{port}/metrics", timeout=10) as answer:
+                with urllib.request.urlopen(url, timeout=10) as answer:
                     text = answer.read().decode()
             except OSError as error:
                 raise UnavailableError(f"{chunkserver.name} does not answer: {error}.") from None
