@@ -31,6 +31,7 @@ _log = logging.getLogger(__name__)
 _COPY_OFFSETS = (0, 64 * 1024)
 _SUPERBLOCK_MAGIC, _ANCHOR_MAGIC = b"CVSTORE1", b"CWAN"
 _STORE_ID = slice(16, 32)
+_GENERATION = slice(64, 72)  # of an anchor; formatting writes 1, and each start adds to it
 # The metaservers do not believe it of a store that they have heard within the last seconds.
 _REPORT_SECONDS = 15.0
 
@@ -68,6 +69,14 @@ def remember(settings: ChunkserverSettings, native: NativeStore, *, removed: boo
 def was_served(settings: ChunkserverSettings) -> bool:
     """A store had a good start there. Also where nobody can read any more which one."""
     return os.path.exists(_path(settings))  # False also where nobody may look
+
+
+def has_used_log(settings: ChunkserverSettings) -> bool:
+    """The log shows that a store was started, even where its data and identity are gone."""
+    return any(
+        head.startswith(_ANCHOR_MAGIC) and int.from_bytes(head[_GENERATION], "little") > 1
+        for head in _heads(settings.wal)
+    )
 
 
 def recall(settings: ChunkserverSettings) -> Identity | None:
@@ -133,7 +142,7 @@ def _heads(path: Path) -> list[bytes]:
         with open(path, "rb") as file:
             for offset in _COPY_OFFSETS:
                 file.seek(offset)
-                found.append(file.read(_STORE_ID.stop))
+                found.append(file.read(_GENERATION.stop))
     except OSError:
         pass
     return found

@@ -12,7 +12,7 @@ import logging
 from typing import Any
 
 from chunkserver.devices import check_block_device, check_empty, device_bytes
-from chunkserver.lost import was_served
+from chunkserver.lost import has_used_log, was_served
 from chunkserver.ports import (
     CheckDone,
     CopysetsDone,
@@ -30,6 +30,7 @@ from chunkserver.settings import ChunkserverSettings
 from curve_py.errors import (
     BusyError,
     ConfigError,
+    CorruptError,
     CurveError,
     CurveTimeoutError,
     NotFoundError,
@@ -41,6 +42,16 @@ from curve_py.types import new_uuid
 _EVENTS_PER_TURN = 64
 _ORDER_SECONDS = 5.0
 _CHECK_SECONDS = 24 * 3600.0
+_DAMAGE_REMEDY = (
+    "Do not format or delete this store: it may hold the last replica of some data. Check that "
+    "the right disks are mounted, and repeat a copy that was cut off. If it cannot be made whole, "
+    "keep it until its replicas are rebuilt on other stores (docs/operations.md, A store that "
+    "does not start)."
+)
+_UNUSED_REMEDY = (
+    "Nothing shows that a store was ever used here. Check the paths and the mounted disks. If the "
+    "first formatting was interrupted, start with --format-once."
+)
 _log = logging.getLogger(__name__)
 
 
@@ -91,7 +102,7 @@ def format_store(settings: ChunkserverSettings) -> bytes:
 
 def was_complete(settings: ChunkserverSettings) -> bool:
     """Whether there ever was a store, however damaged it is (R1). Blocks."""
-    if was_served(settings):
+    if was_served(settings) or has_used_log(settings):
         return True
     try:
         return bool(_native().exists(str(settings.data)))
@@ -112,14 +123,25 @@ def open_store(settings: ChunkserverSettings, secret: bytes) -> NativeStore:
             secret=secret,
             options=settings.options,
         )
+    except CorruptError as error:
+        remedy = _DAMAGE_REMEDY if was_complete(settings) else _UNUSED_REMEDY
+        raise CorruptError(error.message, remedy) from None
     except NotFoundError:
-        if was_complete(settings):
-            raise
-        raise NotFoundError(
+        raise _missing(settings) from None
+    return store
+
+
+def _missing(settings: ChunkserverSettings) -> NotFoundError:
+    """Names the files that are missing. Only an unused directory gets the advice to format."""
+    if not was_complete(settings):
+        return NotFoundError(
             f"There is no store in {settings.store_path}.",
             "Check `store_path`; a new store is made by one start with --format.",
-        ) from None
-    return store
+        )
+    files = [str(file) for file in (settings.data, settings.wal) if not file.exists()]
+    return NotFoundError(
+        f"The store is incomplete: there is no such file as {' or '.join(files)}.", _DAMAGE_REMEDY
+    )
 
 
 class Store:

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from curve_py.errors import BusyError, ConfigError
+from curve_py.errors import BusyError, ConfigError, CorruptError
 from metaserver.domain import ports
 
 _EVENTS: dict[str, Callable[..., ports.RaftEvent]] = {
@@ -50,8 +50,8 @@ def open_native(
             f"The native part of the metaserver cannot be loaded: {error}.",
             "Install the package again: pip install .",
         ) from None
-    return NativeRaftNode(
-        native.MetaNode(
+    try:
+        node = native.MetaNode(
             data_dir=str(data_dir),
             node_id=node_id,
             listen=listen,
@@ -63,7 +63,9 @@ def open_native(
             join=join,
             wal_bytes=wal_bytes,
         )
-    )
+    except CorruptError as error:
+        raise CorruptError(error.message, ports.DAMAGE_REMEDY) from None
+    return NativeRaftNode(node)
 
 
 class NativeRaftNode:

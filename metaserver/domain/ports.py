@@ -15,6 +15,13 @@ from typing import TYPE_CHECKING, Protocol
 if TYPE_CHECKING:
     from curve_py.proto.common_pb2 import ReplicaDifference, ScrubStatus, StoreTrace
 
+# For a metaserver whose store cannot be read. The store may be the last one of the cluster.
+DAMAGE_REMEDY = (
+    "Do not delete the directory, and do not use --bootstrap. Repeat a copy that was cut off. If "
+    "the store cannot be made whole and most other metaservers run, replace this metaserver: "
+    "another, empty directory, a new node_id and --join (docs/operations.md, A store that does "
+    "not start)."
+)
 COMMAND_BYTES_MAX = 1024 * 1024
 
 

@@ -24,7 +24,7 @@ from curve_py.service.secret import load_secret
 from curve_py.service.server import GRACE_SECONDS, listen, make_server
 from curve_py.service.structured_log import set_up_logging
 from metaserver.bootstrap import Member, Parts, assemble, open_node
-from metaserver.domain.ports import RaftNode
+from metaserver.domain.ports import DAMAGE_REMEDY, RaftNode
 from metaserver.entrypoints.meta_servicer import MetaServicer
 from metaserver.entrypoints.metrics import make_registry
 from metaserver.entrypoints.settings import MetaserverSettings
@@ -57,6 +57,12 @@ def _check_directory(settings: MetaserverSettings) -> None:
     used = directory.is_dir() and any(
         entry.name not in ("wal.new", "lost+found") for entry in directory.iterdir()
     )
+    if used and not (directory / "wal").exists():
+        found = ", ".join(sorted(entry.name for entry in directory.iterdir())[:5])
+        raise ConfigError(
+            f"{directory} is not empty ({found}), but the metaserver's log `wal` is missing.",
+            f"Check `data_dir`. {DAMAGE_REMEDY}",
+        )
     if used and settings.beginning:
         raise ConfigError(
             f"{directory} is not empty: this metaserver was started before.",
@@ -65,7 +71,8 @@ def _check_directory(settings: MetaserverSettings) -> None:
     if not used and not settings.beginning:
         raise ConfigError(
             f"{directory} is empty: this metaserver has lost its store or was never set up.",
-            "Replace it: a new node_id and --join, see docs/operations.md. (Only a new cluster is"
+            "Check that the right disk is mounted there. If the store is lost, replace this"
+            " metaserver: a new node_id and --join, see docs/operations.md. (Only a new cluster is"
             " formed with --bootstrap, once, on each of its first metaservers.)",
         )
     directory.mkdir(parents=True, exist_ok=True)

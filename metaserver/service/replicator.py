@@ -31,6 +31,7 @@ from metaserver.domain.commands import Command
 from metaserver.domain.entities import Result
 from metaserver.domain.ports import (
     COMMAND_BYTES_MAX,
+    DAMAGE_REMEDY,
     Committed,
     InstallSnapshot,
     LeaderChanged,
@@ -393,8 +394,7 @@ class Replicator:
         except OSError as error:
             raise CorruptError(
                 f"The snapshot {event.path} of index {event.index} cannot be read: {error}",
-                "Replace this metaserver: an empty directory, a new node_id and --join, see"
-                " docs/operations.md.",
+                DAMAGE_REMEDY,
             ) from None
         except (CodecError, ValueError, KeyError, TypeError) as error:
             # Its size and checksum were right: nothing is damaged.

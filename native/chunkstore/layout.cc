@@ -73,10 +73,7 @@ Flaw flaw_of(const RootHeader& found, const StoreId& store, uint32_t copy) {
 Error damage(const std::string& path, const std::string& structure, uint64_t offset_bytes,
              const std::string& expected, const std::string& found) {
   return {Code::kCorrupt, path + ": " + structure + " at offset " + std::to_string(offset_bytes) +
-                              " is damaged: expected " + expected + ", found " + found +
-                              "; take this store out of service, format its device as a new store "
-                              "and let its copysets be "
-                              "filled from their other replicas"};
+                              " is damaged: expected " + expected + ", found " + found};
 }
 
 }  // namespace curve::chunkstore

@@ -103,7 +103,8 @@ Outcome no_store_in(io::File& file, const std::string& path) {
   if (!found) return found.error();
   if (!found->complete) return {};
   return Error{Code::kExists, path + ": holds " + found->name +
-                                  " already; remove it, or format with force, which destroys it"};
+                                  " already; start without format to use it. Only format with "
+                                  "force replaces it, which destroys it"};
 }
 
 }  // namespace
@@ -204,10 +205,10 @@ Result<std::unique_ptr<ChunkStore>> ChunkStore::open(io::Loop& loop, base::Buffe
 
 Outcome State::read_superblock() {
   if (file.size_bytes() < kStoreBytesMin)
-    return Error{Code::kCorrupt, path + ": is no store: it has " +
+    return Error{Code::kCorrupt, path + ": is truncated, or is no store: it has " +
                                      std::to_string(file.size_bytes()) +
                                      " bytes, a store has at least " +
-                                     std::to_string(kStoreBytesMin) + "; format it first"};
+                                     std::to_string(kStoreBytesMin)};
   Aligned bytes(kStructBytes);
   Superblock copies[2];
   Flaw flaws[2];
@@ -225,9 +226,10 @@ Outcome State::read_superblock() {
   }
   if (!unread && !flaws[0].none() && !flaws[1].none()) return unread;
   if (copies[0].magic == 0 && copies[1].magic == 0)
-    return Error{Code::kCorrupt,
-                 path + ": is no store: there is no superblock at offset 0 nor at offset " +
-                     std::to_string(kSuperblockOffsets[1]) + "; format it first"};
+    return Error{Code::kCorrupt, path +
+                                     ": its beginning was erased, or it is no store: there is no "
+                                     "superblock at offset 0 nor at offset " +
+                                     std::to_string(kSuperblockOffsets[1])};
   const bool both = flaws[0].none() && flaws[1].none();
   if (!flaws[0].none() && !flaws[1].none())
     return damage(path, "superblock (both copies)", kSuperblockOffsets[0], flaws[0].expected,
@@ -268,9 +270,9 @@ Outcome State::check_superblock(uint64_t offset) {
                       std::to_string(superblock.pages) + " pages");
   geometry = *plan;
   if (file.size_bytes() < geometry.bytes)
-    return damage(path, "file", file.size_bytes(),
-                  "a size of " + std::to_string(geometry.bytes) + " bytes",
-                  std::to_string(file.size_bytes()));
+    return Error{Code::kCorrupt,
+                 path + ": is truncated: it has " + std::to_string(file.size_bytes()) +
+                     " bytes, its superblock says " + std::to_string(geometry.bytes)};
   // R8: in a small store still a few of the largest writes.
   const auto kept = [&](uint64_t all) {
     const uint64_t least = superblock.reserve_percent == 0 ? 0 : kReserveBlocksMin;

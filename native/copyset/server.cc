@@ -181,10 +181,9 @@ Outcome StoreServer::State::recover() {
     Fences check;
     base::Reader fence_reader(fences);
     if (!group || !check.merge(fence_reader) || !fence_reader.done()) {
-      return Error{Code::kCorrupt,
-                   "checkpoint of store " + identity.id.text() + ": the record of copyset " +
-                       std::to_string(blob.copyset) +
-                       " is malformed; replace the store and let it be filled again"};
+      return Error{Code::kCorrupt, "checkpoint of store " + identity.id.text() +
+                                       ": the record of copyset " + std::to_string(blob.copyset) +
+                                       " is malformed"};
     }
     if (blob.pages_lost && !group->removed) {
       // R10: what the lost pages mapped comes from the peers. Log and votes are whole, so it may
@@ -222,7 +221,7 @@ Outcome StoreServer::State::recover() {
       return Error{Code::kCorrupt, "checkpoint root of " + identity.id.text() + ": found version " +
                                        std::to_string(store->checkpoint_version()) +
                                        ", the WAL relies on version " + std::to_string(promised) +
-                                       "; replace the store and let it be filled again"};
+                                       "; the data is older than the log"};
     }
   }
   recovery = std::move(*report);

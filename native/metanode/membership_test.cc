@@ -349,7 +349,7 @@ TEST_F(Metaservers, WhoDoesNotKnowAnyMoreThatItIsAMemberSaysSo) {
   for (const uint64_t position : records) damage(2, position);
   const auto opened = MetaNode::open(options_of(2, list({0, 1, 2})));
   ASSERT_FALSE(opened);
-  EXPECT_NE(opened.error().message.find("replace this metaserver"), std::string::npos);
+  EXPECT_NE(opened.error().message.find("records of that are damaged"), std::string::npos);
 }
 
 }  // namespace

@@ -90,12 +90,15 @@ Outcome MetaNode::State::open() {
   auto report = replica->recover(blobs, UINT64_MAX);
   if (!report) return report.error();
   group = replica->find(kGroup);
+  if (named && !group && !newest.index && !report->damaged) {
+    return Error{Code::kCorrupt, options.directory + "/snapshot is missing, and " + wal_path +
+                                     " holds only what came after it"};
+  }
   if (named && !group) {  // R3: nothing in its log can be read without that
     return Error{Code::kCorrupt,
                  wal_path +
                      " does not say any more that this metaserver is a member: both "
-                     "records of that are damaged; " +
-                     kReplaceMetaserver};
+                     "records of that are damaged"};
   }
   for (const Member& member : options.members) replica->set_peer(member.id, {member.address});
   auto listening = thread->loop().listen({options.listen}, this);

@@ -183,7 +183,7 @@ Result<Snapshot> SnapshotFiles::newest() {
   if (!bytes) return bytes.error();
   const auto all = std::as_bytes(std::span(*bytes));
   base::Reader reader(all);
-  const Error damaged{Code::kCorrupt, path + " is damaged; " + kReplaceMetaserver};
+  const Error damaged{Code::kCorrupt, path + " is damaged or truncated"};
   if (all.size() < 8 || reader.get<uint32_t>() != kMagic) return damaged;
   if (const auto version = reader.get<uint32_t>(); version != kVersion) {
     return Error{Code::kVersion, path + " has version " + std::to_string(version) +
@@ -200,8 +200,9 @@ Result<Snapshot> SnapshotFiles::newest() {
   if (!reader.done() || base::crc32c(all.first(all.size() - 4)) != crc) return damaged;
   snapshot.blob.assign(blob.begin(), blob.end());
   snapshot.path = directory + "/state-" + std::to_string(snapshot.index);
-  if (auto state = load(snapshot); !state)
-    return Error{state.error().code, state.error().message + "; " + kReplaceMetaserver};
+  if (!std::filesystem::exists(snapshot.path))
+    return Error{Code::kCorrupt, snapshot.path + " is missing, though " + path + " names it"};
+  if (auto state = load(snapshot); !state) return state.error();
   std::lock_guard lock(mutex_);
   published_ = snapshot.index;
   return snapshot;

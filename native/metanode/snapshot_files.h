@@ -35,7 +35,8 @@ struct Snapshot {
 // The remedy where a metaserver's files are of no use any more (R1: an emptied disk is a new
 // store).
 inline constexpr const char* kReplaceMetaserver =
-    "replace this metaserver: an empty directory, a new node_id, --join (docs/operations.md)";
+    "replace this metaserver: keep the old directory, and start with an empty one, a new node_id "
+    "and --join (docs/operations.md)";
 
 // Makes names in it durable. May block.
 bool sync_directory(const std::string& directory);

@@ -38,17 +38,18 @@ Result<int> choose_anchor(const std::string& path, const Result<Anchor>& a,
                           const Result<Anchor>& b) {
   for (const auto* slot : {&a, &b})
     if (!*slot && slot->error().code == Code::kVersion)
-      return Error{Code::kVersion, "WAL " + path + ": anchor of " + slot->error().message};
+      return Error{Code::kVersion, "WAL " + path + ": anchor of " + slot->error().message +
+                                       "; use the software that wrote it"};
   // A device that does not answer has no damaged log: it may be there again with the next start.
   for (const auto* slot : {&a, &b})
     if (!a && !b && slot->error().code == Code::kIo)
       return Error{Code::kIo, "WAL " + path + ": its anchor cannot be read (" +
                                   slot->error().message + "); check the device"};
   if (!a && !b)
-    return Error{Code::kCorrupt, "WAL " + path +
-                                     ": no readable anchor (offset 0: " + a.error().message +
-                                     "; offset " + std::to_string(kAnchorOffsets[1]) + ": " +
-                                     b.error().message + "); it was never formatted or is damaged"};
+    return Error{Code::kCorrupt,
+                 "WAL " + path + ": no readable anchor (offset 0: " + a.error().message +
+                     "; offset " + std::to_string(kAnchorOffsets[1]) + ": " + b.error().message +
+                     "); its beginning is damaged, or it is no log"};
   if (a && b) {
     if (a->log_id != b->log_id || a->store != b->store || a->segment_bytes != b->segment_bytes ||
         a->segment_count != b->segment_count)
@@ -91,8 +92,8 @@ Outcome Wal::check_free(io::Loop& loop, const std::string& path) {
     if (anchor && anchor->generation > 1)
       return Error{Code::kExists, "WAL " + path + ": holds the log of store " +
                                       anchor->store.text() +
-                                      ", which was in use; remove it first, or format with force, "
-                                      "which destroys it"};
+                                      ", which was in use; start without format to use it. Only "
+                                      "format with force replaces it, which destroys it"};
   }
   return {};
 }
@@ -164,8 +165,8 @@ Result<std::unique_ptr<Wal>> Wal::open_file(io::Loop& loop, base::BufferPool& po
   auto file = io::File::open(loop, path, {.read_only = read_only});
   if (!file) return file.error();
   if (file->size_bytes() < kDataOffset + kSegmentsMin * kSegmentBytesMin)
-    return Error{Code::kCorrupt, "WAL " + path + ": only " + std::to_string(file->size_bytes()) +
-                                     " bytes long; it was never formatted or was cut"};
+    return Error{Code::kCorrupt, "WAL " + path + ": is truncated, or is no log: it has only " +
+                                     std::to_string(file->size_bytes()) + " bytes"};
 
   AlignedBytes bytes = take_aligned(kAnchorBytes);
   auto slot = [&](uint64_t offset) -> Result<Anchor> {
@@ -184,10 +185,10 @@ Result<std::unique_ptr<Wal>> Wal::open_file(io::Loop& loop, base::BufferPool& po
                                      ", not to " + store.text() +
                                      "; use the data directory that it was made for"};
   if (kDataOffset + anchor->capacity_bytes() > file->size_bytes())
-    return Error{Code::kCorrupt, "WAL " + path + ": " + std::to_string(file->size_bytes()) +
-                                     " bytes long, its anchor says " +
-                                     std::to_string(kDataOffset + anchor->capacity_bytes()) +
-                                     "; it was cut"};
+    return Error{Code::kCorrupt, "WAL " + path + ": is truncated: it has " +
+                                     std::to_string(file->size_bytes()) +
+                                     " bytes, its anchor says " +
+                                     std::to_string(kDataOffset + anchor->capacity_bytes())};
 
   auto state = std::make_unique<State>(loop, pool);
   state->options = options;
