@@ -1,0 +1,156 @@
+"""Creates the cluster's secret and lets the cluster form, each exactly once (R1).
+
+The founding record is a ConfigMap that lists the tokens of the volumes that may form the cluster
+(founder.py). Invariants:
+
+- The list is written when the record is created, and never changes.
+- It has tokens only if every metaserver was empty at that moment. For a cluster that is older than
+  its record, the list is empty.
+- The record belongs to all claims of the servers, so Kubernetes deletes it only with the last one.
+  Helm does not know it, and an uninstall leaves it.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import http.client
+import logging
+import re
+import secrets
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from lightkube import ApiError
+from lightkube.models.meta_v1 import ObjectMeta, OwnerReference
+from lightkube.resources.core_v1 import (
+    ConfigMap,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    Pod,
+    Secret,
+)
+
+from csi_driver.operator.founder import TOKEN_ROUTE
+from csi_driver.operator.release import Release, ServerPod
+from curve_py.errors import ConfigError
+from curve_py.service.secret import SECRET_BYTES
+
+METASERVER_HTTP_PORT = 7301
+HAS_LOG = "has a log"
+_log = logging.getLogger(__name__)
+
+
+def ask_token(host: str, port: int = METASERVER_HTTP_PORT) -> str | None:
+    """The token of an empty metaserver, HAS_LOG for one that has started, or None if unknown."""
+    with contextlib.closing(http.client.HTTPConnection(host, port, timeout=2)) as connection:
+        try:
+            connection.request("GET", TOKEN_ROUTE)
+            response = connection.getresponse()
+            body = response.read(256).decode(errors="replace")
+        except (OSError, http.client.HTTPException):
+            return None
+    if response.status == 404:
+        return HAS_LOG
+    return body if response.status == 200 and re.fullmatch("[0-9a-f]{32}", body) else None
+
+
+def founders(answers: Sequence[str | None]) -> list[str] | None:
+    """The record's list, from what all metaservers answered. None: it is too early to say."""
+    if HAS_LOG in answers:
+        return []
+    tokens = [answer for answer in answers if answer]
+    return tokens if tokens and len(tokens) == len(answers) else None
+
+
+@dataclass(frozen=True, slots=True)
+class Founding:
+    """Calls block, and raise the Kubernetes client's errors."""
+
+    release: Release
+    record_name: str
+    secret_name: str
+    creates_secret: bool
+    driver_name: str
+
+    def secret(self) -> bytes:
+        """The cluster's secret, which is created if the cluster is new. Raises ConfigError."""
+        found = self.release.find(Secret, self.secret_name) or self._create_secret()
+        with contextlib.suppress(ValueError):
+            secret = bytes.fromhex(base64.b64decode((found.data or {}).get("secret", "")).decode())
+            if len(secret) == SECRET_BYTES:
+                return secret
+        raise ConfigError(
+            f"The Secret {self.secret_name} has no key 'secret' of {2 * SECRET_BYTES} hex digits.",
+            "Correct it, or name another Secret in the value existingSecret.",
+        )
+
+    def _create_secret(self) -> Secret:
+        missing = f"The Secret {self.secret_name} is missing."
+        if self.release.find(ConfigMap, self.record_name):
+            # Servers that restart with a new secret would be refused by those that still run.
+            raise ConfigError(
+                f"{missing} The cluster was formed with it, so it is not created again.",
+                "Restore it from your copy, or from /run/curve/secret in a running server's Pod.",
+            )
+        if not self.creates_secret:
+            raise ConfigError(missing, "Create it, or set the value createSecret to true.")
+        _log.info("creating the secret", extra={"secret": self.secret_name})
+        return self.release.api.create(
+            Secret(
+                metadata=self._metadata(self.secret_name),
+                stringData={"secret": secrets.token_hex(SECRET_BYTES)},
+                immutable=True,
+            )
+        )
+
+    def settle(
+        self, metaservers: Sequence[ServerPod], claims: Sequence[PersistentVolumeClaim]
+    ) -> bool:
+        """Writes the record if it is time to; returns whether there is one. Raises ConfigError."""
+        owners = [
+            OwnerReference("v1", "PersistentVolumeClaim", metadata.name, metadata.uid)
+            for metadata in (claim.metadata for claim in claims)
+            if metadata and metadata.name and metadata.uid
+        ]
+        if record := self.release.find(ConfigMap, self.record_name):
+            self._add_owners(record, owners)
+            return True
+        tokens = founders([ask_token(pod.ip) if pod.ip else None for pod in metaservers])
+        if tokens is None:
+            return False
+        if tokens:
+            self._refuse_if_volumes_exist()
+        metadata = self._metadata(self.record_name)
+        metadata.ownerReferences = owners
+        self.release.api.create(ConfigMap(metadata=metadata, data={"founders": "\n".join(tokens)}))
+        _log.info("forming the cluster" if tokens else "the cluster was formed earlier")
+        for pod in metaservers:
+            # The kubelet refreshes a Pod's ConfigMaps once a minute, or when the Pod changes.
+            touch = {"metadata": {"annotations": {"curve.storage/founded": "true"}}}
+            with contextlib.suppress(ApiError):
+                self.release.api.patch(Pod, pod.name, touch, namespace=self.release.namespace)
+        return True
+
+    def _add_owners(self, record: ConfigMap, owners: Sequence[OwnerReference]) -> None:
+        assert record.metadata
+        known = {owner.uid for owner in record.metadata.ownerReferences or ()}
+        if added := [owner.to_dict() for owner in owners if owner.uid not in known]:
+            patch = {"metadata": {"ownerReferences": added}}  # Kubernetes merges the list by UID.
+            self.release.api.patch(
+                ConfigMap, self.record_name, patch, namespace=self.release.namespace
+            )
+
+    def _refuse_if_volumes_exist(self) -> None:
+        for volume in self.release.api.list(PersistentVolume):
+            if volume.spec and volume.spec.csi and volume.spec.csi.driver == self.driver_name:
+                assert volume.metadata
+                raise ConfigError(
+                    f"All metaservers are empty, but the PersistentVolume {volume.metadata.name} "
+                    "belongs to an earlier cluster, so no new cluster is formed.",
+                    "Give the metaservers their volumes back. If that data is not needed, delete "
+                    f"the PersistentVolumes of {self.driver_name}.",
+                )
+
+    def _metadata(self, name: str) -> ObjectMeta:
+        return ObjectMeta(name=name, namespace=self.release.namespace, labels=self.release.labels)

@@ -1,0 +1,112 @@
+"""The operator's loop: secret, host directories, founding, and the rollout, in that order.
+
+Each pass reads the state anew, so the operator can be stopped at any moment. It is not on the path
+of any I/O, and a cluster that is formed and current runs without it. Its /readyz answers 200 once
+all servers are of the current release and have caught up, which `helm upgrade --wait` waits for.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Sequence
+
+import httpx2
+from lightkube.resources.core_v1 import Pod
+from prometheus_client import CollectorRegistry
+
+from csi_driver.operator import host_directories
+from csi_driver.operator.catch_up import CatchUp, NotCaughtUpError, look
+from csi_driver.operator.founding import HAS_LOG, Founding, ask_token
+from csi_driver.operator.release import NotAppliedError, Release, ServerPod
+from csi_driver.operator.rollout import next_to_restart
+from curve_py.errors import CurveError
+from curve_py.service.http import Health, HttpPort
+from curve_py.service.meta_client import MetaClient
+
+_BUSY_SECONDS = 1.0
+_IDLE_SECONDS = 5.0
+_log = logging.getLogger(__name__)
+
+
+class Operator:
+    def __init__(
+        self,
+        release: Release,
+        founding: Founding,
+        metaservers: Sequence[str],
+        host_class: str,
+        host_directory: str,
+    ) -> None:
+        self._release = release
+        self._founding = founding
+        self._metaservers = metaservers
+        self._host_class = host_class
+        self._host_directory = host_directory
+        self._catch_up: CatchUp | None = None
+        self._is_complete = False
+        self._state = Health(False, "The operator is starting.")
+
+    async def run(self, http_listen: str, stop: asyncio.Event) -> None:
+        http = HttpPort(CollectorRegistry(), lambda: Health(True, "running"), lambda: self._state)
+        await http.start(http_listen)
+        stopped = asyncio.create_task(stop.wait())
+        try:
+            while not stop.is_set():
+                state = await asyncio.to_thread(self._try_pass)
+                if state != self._state:
+                    _log.info(state.text)
+                self._state = state
+                await asyncio.wait([stopped], timeout=_IDLE_SECONDS if state.ok else _BUSY_SECONDS)
+        finally:
+            await http.close()
+
+    def _try_pass(self) -> Health:
+        try:
+            return self._pass()
+        except NotCaughtUpError as waiting:
+            return Health(False, f"Waiting: {waiting}")
+        except NotAppliedError:
+            problem = "Waiting: The StatefulSets are not those of this revision of the release."
+        except CurveError as error:
+            problem = f"{error.message} {error.remedy}"
+        except httpx2.HTTPError as error:
+            problem = f"A call of the Kubernetes API failed: {error}"
+        if self._catch_up:
+            self._catch_up.reset()
+        return Health(False, problem)
+
+    def _pass(self) -> Health:
+        if self._catch_up is None:
+            client = MetaClient(self._metaservers, self._founding.secret())
+            self._catch_up = CatchUp(lambda: look(client, self._metaservers))
+        claims = self._release.server_claims()
+        if self._host_directory:
+            host_directories.provision(
+                self._release, claims, self._host_class, self._host_directory
+            )
+        pods = self._release.server_pods()
+        metaservers = [pod for pod in pods if pod.component == "metaserver"]
+        is_formed = self._founding.settle(metaservers, claims)
+        outdated = [pod for pod in pods if pod.is_outdated]
+        if not is_formed:
+            # Until a metaserver has a log, it serves nothing that a restart could interrupt.
+            self._restart([pod for pod in outdated if not pod.is_running or _is_empty(pod)])
+            return Health(False, "Waiting: The cluster forms when all metaservers have started.")
+        if outdated or not self._is_complete:
+            self._is_complete = False
+            if chosen := next_to_restart(pods, self._catch_up):
+                self._catch_up.reset()
+                self._restart(chosen)
+                return Health(False, f"Restarted {', '.join(pod.name for pod in chosen)}.")
+            self._is_complete = True
+        return Health(True, "All servers are of the current release.")
+
+    def _restart(self, pods: Sequence[ServerPod]) -> None:
+        for pod in pods:
+            self._release.api.delete(Pod, pod.name, namespace=self._release.namespace)
+
+
+def _is_empty(pod: ServerPod) -> bool:
+    """Whether the Pod is a metaserver that waits for the cluster to form."""
+    return pod.component == "metaserver" and ask_token(pod.ip) not in (None, HAS_LOG)

@@ -1,0 +1,129 @@
+"""`curve-operator run | await-founding | create-pool`. The chart gives all arguments.
+
+Each verb imports what it needs by itself: a metaserver's Pod does not load the Kubernetes client.
+"""
+
+from __future__ import annotations
+
+import argparse
+import logging
+import signal
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+from curve_py.errors import ConfigError, CurveError
+from curve_py.service.lifecycle import fail, run_service
+from curve_py.service.structured_log import set_up_logging
+
+PROGRAM = "curve-operator"
+NOT_A_FOUNDER = 3
+_POOL_SECONDS = 600.0
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """The console script; returns the exit code."""
+    given = _parser().parse_args(arguments)
+    set_up_logging("operator", "INFO")
+    # The first process of a container ignores a signal for which it has no handler.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
+    try:
+        code: int = given.verb(given)
+    except CurveError as error:
+        return fail(PROGRAM, error)
+    except OSError as error:
+        return fail(PROGRAM, CurveError(f"{error}."))
+    return code
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog=PROGRAM, description="Installs and upgrades a Curve cluster for its Helm chart."
+    )
+    verbs = parser.add_subparsers(required=True)
+
+    run = verbs.add_parser("run", help="provision host directories, form and upgrade the cluster")
+    run.set_defaults(verb=_run)
+    for flag in ("namespace", "release", "values-digest", "record", "secret", "driver-name"):
+        run.add_argument(f"--{flag}", required=True)
+    run.add_argument("--statefulsets", type=int, required=True)
+    run.add_argument("--metaserver", action="append", required=True)
+    run.add_argument("--create-secret", action="store_true")
+    run.add_argument("--host-class", default="")
+    run.add_argument("--host-directory", default="")
+    run.add_argument("--pod-ip", required=True)
+    run.add_argument("--http-port", type=int, required=True)
+
+    wait = verbs.add_parser(
+        "await-founding",
+        help=f"exit with 0 if this volume may form the cluster, else {NOT_A_FOUNDER}",
+    )
+    wait.set_defaults(verb=_await_founding)
+    wait.add_argument("--token-file", type=Path, required=True)
+    wait.add_argument("--record-file", type=Path, required=True)
+    wait.add_argument("--pod-ip", required=True)
+    wait.add_argument("--http-port", type=int, required=True)
+
+    pool = verbs.add_parser("create-pool", help="create the pool 'default' unless it exists")
+    pool.set_defaults(verb=_create_pool)
+    pool.add_argument("--secret-file", type=Path, required=True)
+    pool.add_argument("--metaserver", action="append", required=True)
+    for flag in ("copysets", "replicas", "chunkservers"):
+        pool.add_argument(f"--{flag}", type=int, required=True)
+    pool.add_argument("--failure-domain", default="")
+    return parser
+
+
+def _run(given: argparse.Namespace) -> int:
+    try:
+        import lightkube
+    except ImportError:
+        raise ConfigError(
+            "The Kubernetes client is not installed.", "Run: pip install '.[kubernetes]'"
+        ) from None
+    from csi_driver.operator.founding import Founding
+    from csi_driver.operator.loop import Operator
+    from csi_driver.operator.release import Release
+
+    logging.getLogger("httpx2").setLevel(logging.WARNING)
+    try:
+        api = lightkube.Client(lightkube.KubeConfig.from_service_account(), trust_env=False)
+    except lightkube.ConfigError as error:
+        raise ConfigError(
+            f"There is no service account: {error}.", "The operator runs in the chart's Pod."
+        ) from None
+    release = Release(api, given.namespace, given.release, given.values_digest, given.statefulsets)
+    founding = Founding(release, given.record, given.secret, given.create_secret, given.driver_name)
+    operator = Operator(release, founding, given.metaserver, given.host_class, given.host_directory)
+    host = f"[{given.pod_ip}]" if ":" in given.pod_ip else given.pod_ip
+    return run_service(PROGRAM, lambda stop: operator.run(f"{host}:{given.http_port}", stop))
+
+
+def _await_founding(given: argparse.Namespace) -> int:
+    from csi_driver.operator.founder import is_founder
+
+    print("This metaserver is empty, and waits for the operator to form the cluster.", flush=True)
+    if is_founder(given.token_file, given.record_file, given.pod_ip, given.http_port):
+        return 0
+    print(
+        "The cluster was formed without this volume. A metaserver with an empty volume joins it by "
+        "the value metaserver.joined: see docs/kubernetes.md, Replacing a metaserver."
+    )
+    return NOT_A_FOUNDER
+
+
+def _create_pool(given: argparse.Namespace) -> int:
+    from csi_driver.operator.first_pool import POOL_NAME, create_first_pool
+    from curve_py.proto import meta_pb2 as pb
+    from curve_py.service.meta_client import MetaClient
+    from curve_py.service.secret import load_secret
+
+    request = pb.CreatePoolRequest(
+        name=POOL_NAME,
+        copyset_count=given.copysets,
+        replica_count=given.replicas,
+        failure_domain=given.failure_domain,
+    )
+    with MetaClient(given.metaserver, load_secret(given.secret_file)) as client:
+        create_first_pool(client, request, given.chunkservers, _POOL_SECONDS)
+    return 0

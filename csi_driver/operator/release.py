@@ -1,0 +1,123 @@
+"""One Helm release of the chart, as the operator reads it from the Kubernetes API.
+
+Owns the names and labels that the operator shares with the chart's templates. Every call blocks,
+and raises the Kubernetes client's errors.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal, TypeVar
+
+from lightkube import ApiError, Client
+from lightkube.core.client import LabelSelector
+from lightkube.operators import in_
+from lightkube.resources.apps_v1 import StatefulSet
+from lightkube.resources.core_v1 import ConfigMap, PersistentVolumeClaim, Pod, Secret
+
+Component = Literal["metaserver", "chunkserver"]
+
+_INSTANCE_LABEL = "app.kubernetes.io/instance"
+_COMPONENT_LABEL = "app.kubernetes.io/component"
+_ZONE_LABEL = "curve.storage/zone"
+_VALUES_ANNOTATION = "curve.storage/values-digest"
+_Named = TypeVar("_Named", ConfigMap, Secret)
+
+
+@dataclass(frozen=True, slots=True)
+class ServerPod:
+    """A place in a StatefulSet of servers. Its Pod may be missing for a moment."""
+
+    name: str
+    component: Component
+    zone: str = ""
+    node: str = ""
+    ip: str = ""
+    is_running: bool = False  # The server's container runs, and the Pod is not being deleted.
+    is_outdated: bool = False  # The Pod is of an earlier template, and is not being deleted.
+
+
+class NotAppliedError(Exception):
+    """The StatefulSets are not those of this operator's revision of the release."""
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    api: Client
+    namespace: str
+    name: str  # of the Helm release
+    values_digest: str  # The chart writes it on the operator and on every StatefulSet.
+    statefulset_count: int
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """For the objects that the operator creates."""
+        return {"app.kubernetes.io/name": "curve", _INSTANCE_LABEL: self.name}
+
+    def find(self, kind: type[_Named], name: str) -> _Named | None:
+        try:
+            return self.api.get(kind, name, namespace=self.namespace)
+        except ApiError as error:
+            if error.status.code == 404:
+                return None
+            raise
+
+    def server_claims(self) -> list[PersistentVolumeClaim]:
+        servers = in_(["metaserver", "chunkserver"])
+        labels: LabelSelector = {_INSTANCE_LABEL: self.name, _COMPONENT_LABEL: servers}
+        return list(self.api.list(PersistentVolumeClaim, namespace=self.namespace, labels=labels))
+
+    def server_pods(self) -> list[ServerPod]:
+        """Raises NotAppliedError while Helm is between two revisions."""
+        labels: LabelSelector = {**self.labels}
+        sets = [
+            each
+            for each in self.api.list(StatefulSet, namespace=self.namespace, labels=labels)
+            if self._is_applied(each)
+        ]
+        if len(sets) != self.statefulset_count:
+            raise NotAppliedError
+        pods = {
+            pod.metadata.name: pod
+            for pod in self.api.list(Pod, namespace=self.namespace, labels=labels)
+            if pod.metadata
+        }
+        return [server for each in sets for server in _servers_of(each, pods)]
+
+    def _is_applied(self, statefulset: StatefulSet) -> bool:
+        metadata, status = statefulset.metadata, statefulset.status
+        assert metadata
+        return (
+            (metadata.annotations or {}).get(_VALUES_ANNOTATION) == self.values_digest
+            and status is not None
+            and status.observedGeneration == metadata.generation
+        )
+
+
+def _servers_of(statefulset: StatefulSet, pods: dict[str | None, Pod]) -> list[ServerPod]:
+    assert statefulset.metadata
+    assert statefulset.spec
+    assert statefulset.status
+    kind = (statefulset.spec.selector.matchLabels or {})[_COMPONENT_LABEL]
+    component: Component = "metaserver" if kind == "metaserver" else "chunkserver"
+    servers = []
+    for ordinal in range(statefulset.spec.replicas or 0):
+        name = f"{statefulset.metadata.name}-{ordinal}"
+        pod = pods.get(name)
+        if not (pod and pod.metadata and pod.spec and pod.status) or pod.metadata.deletionTimestamp:
+            servers.append(ServerPod(name, component))
+            continue
+        labels = pod.metadata.labels or {}
+        containers = pod.status.containerStatuses or []
+        servers.append(
+            ServerPod(
+                name,
+                component,
+                zone=labels.get(_ZONE_LABEL, ""),
+                node=pod.spec.nodeName or "",
+                ip=pod.status.podIP or "",
+                is_running=any(each.state and each.state.running for each in containers),
+                is_outdated=labels["controller-revision-hash"] != statefulset.status.updateRevision,
+            )
+        )
+    return servers

@@ -1,0 +1,52 @@
+"""What the Kubernetes operator sees of a real cluster before it restarts a server."""
+
+import json
+import time
+
+import pytest
+
+from csi_driver.operator.catch_up import NotCaughtUpError, look
+from csi_driver.operator.founding import HAS_LOG, ask_token
+from curve_py.proto import meta_pb2 as pb
+from curve_py.service.meta_client import MetaClient
+from curve_py.service.secret import load_secret
+
+
+@pytest.fixture
+def addresses(cluster):
+    described = json.loads((cluster.directory / "cluster.json").read_text())
+    return [each["grpc_address"] for each in described["metaservers"]]
+
+
+@pytest.fixture
+def client(cluster, addresses):
+    with MetaClient(addresses, load_secret(cluster.directory / "secret")) as client:
+        yield client
+
+
+def wait_until(healthy, client, addresses):
+    while True:
+        try:
+            view = look(client, addresses)
+        except NotCaughtUpError:
+            view = None
+        if (view is not None) == healthy:
+            return view
+        time.sleep(0.2)
+
+
+def test_a_cluster_is_healthy_only_with_all_of_its_servers(cluster, client, addresses):
+    for name in ("chunkserver-1", "metaserver-1"):
+        view = wait_until(True, client, addresses)
+        assert len(view.commit_indexes) > 1
+        assert {len(indexes) for indexes in view.commit_indexes.values()} == {3}
+        cluster.kill(name)
+        wait_until(False, client, addresses)
+        cluster.up()
+    wait_until(True, client, addresses)
+
+
+def test_a_metaserver_that_runs_offers_no_founding_token(client, addresses):
+    status = client.ask(addresses[0], "GetNodeStatus", pb.GetNodeStatusRequest())
+    host, port = status.http_address.rsplit(":", 1)
+    assert ask_token(host, int(port)) == HAS_LOG
