@@ -5,9 +5,18 @@ image:
 # Secrets for private registries, used by every Pod: [{ name: my-registry }].
 imagePullSecrets: []
 
-# Secret with the key "secret": 64 hexadecimal digits. Made once, before the chart:
-#   kubectl create secret generic curve-secret --from-literal=secret=$(head -c32 /dev/urandom | xxd -p -c64)
+# The Secret that all services share. Its key "secret" holds 64 hexadecimal digits. If it is missing
+# at the first installation, it is created; it is never changed, and an uninstall leaves it.
 existingSecret: curve-secret
+createSecret: true   # false: wait for the Secret, which another tool creates
+
+# Servers without a storageClassName keep their data below this directory of their node.
+# Empty: their claims get the cluster's default StorageClass.
+hostDirectory: /var/lib/curve
+
+# Whether replicas may share a node, which is only for trying Curve out. "auto" allows it, with a
+# warning, if the cluster has fewer nodes than replicas at the first installation.
+allowSharedNodes: auto
 
 # Where chunkservers and nodes are. With as many zones as a pool has replicas each zone has one of
 # them. One zone: all nodes, or those of its nodeSelector. Several: each needs a nodeSelector, such
@@ -25,9 +34,7 @@ zones:
 
 metaserver:
   replicas: 3        # 1, 3 or 5; later only more, each new one with `joined`
-  # True for the very first installation only, and false with the next upgrade: a metaserver that
-  # has lost its disk must not vote as if it had not.
-  bootstrap: false
+  bootstrap: false   # Accepted, and without effect: the cluster forms by itself, once.
   # A metaserver that has lost its disk, or comes later than the first installation, joins the others:
   # its number, and how often it did so. { "1": 1 }; docs/kubernetes.md has the steps.
   joined: {}
@@ -36,7 +43,7 @@ metaserver:
   rescue: false
   walBytes: 256MiB
   storage: 4Gi
-  storageClassName: ""
+  storageClassName: ""   # empty: hostDirectory
   priorityClassName: system-cluster-critical
   resources:
     requests: { cpu: 250m, memory: 256Mi }
@@ -49,13 +56,15 @@ chunkserver:
   # True where nodes with chunkservers have volumes attached too: it runs as root with IPC_LOCK and
   # SYS_RESOURCE and nothing else, so that it never waits for memory that its own clients are to free.
   besideClients: false
-  storage: 100Gi
-  storageClassName: ""   # local volumes
+  storage: 100Gi         # of each claim; it does not limit a host directory
+  storageClassName: ""   # a class of local volumes; empty: hostDirectory
   # Or Block: the device is the store's data, its log is on `logStorage`. The user 7100 (all but
   # besideClients) may then open it only with containerd's device_ownership_from_security_context.
   volumeMode: Filesystem
   logStorage: 16Gi       # with Block
-  dataBytes: 80GiB       # with Filesystem; the log takes a tenth more
+  # With Filesystem, the size of a store; its log takes a tenth more. Empty: 80GiB, and in a host
+  # directory at most half of the free space.
+  dataBytes: ""
   priorityClassName: system-cluster-critical
   resources:
     requests: { cpu: 500m, memory: 512Mi }
@@ -67,9 +76,18 @@ pool:
   copysets: 64
   replicas: 3
 
+# The operator, and the Job that creates the pool.
+operator:
+  resources:
+    requests: { cpu: 20m, memory: 128Mi }
+  nodeSelector: {}
+  tolerations: []        # empty: those of the metaservers
+
 csi:
   driverName: csi.curve.storage
   controllerReplicas: 2
+  controllerNodeSelector: {}
+  controllerTolerations: []
   kubeletDir: /var/lib/kubelet
   agentDir: /var/lib/curve-agent
   # The agent as a DaemonSet. Its devices end with its pod, so a node is drained before its agent's

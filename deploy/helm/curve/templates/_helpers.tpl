@@ -44,6 +44,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 [{{ join ", " $list }}]
 {{- end -}}
 
+{{/* Entries of a container's args. */}}
+{{- define "curve.metaserverFlags" -}}
+{{- range include "curve.metaservers" . | fromJsonArray }}
+- --metaserver={{ . }}
+{{- end }}
+{{- end -}}
+
 {{- define "curve.seccomp" -}}
 {{- if .Values.seccomp.localhostProfile -}}
 type: Localhost
@@ -90,11 +97,91 @@ curve.storage/zone: {{ .zone.name }}
 {{- end -}}
 {{- end -}}
 
-{{/* "zone" if there are enough with chunkservers; else the widest that is possible is taken. */}}
+{{- define "curve.chunkserverCount" -}}
+{{- $count := 0 -}}
+{{- range .Values.zones -}}
+{{- $count = add $count (include "curve.zoneReplicas" (dict "root" $ "zone" .)) -}}
+{{- end -}}
+{{- $count -}}
+{{- end -}}
+
+{{/* The nodes that are not reserved for the control plane; 0 where Helm cannot ask the cluster. */}}
+{{- define "curve.nodeCount" -}}
+{{- $count := 0 -}}
+{{- range (lookup "v1" "Node" "" "").items -}}
+{{- $reserved := false -}}
+{{- range .spec.taints -}}
+{{- if and (eq .key "node-role.kubernetes.io/control-plane") (eq .effect "NoSchedule") }}{{ $reserved = true }}{{ end -}}
+{{- end -}}
+{{- if not $reserved }}{{ $count = add1 $count }}{{ end -}}
+{{- end -}}
+{{- $count -}}
+{{- end -}}
+
+{{/* "true" if servers that replicate each other may share a node. The first installation decides "auto". */}}
+{{- define "curve.sharedNodes" -}}
+{{- if kindIs "bool" .Values.allowSharedNodes -}}
+{{- if .Values.allowSharedNodes }}true{{ end -}}
+{{- else -}}
+{{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-metaserver" (include "curve.name" .)) -}}
+{{- if $existing -}}
+{{- dig "metadata" "annotations" "curve.storage/shared-nodes" "" $existing -}}
+{{- else -}}
+{{- $nodes := int (include "curve.nodeCount" .) -}}
+{{- if and $nodes (lt $nodes (max .Values.metaserver.replicas .Values.pool.replicas | int)) }}true{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* What the first pool must keep its replicas apart by. Empty: the widest domain that is possible. */}}
 {{- define "curve.failureDomain" -}}
 {{- $count := 0 -}}
 {{- range .Values.zones -}}
 {{- if ne (include "curve.zoneReplicas" (dict "root" $ "zone" .)) "0" }}{{ $count = add1 $count }}{{ end -}}
 {{- end -}}
-{{- if and (gt $count 1) (ge $count (int .Values.pool.replicas)) }}zone{{ end -}}
+{{- if and (gt $count 1) (ge $count (int .Values.pool.replicas)) }}zone
+{{- else if not (include "curve.sharedNodes" .) }}server
+{{- end -}}
+{{- end -}}
+
+{{/* Six servers with their CPU requests would not fit on the one small node of a trial. */}}
+{{- define "curve.serverResources" -}}
+{{- $resources := deepCopy (default dict .resources) -}}
+{{- if and (include "curve.sharedNodes" .root) $resources.requests -}}
+{{- $_ := unset $resources.requests "cpu" -}}
+{{- end -}}
+{{- toYaml $resources -}}
+{{- end -}}
+
+{{/* The operator acts only on StatefulSets that carry the digest of its own revision. */}}
+{{- define "curve.valuesDigest" -}}
+{{- list .Chart.Version .Values | toJson | sha256sum | trunc 16 -}}
+{{- end -}}
+
+{{/* The user of every Pod that needs no privilege. */}}
+{{- define "curve.user" -}}
+runAsNonRoot: true
+runAsUser: 7100
+runAsGroup: 7100
+fsGroup: 7100
+{{- end -}}
+
+{{/* nodeSelector and tolerations of a Pod, from a dict that may have either. */}}
+{{- define "curve.scheduling" -}}
+{{- with .nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{/* Of the operator and the pool's Job. By default they may run wherever the metaservers may. */}}
+{{- define "curve.operatorScheduling" -}}
+{{- $operator := default dict .Values.operator -}}
+{{- include "curve.scheduling" (dict "nodeSelector" $operator.nodeSelector "tolerations" (default .Values.metaserver.tolerations $operator.tolerations)) -}}
+{{- end -}}
+
+{{- define "curve.operatorResources" -}}
+{{- (default dict .Values.operator).resources | default .Values.csi.controllerResources | toYaml -}}
 {{- end -}}

@@ -14,24 +14,31 @@ spec:
     - { name: http, port: 7601 }
 {{- range .Values.zones }}
 {{- $selector := dict "root" $ "component" "chunkserver" "zone" . }}
+{{- $set := printf "%s-chunkserver%s" $name (include "curve.zoneSuffix" .) }}
+{{- $existing := lookup "apps/v1" "StatefulSet" $.Release.Namespace $set }}
+{{- $claims := dict "root" $ "component" "chunkserver" "existing" $existing }}
+{{- $onHost := include "curve.usesHostDirectory" $claims }}
+{{- include "curve.checkDataBytes" $claims }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}-chunkserver{{ include "curve.zoneSuffix" . }}
+  name: {{ $set }}
   labels: {{- include "curve.labels" $ | nindent 4 }}
+  annotations:
+    curve.storage/values-digest: {{ include "curve.valuesDigest" $ | quote }}
+    curve.storage/data-bytes: {{ include "curve.dataBytes" $ | quote }}
 spec:
   serviceName: {{ $name }}-chunkserver
   replicas: {{ include "curve.zoneReplicas" (dict "root" $ "zone" .) }}
   podManagementPolicy: Parallel
-  {{- if gt (len $.Values.zones) 1 }}
-  # An upgrade would start all zones anew at once, and with them most replicas of a copyset.
-  updateStrategy: { type: OnDelete }
-  {{- end }}
+  # The operator restarts the Pods, each after all replicas have caught up.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   selector:
     matchLabels: {{- include "curve.zoneSelector" $selector | nindent 6 }}
   template:
     metadata:
+      annotations: { kubectl.kubernetes.io/default-container: chunkserver }
       labels:
         {{- include "curve.labels" $ | nindent 8 }}
         app.kubernetes.io/component: chunkserver
@@ -44,11 +51,14 @@ spec:
       securityContext:
         {{- if $.Values.chunkserver.besideClients }}
         runAsUser: 0    # with two privileges, which only root can be given
-        {{- else }}
-        runAsNonRoot: true
-        runAsUser: 7100
-        {{- end }}
+        runAsGroup: 7100
         fsGroup: 7100
+        {{- else }}
+        {{- include "curve.user" $ | nindent 8 }}
+        {{- end }}
+        {{- if $onHost }}
+        seLinuxOptions: { type: spc_t }   # Runtimes do not relabel a host directory.
+        {{- end }}
         seccompProfile: {{- include "curve.seccomp" $ | nindent 10 }}
       topologySpreadConstraints:
         - maxSkew: 1
@@ -59,11 +69,21 @@ spec:
               app.kubernetes.io/instance: {{ $.Release.Name }}
               app.kubernetes.io/component: chunkserver
               curve.storage/zone: {{ .name }}
-      {{- with merge (dict) (default dict .nodeSelector) $.Values.chunkserver.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with $.Values.chunkserver.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/instance: {{ $.Release.Name }}
+                    app.kubernetes.io/component: chunkserver
+      {{- $nodeSelector := merge (dict) (default dict .nodeSelector) $.Values.chunkserver.nodeSelector }}
+      {{- include "curve.scheduling" (dict "nodeSelector" $nodeSelector "tolerations" $.Values.chunkserver.tolerations) | nindent 6 }}
+      {{- include "curve.imagePullSecrets" $ | nindent 6 }}
+      {{- if $onHost }}
+      {{- include "curve.ownHostDirectory" (dict "root" $ "user" ($.Values.chunkserver.besideClients | ternary 0 7100)) | nindent 6 }}
       {{- end }}
       containers:
         - name: chunkserver
@@ -95,10 +115,10 @@ spec:
           readinessProbe:
             # Not while replicas are filled there. Nobody needs a Service to reach one that is not ready.
             httpGet: { path: /readyz, port: http }
-            # Replicas catch up for a minute before an upgrade, or a drain of nodes, stops the next one.
+            # Replicas catch up for a minute before a drain of nodes stops the next one.
             periodSeconds: 10
             successThreshold: 6
-          resources: {{- toYaml $.Values.chunkserver.resources | nindent 12 }}
+          resources: {{- include "curve.serverResources" (dict "root" $ "resources" $.Values.chunkserver.resources) | nindent 12 }}
           volumeMounts:
             - { name: {{ eq $.Values.chunkserver.volumeMode "Block" | ternary "log" "data" }}, mountPath: /data }
             - { name: run, mountPath: /run/curve }
@@ -113,28 +133,9 @@ spec:
         - { name: config, configMap: { name: {{ $name }}-config } }
         - { name: secret, secret: { secretName: {{ $.Values.existingSecret }} } }
   volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        volumeMode: {{ $.Values.chunkserver.volumeMode }}
-        {{- with $.Values.chunkserver.storageClassName }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ $.Values.chunkserver.storage }}
+    {{- include "curve.claim" (merge (dict "name" "data" "sizeKey" "storage" "mode" $.Values.chunkserver.volumeMode) $claims) | nindent 4 }}
     {{- if eq $.Values.chunkserver.volumeMode "Block" }}
-    - metadata:
-        name: log
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with $.Values.chunkserver.storageClassName }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ $.Values.chunkserver.logStorage }}
+    {{- include "curve.claim" (merge (dict "name" "log" "sizeKey" "logStorage") $claims) | nindent 4 }}
     {{- end }}
 {{- end }}
 ---
@@ -149,39 +150,3 @@ spec:
     matchLabels:
       app.kubernetes.io/instance: {{ .Release.Name }}
       app.kubernetes.io/component: chunkserver
-{{- if .Values.pool.create }}
----
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ $name }}-pool
-  labels: {{- include "curve.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: post-install
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec:
-  backoffLimit: 3
-  template:
-    spec:
-      restartPolicy: OnFailure
-      automountServiceAccountToken: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 7100
-        fsGroup: 7100
-        seccompProfile: { type: RuntimeDefault }
-      containers:
-        - name: pool
-          image: {{ include "curve.image" . }}
-          command: ["/opt/curve/bin/python", "/etc/curve/config/pool.py"]
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          volumeMounts:
-            - { name: config, mountPath: /etc/curve/config, readOnly: true }
-            - { name: secret, mountPath: /etc/curve/secret, readOnly: true }
-      volumes:
-        - { name: config, configMap: { name: {{ $name }}-config } }
-        - { name: secret, secret: { secretName: {{ .Values.existingSecret }} } }
-{{- end }}

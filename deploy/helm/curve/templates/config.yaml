@@ -2,6 +2,9 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
+  # During an upgrade, a container of the earlier version may restart with these files. Whatever its
+  # programs would refuse is in the Pod's own specification, or depends on a variable that is set there.
+  #
   name: {{ $name }}-config
   labels: {{- include "curve.labels" . | nindent 4 }}
 data:
@@ -10,13 +13,22 @@ data:
   metaserver.sh: |
     set -eu
     ordinal=${POD_NAME##*-}
-    number() { getent ahostsv4 "$1" | head -n 1 | cut -d ' ' -f 1; }
+    number() {
+      found=$(getent ahosts "$1" | head -n 1 | cut -d ' ' -f 1)
+      case $found in
+        "") echo "The cluster's DNS does not know the Service $1." >&2; exit 1 ;;
+        *:*) echo "[$found]" ;;
+        *) echo "$found" ;;
+      esac
+    }
+    service=$(number {{ $name }}-metaserver-0.{{ .Release.Namespace }}.svc)
+    case $service${POD_IP:-} in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
     {
       echo 'secret_file = "/run/curve/secret"'
       echo 'data_dir = "/data/meta"'
-      echo 'grpc_listen = "0.0.0.0:7101"'
-      echo 'peer_listen = "0.0.0.0:7201"'
-      echo 'http_listen = "0.0.0.0:7301"'
+      echo "grpc_listen = \"$any:7101\""
+      echo "peer_listen = \"$any:7201\""
+      echo "http_listen = \"$any:7301\""
       echo 'cluster_id = {{ include "curve.uuid" (dict "root" . "what" "cluster") | quote }}'
       echo 'cluster_name = {{ $name | quote }}'
       echo 'wal_bytes = {{ .Values.metaserver.walBytes | quote }}'
@@ -35,14 +47,23 @@ data:
       {{- end }}
     } > /run/curve/metaserver.toml
     mkdir -p /data/meta
-    # How an empty directory begins; wal.new is what a first start leaves that was cut off.
-    first={{ if .Values.metaserver.rescue }}--rescue{{ else if .Values.metaserver.bootstrap }}--bootstrap{{ end }}
+    # How an empty directory begins (R1); wal.new is what a first start leaves that was cut off.
+    first={{ if .Values.metaserver.rescue }}--rescue{{ end }}
     {{- range $ordinal, $times := .Values.metaserver.joined }}
     {{- if and (int $times) (not $.Values.metaserver.rescue) }}
     [ "$ordinal" != {{ $ordinal }} ] || first=--join
     {{- end }}
     {{- end }}
-    if ls -A /data/meta | grep -qvx 'wal\.new'; then first=; fi
+    if ls -A /data/meta | grep -qvx 'wal\.new'; then
+      first=
+    elif [ -n "${FOUNDING_RECORD:-}" ] && [ "$first" != --rescue ]; then
+      trap 'exit 143' TERM
+      curve-operator await-founding --token-file /data/founding-token --record-file "$FOUNDING_RECORD" \
+        --pod-ip "$POD_IP" --http-port 7301 &
+      if wait $!; then first=--bootstrap; elif [ $? != 3 ]; then exit 1; fi
+    fi
+    # The token is spent as soon as the metaserver has a log.
+    (until [ -e /data/meta/wal ]; do sleep 0.2; done; rm -f /data/founding-token) &
     umask 077
     cat /etc/curve/secret/secret > /run/curve/secret
     exec curve-metaserver --config /run/curve/metaserver.toml $first
@@ -50,64 +71,39 @@ data:
     set -eu
     umask 077
     cat /etc/curve/secret/secret > /run/curve/secret
+    case $POD_IP in *:*) any='[::]' own="[$POD_IP]" ;; *) any=0.0.0.0 own=$POD_IP ;; esac
     {
       echo 'secret_file = "/run/curve/secret"'
       echo 'store_path = "/data/store"'
-      echo 'data_listen = "0.0.0.0:7401"'
-      echo "data_advertise = \"$POD_IP:7401\""
-      echo 'admin_listen = "0.0.0.0:7501"'
-      echo "admin_advertise = \"$POD_IP:7501\""
-      echo 'http_listen = "0.0.0.0:7601"'
+      echo "data_listen = \"$any:7401\""
+      echo "data_advertise = \"$own:7401\""
+      echo "admin_listen = \"$any:7501\""
+      echo "admin_advertise = \"$own:7501\""
+      echo "http_listen = \"$any:7601\""
       echo 'metaservers = {{ include "curve.metaservers" . }}'
       echo "zone = \"$ZONE\""
       echo "server = \"$NODE_NAME\""
       echo 'cluster_id = {{ include "curve.uuid" (dict "root" . "what" "cluster") | quote }}'
       {{- if eq .Values.chunkserver.volumeMode "Block" }}
       echo 'data_device = "/dev/curve-data"'
+      {{- else if include "curve.dataBytes" . }}
+      echo 'data_bytes = {{ include "curve.dataBytes" . | quote }}'
       {{- else }}
-      echo 'data_bytes = {{ .Values.chunkserver.dataBytes | quote }}'
+      {{- $stores := max 1 (include "curve.chunkserverCount" .) }}
+      {{- $nodes := include "curve.nodeCount" . | int | default 3 }}
+      # The new stores of a node share half of its free space, each between 256 MiB and 80 GiB.
+      mib=$(( $(df --output=avail --block-size=1M /data | tail -n 1) / 2 / {{ div (add $stores $nodes -1) $nodes }} ))
+      echo "data_bytes = \"$(( mib < 256 ? 256 : mib > 81920 ? 81920 : mib / 64 * 64 ))MiB\""
       {{- end }}
     } > /run/curve/chunkserver.toml
     exec curve-chunkserver --config /run/curve/chunkserver.toml
-  pool.py: |
-    """The first pool, once chunkservers are there in enough zones; one that exists is left alone."""
-    import sys, time
-    from pathlib import Path
-    from curve_py.errors import CurveError, ExistsError
-    from curve_py.proto import meta_pb2 as pb
-    from curve_py.service.meta_client import MetaClient
-
-    secret = bytes.fromhex(Path("/etc/curve/secret/secret").read_text().strip())
-    with MetaClient({{ include "curve.metaservers" . }}, secret) as client:
-        for _ in range(300):
-            try:
-                client.call("CreatePool", pb.CreatePoolRequest(
-                    name="default",
-                    copyset_count={{ int .Values.pool.copysets }},
-                    replica_count={{ int .Values.pool.replicas }},
-                    failure_domain={{ include "curve.failureDomain" . | quote }},
-                ))
-                sys.exit(0)
-            except ExistsError:
-                sys.exit(0)
-            except CurveError as error:
-                print(error, file=sys.stderr)
-                time.sleep(2)
-    sys.exit(1)
   whole.py: |
-    """Ends when all replicas have served for a while: then another chunkserver may stop."""
-    import time
+    """Exits when all replicas have caught up: then another node with servers may stop."""
     from pathlib import Path
-    from curve_py.proto import meta_pb2 as pb
-    from curve_py.service.meta_client import MetaClient
+    from csi_driver.operator.catch_up import wait_until_caught_up
+    from curve_py.service.secret import load_secret
 
-    secret = bytes.fromhex(Path("/etc/curve/secret/secret").read_text().strip())
-    with MetaClient({{ include "curve.metaservers" . }}, secret) as client:
-        seconds = 0
-        while seconds < 10:  # one that has just stopped counts as up for 5
-            time.sleep(1)
-            status = client.call("GetClusterStatus", pb.GetClusterStatusRequest())
-            seconds = 0 if status.copysets_degraded else seconds + 1
+    wait_until_caught_up({{ include "curve.metaservers" . }}, load_secret(Path("/run/curve/secret")))
   agent.toml: |
     directory = {{ .Values.csi.agentDir | quote }}
     secret_file = "/run/curve/secret"

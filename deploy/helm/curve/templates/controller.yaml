@@ -20,9 +20,7 @@ spec:
       serviceAccountName: {{ $name }}-csi-controller
       priorityClassName: system-cluster-critical
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 7100
-        fsGroup: 7100
+        {{- include "curve.user" . | nindent 8 }}
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
@@ -34,6 +32,8 @@ spec:
                   matchLabels:
                     app.kubernetes.io/instance: {{ .Release.Name }}
                     app.kubernetes.io/component: csi-controller
+      {{- include "curve.scheduling" (dict "nodeSelector" .Values.csi.controllerNodeSelector "tolerations" .Values.csi.controllerTolerations) | nindent 6 }}
+      {{- include "curve.imagePullSecrets" . | nindent 6 }}
       containers:
         - name: driver
           image: {{ include "curve.image" . }}
@@ -45,6 +45,10 @@ spec:
               umask 077
               cat /etc/curve/secret/secret > /run/curve/secret
               exec curve-csi --config /etc/curve/config/csi.toml --mode controller
+          env:
+            # A store must never land on a Curve volume, whichever class is the default.
+            - name: CURVE_SERVER_CLAIMS
+              value: {{ printf "%s/(data|log)-%s-(metaserver|chunkserver)(-.+)?-[0-9]+" .Release.Namespace (regexQuoteMeta $name) | quote }}
           securityContext: &restricted
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -85,7 +89,14 @@ spec:
             - { name: socket, mountPath: /csi }
         - name: resizer
           image: {{ .Values.csi.sidecars.resizer }}
-          args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=60s]
+          args:
+            - --csi-address=/csi/csi.sock
+            - --leader-election
+            - --timeout=60s
+            {{- if semverCompare "<1.32.0-0" .Capabilities.KubeVersion.Version }}
+            # The API server drops the fields of a claim that this feature writes.
+            - --feature-gates=RecoverVolumeExpansionFailure=false
+            {{- end }}
           securityContext: *restricted
           resources: {{- toYaml .Values.csi.sidecarResources | nindent 12 }}
           volumeMounts:

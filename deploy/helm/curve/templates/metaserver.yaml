@@ -1,4 +1,8 @@
 {{- $name := include "curve.name" . -}}
+{{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-metaserver" $name) -}}
+{{- $claims := dict "root" . "component" "metaserver" "existing" $existing -}}
+{{- $onHost := include "curve.usesHostDirectory" $claims -}}
+{{- $sharedNodes := include "curve.sharedNodes" . -}}
 {{- range $i := until (int .Values.metaserver.replicas) }}
 apiVersion: v1
 kind: Service
@@ -33,16 +37,22 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}-metaserver
   labels: {{- include "curve.labels" . | nindent 4 }}
+  annotations:
+    curve.storage/values-digest: {{ include "curve.valuesDigest" . | quote }}
+    curve.storage/shared-nodes: {{ $sharedNodes | quote }}
 spec:
   serviceName: {{ $name }}-metaserver
   replicas: {{ int .Values.metaserver.replicas }}
   podManagementPolicy: Parallel
+  # The operator restarts the Pods, each after all replicas have caught up.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   selector:
     matchLabels:
       app.kubernetes.io/instance: {{ .Release.Name }}
       app.kubernetes.io/component: metaserver
   template:
     metadata:
+      annotations: { kubectl.kubernetes.io/default-container: metaserver }
       labels:
         {{- include "curve.labels" . | nindent 8 }}
         app.kubernetes.io/component: metaserver
@@ -52,23 +62,26 @@ spec:
       priorityClassName: {{ . }}
       {{- end }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 7100
-        fsGroup: 7100
+        {{- include "curve.user" . | nindent 8 }}
+        {{- if $onHost }}
+        seLinuxOptions: { type: spc_t }   # Runtimes do not relabel a host directory.
+        {{- end }}
         seccompProfile: {{- include "curve.seccomp" . | nindent 10 }}
       affinity:
         podAntiAffinity:
+          {{- $siblings := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "metaserver" }}
+          {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $siblings) }}
+          {{- if $sharedNodes }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - { weight: 100, podAffinityTerm: {{ toJson $term }} }
+          {{- else }}
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/instance: {{ .Release.Name }}
-                  app.kubernetes.io/component: metaserver
-      {{- with .Values.metaserver.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.metaserver.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
+            - {{ toJson $term }}
+          {{- end }}
+      {{- include "curve.scheduling" .Values.metaserver | nindent 6 }}
+      {{- include "curve.imagePullSecrets" . | nindent 6 }}
+      {{- if $onHost }}
+      {{- include "curve.ownHostDirectory" (dict "root" . "user" 7100) | nindent 6 }}
       {{- end }}
       containers:
         - name: metaserver
@@ -78,6 +91,9 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
+            - { name: FOUNDING_RECORD, value: /etc/curve/founding/founders }
             # For people: kubectl exec ... -- curve status
             - { name: CURVE_METASERVERS, value: "127.0.0.1:7101" }
             - { name: CURVE_SECRET_FILE, value: /run/curve/secret }
@@ -91,31 +107,25 @@ spec:
             - { name: peer, containerPort: 7201 }
             - { name: http, containerPort: 7301 }
           livenessProbe:
-            tcpSocket: { port: grpc }
+            tcpSocket: { port: http }   # It is open while an empty metaserver waits, too.
             initialDelaySeconds: 30
           readinessProbe:
             httpGet: { path: /healthz, port: http }
-          resources: {{- toYaml .Values.metaserver.resources | nindent 12 }}
+            periodSeconds: 5
+          resources: {{- include "curve.serverResources" (dict "root" . "resources" .Values.metaserver.resources) | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: run, mountPath: /run/curve }
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
             - { name: secret, mountPath: /etc/curve/secret, readOnly: true }
+            - { name: founding, mountPath: /etc/curve/founding, readOnly: true }
       volumes:
+        - { name: founding, configMap: { name: {{ $name }}-founding, optional: true } }
         - { name: run, emptyDir: { medium: Memory } }
         - { name: config, configMap: { name: {{ $name }}-config } }
         - { name: secret, secret: { secretName: {{ .Values.existingSecret }} } }
   volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.metaserver.storageClassName }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.metaserver.storage }}
+    {{- include "curve.claim" (merge (dict "name" "data" "sizeKey" "storage") $claims) | nindent 4 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

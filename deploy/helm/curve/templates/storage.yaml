@@ -10,6 +10,18 @@ spec:
   requiresRepublish: false
   storageCapacity: false
   volumeLifecycleModes: [Persistent]
+{{- if .Values.hostDirectory }}
+---
+# For the servers' own claims, which the operator provisions.
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata:
+  name: {{ include "curve.hostClass" . }}
+  labels: {{- include "curve.labels" . | nindent 4 }}
+provisioner: curve.storage/host-directory
+reclaimPolicy: Retain
+volumeBindingMode: WaitForFirstConsumer
+{{- end }}
 {{- range .Values.storageClasses }}
 ---
 apiVersion: storage.k8s.io/v1

@@ -1,0 +1,147 @@
+{{/*
+The servers' own claims: which StorageClass they get, and the changes that Kubernetes would refuse
+half way through an upgrade. Templates here take a dict with `root` and `component`.
+`helm upgrade --reuse-values` brings no new defaults, so a value that version 0.1.0 lacks may be missing.
+*/}}
+
+{{- define "curve.hostClass" -}}
+{{ .Release.Namespace }}-{{ include "curve.name" . }}-host
+{{- end -}}
+
+{{/* The class of a component's claims. Empty: the cluster's default class. */}}
+{{- define "curve.claimClass" -}}
+{{- $values := get .root.Values .component -}}
+{{- if $values.storageClassName -}}
+{{- $values.storageClassName -}}
+{{- else if and .root.Values.hostDirectory (ne (toString $values.volumeMode) "Block") -}}
+{{- /* A release of version 0.1.0 without a class keeps the default class. */ -}}
+{{- $hasNoClass := false -}}
+{{- range (lookup "apps/v1" "StatefulSet" .root.Release.Namespace "").items -}}
+{{- $labels := default dict .spec.selector.matchLabels -}}
+{{- if and (eq (get $labels "app.kubernetes.io/instance") $.root.Release.Name) (eq (get $labels "app.kubernetes.io/component") $.component) -}}
+{{- range .spec.volumeClaimTemplates }}{{ if not .spec.storageClassName }}{{ $hasNoClass = true }}{{ end }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- if not $hasNoClass }}{{ include "curve.hostClass" .root }}{{ end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "curve.usesHostDirectory" -}}
+{{- if eq (include "curve.claimClass" .) (include "curve.hostClass" .root) }}true{{ end -}}
+{{- end -}}
+
+{{/* The kubelet creates a host directory as root, and applies no fsGroup to it. Also takes `user`. */}}
+{{- define "curve.ownHostDirectory" -}}
+initContainers:
+  - name: own-directory
+    image: {{ include "curve.image" .root }}
+    imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+    command: [sh, -ec, "chown -R {{ .user }}:7100 /data; chmod 0700 /data"]
+    securityContext:
+      runAsNonRoot: false
+      runAsUser: 0
+      allowPrivilegeEscalation: false
+      readOnlyRootFilesystem: true
+      capabilities: { drop: [ALL], add: [CHOWN, DAC_OVERRIDE, FOWNER] }
+    volumeMounts:
+      - { name: data, mountPath: /data }
+{{- end -}}
+
+{{/* The size of a new store's data. Empty: the chunkserver's script derives it from the free space. */}}
+{{- define "curve.dataBytes" -}}
+{{- if ne .Values.chunkserver.volumeMode "Block" -}}
+{{- $onHost := include "curve.usesHostDirectory" (dict "root" . "component" "chunkserver") -}}
+{{- .Values.chunkserver.dataBytes | default ($onHost | empty | ternary "80GiB" "") -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The bytes of `size`. A bare letter (10G) counts in powers of `bare`: 1000 for Kubernetes, 1024 for Curve. */}}
+{{- define "curve.bytes" -}}
+{{- $text := toString .size | lower | nospace -}}
+{{- $bytes := regexFind "^[0-9.]+" $text | float64 -}}
+{{- $unit := regexFind "[a-z]*$" $text -}}
+{{- $base := contains "i" $unit | ternary 1024 (hasSuffix "b" $unit | ternary 1000 .bare) -}}
+{{- range until (get (dict "k" 1 "m" 2 "g" 3 "t" 4 "p" 5) (trunc 1 $unit) | int) -}}
+{{- $bytes = mulf $bytes $base -}}
+{{- end -}}
+{{- printf "%.0f" $bytes -}}
+{{- end -}}
+
+{{- define "curve.addCapacity" -}}
+Nothing was changed. To add capacity, add chunkservers: raise chunkserver.replicas, or a zone's replicas. For larger disks see docs/kubernetes.md, Adding capacity.
+{{- end -}}
+
+{{/* A store must not land on a Curve volume. Also takes `existing`, the StatefulSet if there is one. */}}
+{{- define "curve.checkClass" -}}
+{{- $class := include "curve.claimClass" . -}}
+{{- $ours := list -}}
+{{- $isDefault := false -}}
+{{- range .root.Values.storageClasses -}}
+{{- $ours = append $ours .name -}}
+{{- $isDefault = or $isDefault .default -}}
+{{- end -}}
+{{- range (lookup "storage.k8s.io/v1" "StorageClass" "" "").items -}}
+{{- if eq .provisioner $.root.Values.csi.driverName -}}
+{{- $ours = append $ours .metadata.name -}}
+{{- $isDefault = or $isDefault (eq (dig "annotations" "storageclass.kubernetes.io/is-default-class" "" .metadata) "true") -}}
+{{- end -}}
+{{- end -}}
+{{- if has $class $ours -}}
+{{- fail (printf "%s.storageClassName: %q is a class of Curve itself, and a server cannot keep its data on a Curve volume. Name a class of local disks, or leave it empty for a host directory." .component $class) -}}
+{{- end -}}
+{{- /* The claims of an existing StatefulSet cannot get a class. The driver refuses them (CURVE_SERVER_CLAIMS). */ -}}
+{{- if and (not $class) $isDefault (not .existing) -}}
+{{- fail (printf "%s.storageClassName is empty and a class of Curve is the default, so the servers' own claims would get it. Set it to a class of local disks." .component) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* One entry of volumeClaimTemplates. Also takes `existing`, `name`, `sizeKey` and, optionally, `mode`. */}}
+{{- define "curve.claim" -}}
+{{- include "curve.checkClass" . -}}
+{{- $class := include "curve.claimClass" . -}}
+{{- $size := get (get .root.Values .component) .sizeKey -}}
+{{- range dig "spec" "volumeClaimTemplates" list .existing -}}
+{{- if eq .metadata.name $.name -}}
+{{- $was := .spec.resources.requests.storage -}}
+{{- if ne (include "curve.bytes" (dict "size" $was "bare" 1000)) (include "curve.bytes" (dict "size" $size "bare" 1000)) -}}
+{{- fail (printf "%s.%s cannot change from %s to %s: the servers' claims and stores keep their size. %s" $.component $.sizeKey $was $size (include "curve.addCapacity" .)) -}}
+{{- end -}}
+{{- if ne (default "" .spec.storageClassName) $class -}}
+{{- fail (printf "%s.storageClassName cannot change from %q to %q: the servers' data is on their claims. Nothing was changed. Give the values of the installation again (helm get values)." $.component (default "" .spec.storageClassName) $class) -}}
+{{- end -}}
+{{- if and $.mode (ne .spec.volumeMode $.mode) -}}
+{{- fail (printf "%s.volumeMode cannot change from %s to %s. Nothing was changed. Give the values of the installation again (helm get values)." $.component .spec.volumeMode $.mode) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+- metadata:
+    name: {{ .name }}
+  spec:
+    accessModes: [ReadWriteOnce]
+    {{- with .mode }}
+    volumeMode: {{ . }}
+    {{- end }}
+    {{- with $class }}
+    storageClassName: {{ . | quote }}
+    {{- end }}
+    resources:
+      requests:
+        storage: {{ $size | quote }}
+{{- end -}}
+
+{{/* A store keeps the size that it was formatted with. Takes `root` and `existing`. */}}
+{{- define "curve.checkDataBytes" -}}
+{{- $wanted := include "curve.dataBytes" .root -}}
+{{- if and .existing $wanted -}}
+{{- $annotations := default dict .existing.metadata.annotations -}}
+{{- $was := get $annotations "curve.storage/data-bytes" -}}
+{{- if not (hasKey $annotations "curve.storage/data-bytes") -}}
+{{- /* Version 0.1.0 has the size only in its script. */ -}}
+{{- $config := lookup "v1" "ConfigMap" .root.Release.Namespace (printf "%s-config" (include "curve.name" .root)) -}}
+{{- $was = dig "data" "chunkserver.sh" "" $config | regexFind "data_bytes = \"[^\"]*" | trimPrefix "data_bytes = \"" | default $wanted -}}
+{{- end -}}
+{{- if gt (include "curve.bytes" (dict "size" $wanted "bare" 1024) | int64) (include "curve.bytes" (dict "size" $was "bare" 1024) | int64) -}}
+{{- fail (printf "chunkserver.dataBytes cannot be raised from %s to %s: a store keeps the size that it was formatted with. %s" (default "its automatic size" $was) $wanted (include "curve.addCapacity" .)) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}

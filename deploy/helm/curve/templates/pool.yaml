@@ -1,0 +1,71 @@
+{{- $name := include "curve.name" . -}}
+{{- if and .Values.pool.create (not .Values.metaserver.rescue) }}
+# Helm waits for this Job, so an installation is done when volumes can be created.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-pool
+  labels: {{- include "curve.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 3
+  template:
+    spec:
+      restartPolicy: OnFailure
+      automountServiceAccountToken: false
+      securityContext:
+        {{- include "curve.user" . | nindent 8 }}
+        seccompProfile: { type: RuntimeDefault }
+      {{- include "curve.operatorScheduling" . | nindent 6 }}
+      {{- include "curve.imagePullSecrets" . | nindent 6 }}
+      containers:
+        - name: pool
+          image: {{ include "curve.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command:
+            - sh
+            - -ec
+            - |
+              umask 077
+              cat /etc/curve/secret/secret > /run/curve/secret
+              exec curve-operator create-pool --secret-file /run/curve/secret "$@"
+            - sh
+          args:
+            - --copysets={{ int .Values.pool.copysets }}
+            - --replicas={{ int .Values.pool.replicas }}
+            - --chunkservers={{ include "curve.chunkserverCount" . }}
+            - --failure-domain={{ include "curve.failureDomain" . }}
+            {{- include "curve.metaserverFlags" . | nindent 12 }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          resources: {{- include "curve.operatorResources" . | nindent 12 }}
+          volumeMounts:
+            - { name: run, mountPath: /run/curve }
+            - { name: secret, mountPath: /etc/curve/secret, readOnly: true }
+      volumes:
+        - { name: run, emptyDir: { medium: Memory } }
+        - { name: secret, secret: { secretName: {{ .Values.existingSecret }} } }
+{{- end }}
+---
+# `helm uninstall` does not delete hooks, so the Job of a failed installation would run on. This
+# one has the same name and replaces it. It starts no Pod, and is complete at once.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-pool
+  labels: {{- include "curve.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-delete
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  completions: 0
+  template:
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      containers:
+        - { name: none, image: {{ include "curve.image" . | quote }} }

@@ -1,0 +1,168 @@
+"""What the chart renders for given values. tools/check-deploy runs this, and names Helm in $HELM.
+
+Whatever depends on the objects of a live cluster is tested in tests/kubernetes.
+"""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import tomllib
+from pathlib import Path
+
+import pytest
+import yaml
+
+CHART = Path(__file__).parents[2] / "deploy/helm/curve"
+CURVE_AS_DEFAULT = [{"name": "c", "default": True, "fsType": "xfs", "reclaimPolicy": "Delete"}]
+ZONES = [{"name": name, "nodeSelector": {"zone": name}} for name in "abc"]
+
+
+def template(values, version="1.34.0", chart=CHART):
+    command = [os.environ.get("HELM", "helm"), "template", "curve", chart, "-n", "storage"]
+    command += ["--kube-version", version, "--values", "-"]
+    return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)
+
+
+def render(values=None, **options):
+    """The objects by kind and name, without the hook that runs at an uninstall."""
+    done = template(values or {}, **options)
+    assert done.returncode == 0, done.stderr
+    return {
+        (each["kind"], each["metadata"]["name"]): each
+        for each in yaml.safe_load_all(done.stdout)
+        if each and each["metadata"].get("annotations", {}).get("helm.sh/hook") != "pre-delete"
+    }
+
+
+def pods(objects):
+    return {
+        name: each["spec"]["template"]["spec"]
+        for (_, name), each in objects.items()
+        if "template" in each.get("spec", {})
+    }
+
+
+def claim_classes(objects):
+    return {
+        claim["spec"].get("storageClassName")
+        for (kind, _), each in objects.items()
+        if kind == "StatefulSet"
+        for claim in each["spec"]["volumeClaimTemplates"]
+    }
+
+
+def settings_of(server, tmp_path, pod_ip, service_ip):
+    """Runs the part of a server's start script that writes its settings."""
+    script = render()["ConfigMap", "curve-config"]["data"][f"{server}.sh"]
+    script = script[: script.index(f"{server}.toml\n")] + "out"
+    script = script.replace("/etc/curve/secret/secret", "/dev/null")
+    script = script.replace("/run/curve", str(tmp_path)).replace(" /data ", f" {tmp_path} ")
+    dns = f'getent() {{ [ "$1" = ahosts ] && echo "{service_ip} STREAM $2"; }}\n'
+    pod = {"POD_NAME": "curve-1", "POD_IP": pod_ip, "ZONE": "z", "NODE_NAME": "n"}
+    subprocess.run(["sh", "-c", dns + script], env=os.environ | pod, check=True)
+    return tomllib.loads((tmp_path / "out").read_text())
+
+
+def test_the_servers_claims_name_the_host_class_even_if_curve_is_the_default():
+    objects = render({"storageClasses": CURVE_AS_DEFAULT})
+    assert claim_classes(objects) == {"storage-curve-host"}
+    assert objects["StorageClass", "storage-curve-host"]["reclaimPolicy"] == "Retain"
+
+
+@pytest.mark.parametrize(
+    ("values", "cause"),
+    [
+        ({"chunkserver": {"storageClassName": "curve-xfs"}}, "is a class of Curve itself"),
+        ({"metaserver": {"storageClassName": "curve"}}, "is a class of Curve itself"),
+        (
+            {"hostDirectory": "", "storageClasses": CURVE_AS_DEFAULT},
+            "a class of Curve is the default",
+        ),
+        (
+            {"chunkserver": {"volumeMode": "Block"}, "storageClasses": CURVE_AS_DEFAULT},
+            "chunkserver.storageClassName is empty",
+        ),
+        ({"hostDirectory": "relative"}, "hostDirectory"),
+        ({"chunkserver": {"dataBytes": "1'; reboot; '"}}, "dataBytes"),
+    ],
+)
+def test_refused_values(values, cause):
+    done = template(values)
+    assert done.returncode != 0
+    assert cause in done.stderr
+
+
+def test_the_driver_is_told_which_claims_are_the_servers():
+    (variable,) = pods(render())["curve-csi-controller"]["containers"][0]["env"]
+    assert variable["name"] == "CURVE_SERVER_CLAIMS"
+    for claim in ("data-curve-metaserver-0", "log-curve-chunkserver-eu-1-12"):
+        assert re.fullmatch(variable["value"], f"storage/{claim}")
+    for claim in ("other/data-curve-chunkserver-0", "storage/data-web-0"):
+        assert not re.fullmatch(variable["value"], claim)
+
+
+def test_the_values_of_the_first_release_are_enough(tmp_path):
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    shutil.copy(Path(__file__).with_name("values-0.1.0.yaml"), chart / "values.yaml")
+    objects = render({"metaserver": {"bootstrap": True}}, chart=chart)
+    assert claim_classes(objects) == {None}
+    assert 'data_bytes = "80GiB"' in objects["ConfigMap", "curve-config"]["data"]["chunkserver.sh"]
+
+
+def test_bootstrap_has_no_effect_on_an_empty_metaserver():
+    key = ("ConfigMap", "curve-config")
+    assert render({"metaserver": {"bootstrap": True}})[key] == render()[key]
+
+
+@pytest.mark.parametrize(
+    ("values", "domain"),
+    [({}, "server"), ({"zones": ZONES}, "zone"), ({"allowSharedNodes": True}, "")],
+)
+def test_the_pool_is_refused_unless_its_replicas_are_apart(values, domain):
+    objects = render(values)
+    assert f"--failure-domain={domain}" in pods(objects)["curve-pool"]["containers"][0]["args"]
+    assert "post-upgrade" in objects["Job", "curve-pool"]["metadata"]["annotations"]["helm.sh/hook"]
+
+
+def test_every_pod_takes_pull_secrets_tolerations_and_a_node_selector():
+    place = {"nodeSelector": {"role": "storage"}, "tolerations": [{"key": "storage"}]}
+    controller = {"controller" + key[0].upper() + key[1:]: value for key, value in place.items()}
+    values = dict.fromkeys(("metaserver", "chunkserver", "operator"), place)
+    values |= {"csi": place | controller, "imagePullSecrets": ["one", {"name": "two"}]}
+    for name, pod in pods(render(values)).items():
+        assert pod["imagePullSecrets"] == [{"name": "one"}, {"name": "two"}], name
+        assert {key: pod[key] for key in place} == place, name
+        assert all(container["resources"]["requests"] for container in pod["containers"]), name
+
+
+def test_unprivileged_pods_run_in_their_own_group():
+    for name, pod in pods(render()).items():
+        if name not in ("curve-agent", "curve-csi-node"):
+            assert pod["securityContext"]["runAsGroup"] == 7100, name
+
+
+def test_an_uninstall_keeps_nothing_that_runs():
+    assert "helm.sh/resource-policy" not in template({}).stdout
+
+
+@pytest.mark.parametrize(("version", "is_off"), [("1.28.0", True), ("1.32.1-eks-1", False)])
+def test_the_resizer_fits_the_version_of_kubernetes(version, is_off):
+    containers = pods(render(version=version))["curve-csi-controller"]["containers"]
+    (resizer,) = (each for each in containers if each["name"] == "resizer")
+    assert ("--feature-gates=RecoverVolumeExpansionFailure=false" in resizer["args"]) == is_off
+
+
+@pytest.mark.parametrize(
+    ("ip", "host", "anywhere"),
+    [("10.0.0.5", "10.0.0.5", "0.0.0.0"), ("fd00::5", "[fd00::5]", "[::]")],
+)
+def test_servers_listen_in_the_family_of_the_cluster(tmp_path, ip, host, anywhere):
+    metaserver = settings_of("metaserver", tmp_path, ip, ip)
+    assert metaserver["peer_listen"] == f"{anywhere}:7201"
+    assert {member["grpc_address"] for member in metaserver["members"]} == {f"{host}:7101"}
+    chunkserver = settings_of("chunkserver", tmp_path, ip, ip)
+    assert chunkserver["data_listen"] == f"{anywhere}:7401"
+    assert chunkserver["data_advertise"] == f"{host}:7401"
+    assert 256 <= int(chunkserver["data_bytes"].removesuffix("MiB")) <= 80 * 1024
