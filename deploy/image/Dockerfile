@@ -1,5 +1,5 @@
 # One image for every service of Curve; the command says which. Needs no privilege to be built:
-#   buildah build --isolation chroot -f deploy/image/Dockerfile -t curve:0.1.0 .
+#   buildah build --isolation chroot -f deploy/image/Dockerfile -t curve:0.2.0 .
 FROM docker.io/library/debian:12-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends \
       build-essential cmake ninja-build pkg-config python3-dev python3-venv ca-certificates \
@@ -16,14 +16,15 @@ COPY chunkserver chunkserver
 COPY node_agent node_agent
 COPY csi_driver csi_driver
 RUN python3 -m venv /opt/curve && \
-    /opt/curve/bin/pip install --no-cache-dir --constraint tools/constraints.txt .
+    /opt/curve/bin/pip install --no-cache-dir --constraint tools/constraints.txt '.[kubernetes]'
 
 FROM docker.io/library/debian:12-slim
 # The mount helper's programs, and what the extension is linked with.
 RUN apt-get update && apt-get install -y --no-install-recommends \
       python3 liburing2 libssl3 e2fsprogs xfsprogs util-linux mount && \
     rm -rf /var/lib/apt/lists/* && \
-    useradd --system --uid 7100 --home-dir /var/lib/curve --create-home curve
+    groupadd --system --gid 7100 curve && \
+    useradd --system --uid 7100 --gid 7100 --home-dir /var/lib/curve --create-home curve
 COPY --from=build /opt/curve /opt/curve
 ENV PATH=/opt/curve/bin:$PATH PYTHONSAFEPATH=1 PYTHONDONTWRITEBYTECODE=1
 # Metaservers, chunkservers and the CSI controller need no more; the node's DaemonSet is root.

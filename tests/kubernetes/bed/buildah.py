@@ -1,0 +1,113 @@
+"""Builds Dockerfiles with buildah, on a Debian base that debootstrap makes. No registry is used.
+
+The base differs from Debian's image in one respect: it has ccache, and builds see the user's own
+ccache directory. An image therefore reuses the objects that tools/test has compiled.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import ssl
+import tempfile
+from pathlib import Path
+
+from bed import programs
+from bed.cache import CACHE, cached, locked
+from bed.commands import Word, run
+
+BASE = "docker.io/library/debian:12-slim"
+
+_BASE_ENVIRONMENT = [
+    "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+    # The compiler, build directory and flags of tools/lib.sh, so that ccache finds its objects.
+    "CC=gcc",
+    "CXX=g++",
+    "SKBUILD_BUILD_DIR=build-package",
+    "SKBUILD_CMAKE_DEFINE=CURVE_WERROR=ON",
+]
+_STORE = CACHE / "buildah"
+
+
+def build(dockerfile: Path, context: Path, output: Path) -> None:
+    """Builds the image into the directory `output`. Unchanged steps come from the layer cache."""
+    with locked("build"), tempfile.TemporaryDirectory() as scratch:
+        cached(_STORE.name, _BASE_ENVIRONMENT, _create_store)
+        options = ["--layers", "--pull-never", "--isolation=chroot", f"--file={dockerfile}"]
+        options += [f"--volume={volume}" for volume in _volumes(Path(scratch))]
+        # Every stage gets a tag, because pruning would otherwise drop its cached layers.
+        for line in dockerfile.read_text().splitlines():
+            if line.startswith("FROM ") and " AS " in line:
+                stage = line.split()[-1]
+                tag = f"--tag={output.name}:{stage}"
+                _buildah("build", *options, f"--target={stage}", tag, context)
+        _buildah("build", *options, f"--tag={output.name}", context)
+        _buildah("push", "--disable-compression", output.name, f"dir:{output}")
+        _buildah("rmi", "--prune")
+
+
+def _volumes(scratch: Path) -> list[str]:
+    """Gives a build the user's compiler cache, CA certificates and Python package index."""
+    compiler_cache = Path(run("ccache", "--get-config", "cache_dir").strip())
+    compiler_cache.mkdir(parents=True, exist_ok=True)
+    pip_settings = "[global]\ncert = /etc/pip-ca.crt\n"
+    if index := os.environ.get("PIP_INDEX_URL"):
+        pip_settings += f"index-url = {index}\n"
+    (scratch / "pip.conf").write_text(pip_settings)
+    certificates = os.environ.get("PIP_CERT") or ssl.get_default_verify_paths().cafile
+    return [
+        f"{compiler_cache}:/root/.cache/ccache",
+        f"{certificates}:/etc/pip-ca.crt:ro",
+        f"{scratch}/pip.conf:/etc/pip.conf:ro",
+    ]
+
+
+def _run_unshared(*command: Word) -> str:
+    """Runs a command in a mount namespace of its own, so that it cannot leave mounts behind."""
+    settings = {
+        "DEBOOTSTRAP_DIR": str(programs.DEBIAN / "usr/share/debootstrap"),
+        "CONTAINERS_REGISTRIES_CONF": "/dev/null",
+    }
+    environment = os.environ | programs.environment() | settings
+    # buildah runs itself again without LD_LIBRARY_PATH, so its libraries go to the usual place.
+    usual = "/usr/lib/x86_64-linux-gnu"
+    script = f'mount -t overlay -o "lowerdir={usual}:$0{usual}" overlay {usual} && exec "$@"'
+    unshare = ["unshare", "--mount", "sh", "-c", script, programs.DEBIAN]
+    return run(*unshare, *command, environment=environment)
+
+
+def _buildah(verb: str, *arguments: Word) -> str:
+    store = [f"--root={_STORE}/root", f"--runroot={_STORE}/run", "--storage-driver=overlay"]
+    if verb in ("build", "commit", "from", "push"):
+        arguments = (f"--signature-policy={_STORE}/policy.json", *arguments)
+    return _run_unshared("buildah", *store, verb, *arguments).strip()
+
+
+def _create_store(store: Path) -> None:
+    # All images are built here, so there is no signature to check.
+    policy = {"default": [{"type": "insecureAcceptAnything"}]}
+    (store / "policy.json").write_text(json.dumps(policy))
+    container = _buildah("from", "scratch")
+    _buildah("add", container, cached("bootstrap", "bookworm with ccache", _bootstrap), "/")
+    _buildah("config", *(f"--env={setting}" for setting in _BASE_ENVIRONMENT), container)
+    _buildah("commit", "--rm", container, BASE)
+
+
+def _bootstrap(root: Path) -> None:
+    _run_unshared("debootstrap", "--variant=minbase", "--include=ccache", "bookworm", root)
+    _slim(root)
+
+
+def _slim(root: Path) -> None:
+    """Drops documentation and downloads, and keeps packages from starting services."""
+    unwanted = ["usr/share/doc", "usr/share/info", "usr/share/locale", "usr/share/man"]
+    for directory in [*unwanted, "var/cache/apt", "var/lib/apt/lists", "dev"]:
+        run("find", root / directory, "-xdev", "-not", "-type", "d", "-delete")
+    excluded = "".join(f"path-exclude /{directory}/*\n" for directory in unwanted[:3])
+    (root / "etc/dpkg/dpkg.cfg.d/slim").write_text("force-unsafe-io\n" + excluded)
+    (root / "etc/apt/apt.conf.d/slim").write_text(
+        'Dir::Cache::pkgcache ""; Dir::Cache::srcpkgcache ""; Acquire::Languages "none";\n'
+        'DPkg::Post-Invoke { "rm -f /var/cache/apt/archives/*.deb"; };\n'
+    )
+    (root / "usr/sbin/policy-rc.d").write_text("#!/bin/sh\nexit 101\n")
+    (root / "usr/sbin/policy-rc.d").chmod(0o755)

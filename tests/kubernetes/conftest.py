@@ -1,0 +1,56 @@
+"""Fixtures for tests on the Kubernetes test bed. Run them with `tools/kubernetes test`.
+
+The tests use a bed that is already up and leave it up. Otherwise they start one and stop it.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+
+sys.path.insert(0, str(Path(__file__).parent))
+
+from bed.cluster import Bed
+
+TEST_SECONDS_MAX = 3600  # the first test may have to build the bed
+
+
+def pytest_collection_modifyitems(items):
+    for item in items:
+        if Path(__file__).parent in item.path.parents and not item.get_closest_marker("timeout"):
+            # A signal, unlike the default method, lets the fixtures stop the bed.
+            item.add_marker(pytest.mark.timeout(TEST_SECONDS_MAX, method="signal"))
+
+
+def pytest_terminal_summary(terminalreporter):
+    terminalreporter.write_line("On the Kubernetes test bed, external-attacher is a stand-in.")
+
+
+@pytest.fixture(scope="session")
+def session_bed():
+    """The bed, which may be down. For tests that choose their own nodes or IP family."""
+    bed = Bed()
+    was_up = bed.is_up
+    if was_up:
+        bed.load_checkout()
+    yield bed
+    if not was_up:
+        bed.down()
+
+
+@pytest.fixture
+def bed(session_bed):
+    """A bed that is up with at least three nodes. The chart may or may not be installed."""
+    if not session_bed.is_up or len(session_bed.nodes) < 3:
+        session_bed.down()
+        session_bed.up()
+    return session_bed
+
+
+@pytest.fixture
+def curve(bed):
+    """A bed with the chart installed and ready. A missing chart is installed with its defaults."""
+    bed.ensure_chart()
+    return bed
