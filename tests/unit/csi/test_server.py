@@ -114,9 +114,15 @@ async def test_errors_have_their_status(
     assert "secret" not in (refused.value.details() or "")
 
 
-async def test_what_is_not_there_is_unimplemented(slow: tuple[Slow, ControllerStub]) -> None:
-    call = slow[1].CreateSnapshot(csi.CreateSnapshotRequest(name="s"))
+async def test_what_is_not_there_is_unimplemented(
+    slow: tuple[Slow, ControllerStub], tmp_path: Path
+) -> None:
+    call = slow[1].GetCapacity(csi.GetCapacityRequest())
     assert await outcome(call) is grpc.StatusCode.UNIMPLEMENTED
+    async with grpc.aio.insecure_channel(f"unix:{tmp_path}/s") as channel:
+        for method in ("Controller/CreateSnapshot", "GroupController/DeleteVolumeGroupSnapshot"):
+            call = channel.unary_unary(f"/csi.v1.{method}")(b"")
+            assert await outcome(call) is grpc.StatusCode.UNIMPLEMENTED
 
 
 async def test_secrets_stay_out_of_logs(
