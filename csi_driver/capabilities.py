@@ -68,8 +68,17 @@ class Access:
         return f"{kind} {_Mode.Mode.Name(self.mode)}"
 
 
-def parse_access(capability: csi.VolumeCapability) -> Access:
-    """Raises CsiError (INVALID_ARGUMENT) for what this driver does not do."""
+def parse_file_system(text: str) -> str:
+    """The name of a file system, given in any letter case. Raises CsiError."""
+    if text.lower() not in FILE_SYSTEMS:
+        raise invalid(f"'{text}' is no file system for volumes: ext4 or xfs.")
+    return text.lower()
+
+
+def parse_access(capability: csi.VolumeCapability, file_system: str = "") -> Access:
+    """`file_system` is the volume's parameter fsType, for a capability that names none. Raises
+    CsiError (INVALID_ARGUMENT) for what this driver does not do.
+    """
     mode = capability.access_mode.mode
     kind = capability.WhichOneof("access_type")
     if kind is None:
@@ -85,13 +94,14 @@ def parse_access(capability: csi.VolumeCapability) -> Access:
             "A volume is written from many nodes as a raw block device only: ext4 and xfs do not "
             "know of each other."
         )
-    file_system = capability.mount.fs_type or DEFAULT_FILE_SYSTEM
-    if file_system not in FILE_SYSTEMS:
-        raise invalid(f"'{file_system}' is no file system for volumes: ext4 or xfs.")
+    file_system = parse_file_system(capability.mount.fs_type or file_system or DEFAULT_FILE_SYSTEM)
     flags = tuple(capability.mount.mount_flags)
-    for flag in flags:
+    for number, flag in enumerate(flags, 1):
         if not flag or any(character in flag for character in "\n\0") or flag.startswith("-"):
-            raise invalid(f"{flag!r} is no mount flag.")
+            raise invalid(  # without its text, which may hold a secret
+                f"Mount option number {number} is empty, begins with '-' or has a control "
+                "character in it. Write each option as NAME or NAME=VALUE."
+            )
     return Access(mode, file_system, flags)
 
 
@@ -99,12 +109,38 @@ def _mode_name(mode: csi.VolumeCapability.AccessMode.Mode) -> str:
     return _Mode.Mode.Name(mode)
 
 
-def parse_accesses(capabilities: Iterable[csi.VolumeCapability]) -> tuple[Access, ...]:
+def parse_accesses(
+    capabilities: Iterable[csi.VolumeCapability], file_system: str = ""
+) -> tuple[Access, ...]:
     """Of a volume; at least one. Raises CsiError."""
-    accesses = tuple(parse_access(capability) for capability in capabilities)
+    accesses = tuple(parse_access(capability, file_system) for capability in capabilities)
     if not accesses:
         raise invalid("The request has no volume capabilities.")
     kinds = {access.file_system for access in accesses}
     if len(kinds - {""}) > 1:
         raise invalid("A volume has one file system, not both ext4 and xfs.")
+    if file_system and kinds - {"", file_system}:
+        raise invalid(
+            f"The parameter fsType says {file_system}, but the volume capability says "
+            f"{max(kinds)}. Name the file system only once."
+        )
     return accesses
+
+
+def check_attachable(accesses: Iterable[Access]) -> None:
+    """Raises CsiError for access modes with which a claim would bind but never attach.
+
+    Kubernetes' external-attacher has to choose one mode for the whole volume. It takes
+    ReadWriteMany if that is there, and otherwise refuses ReadOnlyMany beside a mode that writes.
+    """
+    modes = {access.mode for access in accesses}
+    if (
+        _Mode.MULTI_NODE_READER_ONLY in modes
+        and modes.intersection(_SINGLE_NODE_WRITERS)
+        and _Mode.MULTI_NODE_MULTI_WRITER not in modes
+    ):
+        raise invalid(
+            "Kubernetes cannot attach a volume that is both ReadWriteOnce and ReadOnlyMany. Create "
+            "the claim with ReadWriteOnce alone. To read the volume on many nodes later, bind it "
+            "to a PersistentVolume and a claim that have only ReadOnlyMany."
+        )

@@ -16,11 +16,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from csi_driver.capabilities import Access, parse_access, parse_accesses
+from csi_driver.capabilities import Access, check_attachable, parse_access, parse_accesses
 from csi_driver.capacity import BYTES_MAX, MIB, check_range, grown_size, in_range, size_for
 from csi_driver.failures import CsiError, aborted, already_exists, exhausted, invalid, not_found
 from csi_driver.handle import Handle, parse_handle
 from csi_driver.in_flight import InFlight
+from csi_driver.mkfs_options import checked_mkfs_options
 from csi_driver.parameters import KUBERNETES_PREFIX, Parameters, parse_parameters
 from csi_driver.pools import Pools
 from csi_driver.proto import csi_pb2 as csi
@@ -36,9 +37,17 @@ LABEL_NAME = "csi.name"
 LABEL_REQUEST = "csi.request"
 LABEL_CLAIM = "kubernetes.claim"
 CONTEXT_MODE = "attachMode"
+CONTEXT_FILE_SYSTEM = "fsType"
 CONTEXT_READ_ONLY = "readOnly"  # for drivers that know no attachMode
 _LIST_MAX = 1000
-_CONTEXT_KEYS = ("autoGrowThreshold", "autoGrowStep", "autoGrowLimit", "trimInterval")
+_CONTEXT_KEYS = (
+    "autoGrowThreshold",
+    "autoGrowStep",
+    "autoGrowLimit",
+    "trimInterval",
+    "fsType",
+    "mkfsOptions",
+)
 _Rpc = csi.ControllerServiceCapability.RPC
 _CAPABILITIES = (
     _Rpc.CREATE_DELETE_VOLUME,
@@ -138,11 +147,16 @@ class Controller(ControllerServicer):
             )
         requirement = request.accessibility_requirements
         zones = [topology.segments.get(self._topology_key) for topology in requirement.requisite]
+        parameters = parse_parameters(given)
+        accesses = parse_accesses(request.volume_capabilities, parameters.file_system)
+        check_attachable(accesses)
+        for file_system in {access.file_system for access in accesses} - {""}:
+            checked_mkfs_options(parameters.mkfs_options, file_system)
         return _Wanted(
             request.name,
             request.capacity_range,
-            parse_accesses(request.volume_capabilities),
-            parse_parameters(given),
+            accesses,
+            parameters,
             tuple(zone for zone in zones if zone),
             claim,
         )
@@ -220,9 +234,10 @@ class Controller(ControllerServicer):
                 ),
             )
         reads_only = "true" if request.readonly or access.reads_only else "false"
-        return csi.ControllerPublishVolumeResponse(
-            publish_context={CONTEXT_MODE: mode.value, CONTEXT_READ_ONLY: reads_only}
-        )
+        context = {CONTEXT_MODE: mode.value, CONTEXT_READ_ONLY: reads_only}
+        if file_system := context_of(volume).get(CONTEXT_FILE_SYSTEM):
+            context[CONTEXT_FILE_SYSTEM] = file_system
+        return csi.ControllerPublishVolumeResponse(publish_context=context)
 
     async def ControllerUnpublishVolume(
         self, request: csi.ControllerUnpublishVolumeRequest, _: Any
@@ -251,7 +266,10 @@ class Controller(ControllerServicer):
             raise invalid("The request has no volume capabilities.")
         volume = await self._existing(request.volume_id)
         try:
-            accesses = parse_accesses(request.volume_capabilities)
+            if request.mutable_parameters:
+                raise invalid("This driver has no parameters that can be changed.")
+            file_system = context_of(volume).get(CONTEXT_FILE_SYSTEM, "")
+            accesses = parse_accesses(request.volume_capabilities, file_system)
             made = {access.file_system for access in accesses} - {""}
             if made and not _can_hold(volume, made.pop()):
                 raise invalid("The volume holds something else.")

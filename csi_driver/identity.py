@@ -13,9 +13,8 @@ _Expansion = csi.PluginCapability.VolumeExpansion
 
 
 class Identity(IdentityServicer):
-    def __init__(self, name: str, has_controller: bool) -> None:
+    def __init__(self, name: str) -> None:
         self._name = name
-        self._has_controller = has_controller
 
     async def GetPluginInfo(
         self, request: csi.GetPluginInfoRequest, _: Any
@@ -27,9 +26,8 @@ class Identity(IdentityServicer):
     async def GetPluginCapabilities(
         self, request: csi.GetPluginCapabilitiesRequest, _: Any
     ) -> csi.GetPluginCapabilitiesResponse:
-        services = [_Service.VOLUME_ACCESSIBILITY_CONSTRAINTS]
-        if self._has_controller:
-            services.append(_Service.CONTROLLER_SERVICE)
+        """Those of the driver as a whole: CSI wants the same answer from every instance."""
+        services = (_Service.VOLUME_ACCESSIBILITY_CONSTRAINTS, _Service.CONTROLLER_SERVICE)
         capabilities = [
             csi.PluginCapability(service=_Service(type=service)) for service in services
         ]

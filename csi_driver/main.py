@@ -65,13 +65,12 @@ async def serve(settings: CsiSettings, secret: bytes, stop: asyncio.Event) -> No
     funnel = Funnel(settings.call_seconds, registry)
     server = make_server(funnel)
     controller = Controller(client, settings.topology_key, settings.server_claims)
-    has_controller = settings.mode in ("controller", "all")
-    identity = Identity(settings.driver_name, has_controller)
+    identity = Identity(settings.driver_name)
     tending: list[asyncio.Task[None]] = []
     try:
         http_address = await http.start(settings.http_listen)
         add_IdentityServicer_to_server(identity, server)
-        if has_controller:
+        if settings.mode != "node":
             add_ControllerServicer_to_server(controller, server)
         if mounter is not None:
             devices = Devices(agent, mounter)

@@ -13,9 +13,16 @@ import os
 from typing import Any
 
 from csi_driver.capabilities import Access, parse_access
-from csi_driver.controller import CONTEXT_MODE, CONTEXT_READ_ONLY
+from csi_driver.controller import CONTEXT_FILE_SYSTEM, CONTEXT_MODE, CONTEXT_READ_ONLY
 from csi_driver.devices import Devices, Owner, is_dead, number_of
-from csi_driver.failures import CsiError, failed_precondition, invalid, not_found, unavailable
+from csi_driver.failures import (
+    CsiError,
+    already_exists,
+    failed_precondition,
+    invalid,
+    not_found,
+    unavailable,
+)
 from csi_driver.handle import Handle, parse_handle
 from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
@@ -95,6 +102,7 @@ class Node(NodeServicer):
         handle = _handle_of(request.volume_id)
         with self._in_flight.holding(str(handle)):
             mounts = await self._mounter.mounts()
+            await self._check_same_kind(request, access, mounts_at(mounts, target), handle)
             if not await self._is_staged(handle, access, mounts_at(mounts, staging), staging):
                 # The kubelet stages once for all pods of the node. What was lost since then, also
                 # in a call before that failed half-way, it does not stage again for the next pod.
@@ -103,20 +111,22 @@ class Node(NodeServicer):
                 mounts = await self._mounter.mounts()
             device = await self._staged_device(handle)
             if access.is_block:
-                source, reads_only = device.device, False
-                if request.readonly and not device.read_only:
-                    raise failed_precondition(
-                        "The volume is attached for writing, and a raw block device cannot be "
-                        "read-only for one of its users; publish it read-only to the node."
-                    )
+                # A read-only mount does not keep a device node from being written. For a volume
+                # that the node has for writing, the kubelet does that, with the device cgroup.
+                source, reads_only = device.device, request.readonly or device.read_only
                 if any(mount.device == number_of(device) for mount in mounts):
                     raise failed_precondition(
                         f"Volume {handle} is staged as a file system, not as a raw block device."
                     )
             else:
+                staged = mounts_at(mounts, staging)[-1]
+                if not _has_file_system(staged, request, access):
+                    raise failed_precondition(
+                        f"Volume {handle} holds {staged.file_system}, not {access.file_system}."
+                    )
                 source = staging
                 reads_only = request.readonly or device.read_only or access.mounts_read_only
-            if await self._is_published(handle, access, target, reads_only):
+            if await self._is_published(handle, target, reads_only):
                 return csi.NodePublishVolumeResponse()
             await self._check_single_writer(mounts, device, access, staging, target)
             if access.is_block:
@@ -125,6 +135,26 @@ class Node(NodeServicer):
                 await self._mounter.make_directory(target)
             await self._mounter.bind(source, target, read_only=reads_only)
         return csi.NodePublishVolumeResponse()
+
+    async def _check_same_kind(
+        self,
+        request: csi.NodePublishVolumeRequest,
+        access: Access,
+        found: list[Mount],
+        handle: Handle,
+    ) -> None:
+        """Raises ALREADY_EXISTS if the volume is published at the target as a raw block device and
+        a file system is asked for, or the other way round, or with another file system.
+        """
+        if not found:
+            return
+        mount = found[-1]
+        if await self._devices.owner(mount, mount.target, handle) is not Owner.VOLUME:
+            return
+        is_block = (await self._mounter.look(mount.target))[0] == "device"
+        if is_block != access.is_block or not _has_file_system(mount, request, access):
+            held = "a raw block device" if is_block else mount.file_system
+            raise already_exists(f"The volume is published at {mount.target} already, as {held}.")
 
     async def _is_staged(
         self, handle: Handle, access: Access, found: list[Mount], staging: str
@@ -148,9 +178,7 @@ class Node(NodeServicer):
         await self._devices.check_identity(device, handle)
         return device
 
-    async def _is_published(
-        self, handle: Handle, access: Access, target: str, reads_only: bool
-    ) -> bool:
+    async def _is_published(self, handle: Handle, target: str, reads_only: bool) -> bool:
         """At `target` already; dead remains are taken away. Raises CsiError for other things."""
         while found := mounts_at(await self._mounter.mounts(), target):
             owner = await self._devices.owner(found[-1], target, handle)
@@ -159,14 +187,14 @@ class Node(NodeServicer):
                     f"{target} has {found[-1].source} mounted, not this volume."
                 )
             if owner is Owner.VOLUME:
-                kind, _, _ = await self._mounter.look(target)
-                if reads_only and not access.is_block and not found[-1].read_only:
-                    await self._mounter.make_read_only(target)  # an earlier call was cut off
-                    continue
-                if (kind == "device") != access.is_block or (
-                    not access.is_block and found[-1].read_only != reads_only
-                ):
-                    raise failed_precondition(f"{target} has the volume mounted in another way.")
+                asked = await self._mounter.bound_read_only(target)
+                if asked is None:  # published by an older driver, which may have been cut off
+                    asked = reads_only or found[-1].read_only
+                if asked != reads_only:
+                    how = "read-only" if asked else "for writing"
+                    raise already_exists(f"The volume is published at {target} already, {how}.")
+                if reads_only and not found[-1].read_only:
+                    await self._mounter.make_read_only(target)
                 return True
             await self._mounter.unmount(target, lazily=True)
         return False
@@ -361,7 +389,14 @@ def _access_of(request: csi.NodeStageVolumeRequest | csi.NodePublishVolumeReques
         _need(request.staging_target_path, "staging_target_path")
     if not request.HasField("volume_capability"):
         raise invalid("The request has no volume capability.")
-    return parse_access(request.volume_capability)
+    return parse_access(
+        request.volume_capability, request.publish_context.get(CONTEXT_FILE_SYSTEM, "")
+    )
+
+
+def _has_file_system(mount: Mount, request: csi.NodePublishVolumeRequest, access: Access) -> bool:
+    """A request that names no file system takes the one that is there."""
+    return not request.volume_capability.mount.fs_type or mount.file_system == access.file_system
 
 
 def _mode_of(

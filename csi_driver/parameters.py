@@ -6,16 +6,26 @@ Owns: the keys, their meaning and their normal form (docs/csi.md). Keys of Kuber
 
 from __future__ import annotations
 
+import contextlib
+import math
 import re
+import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
+from fractions import Fraction
 
+from csi_driver.capabilities import parse_file_system
 from csi_driver.failures import invalid
+from csi_driver.mkfs_options import split_mkfs_options
 from curve_py.errors import CurveError
 from curve_py.sizes import parse_size
+from curve_py.types import VOLUME_BYTES_MAX
 
 KUBERNETES_PREFIX = "csi.storage.k8s.io/"
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+_QUANTITY = re.compile(r"\s*\+?([0-9]{1,24}\.?[0-9]{0,24}|\.[0-9]{1,24})\s*(\S*)\s*")
+_EXPONENT = re.compile(r"[eE][+-]?[0-9]{1,2}")
+_LARGE_UNITS = {"E": 10**18, "Ei": 2**60}  # Kubernetes has them, `parse_size` does not
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +57,8 @@ class Parameters:
     pool_zones_only: bool = False
     auto_grow: AutoGrow | None = None
     trim_interval_seconds: int = 0
+    file_system: str = ""
+    mkfs_options: tuple[str, ...] = ()
 
     def context(self) -> dict[str, str]:
         """What nodes are told (volume_context); the same for ever."""
@@ -57,6 +69,10 @@ class Parameters:
             context["autoGrowLimit"] = str(self.auto_grow.limit_bytes)
         if self.trim_interval_seconds:
             context["trimInterval"] = f"{self.trim_interval_seconds}s"
+        if self.file_system:
+            context["fsType"] = self.file_system
+        if self.mkfs_options:
+            context["mkfsOptions"] = shlex.join(self.mkfs_options)
         return context
 
     def normal(self) -> dict[str, str]:
@@ -80,6 +96,8 @@ _KEYS = frozenset(
         "autoGrowStep",
         "autoGrowLimit",
         "trimInterval",
+        "fsType",
+        "mkfsOptions",
     )
 )
 
@@ -87,6 +105,10 @@ _KEYS = frozenset(
 def parse_parameters(given: Mapping[str, str]) -> Parameters:
     """Raises CsiError (INVALID_ARGUMENT)."""
     ours = {key: text for key, text in given.items() if not key.startswith(KUBERNETES_PREFIX)}
+    # The external-provisioner takes this key in any letter case, and passes it on as it is.
+    file_systems = {ours.pop(key).lower() for key in list(ours) if key.lower() == "fstype"} - {""}
+    if len(file_systems) > 1:
+        raise invalid("The parameter fsType is given twice, with different values.")
     for key in sorted(ours.keys() - _KEYS):
         raise invalid(f"The parameter '{key}' is not known; there are {', '.join(sorted(_KEYS))}.")
     accessible = ours.get("accessibleFrom", "anywhere")
@@ -99,6 +121,8 @@ def parse_parameters(given: Mapping[str, str]) -> Parameters:
         pool_zones_only=accessible == "pool-zones",
         auto_grow=parse_auto_grow(ours),
         trim_interval_seconds=parse_interval("trimInterval", ours.get("trimInterval", "0s")),
+        file_system=parse_file_system(file_systems.pop()) if file_systems else "",
+        mkfs_options=split_mkfs_options(ours.get("mkfsOptions", "")),
     )
 
 
@@ -111,9 +135,10 @@ def parse_auto_grow(given: Mapping[str, str]) -> AutoGrow | None:
     step = given.get("autoGrowStep", "20%")
     if step.endswith("%"):
         _number("autoGrowStep", step[:-1], 1, 100)
-    elif not _size("autoGrowStep", step):
-        raise invalid("autoGrowStep is more than nothing.")
-    threshold = _number("autoGrowThreshold", given.get("autoGrowThreshold", "80"), 1, 99)
+    else:
+        step = _step(step)
+    percent = given.get("autoGrowThreshold", "80").removesuffix("%")
+    threshold = _number("autoGrowThreshold", percent, 1, 99)
     return AutoGrow(threshold, step, _size("autoGrowLimit", given["autoGrowLimit"]))
 
 
@@ -131,8 +156,30 @@ def _number(key: str, text: str, least: int, most: int) -> int:
     return int(text)
 
 
+def _step(text: str) -> str:
+    """A step as it is kept with the volume, in a form that `parse_size` and older nodes read."""
+    size_bytes = _size("autoGrowStep", text)
+    if not size_bytes:
+        raise invalid("autoGrowStep is more than nothing.")
+    with contextlib.suppress(CurveError):
+        if parse_size(text) == size_bytes:
+            return text
+    return str(size_bytes)
+
+
 def _size(key: str, text: str) -> int:
-    try:
-        return parse_size(text)
-    except CurveError as error:
-        raise invalid(f"{key}: {error.message}") from None
+    """Bytes of a size of Curve or of a Kubernetes quantity; a fraction of a byte is rounded up.
+    Where the two differ, as in "1G", Curve's meaning holds.
+    """
+    found = _QUANTITY.fullmatch(text)
+    with contextlib.suppress(CurveError):
+        if found is not None:
+            number, unit = Fraction(found[1]), found[2]
+            if _EXPONENT.fullmatch(unit):
+                number *= Fraction(f"1{unit}")
+            elif unit == "m" and number * 2**20 > VOLUME_BYTES_MAX:
+                number /= 1000  # too much for MiB: Kubernetes prints 1.2Gi as 1288490188800m
+            else:
+                number *= _LARGE_UNITS.get(unit) or parse_size(f"1 {unit}")
+            return parse_size(str(math.ceil(number)))
+    raise invalid(f"{key} is a size below 16 EiB, like 10Gi, 1.2Gi or 4096, not '{text}'.")

@@ -14,9 +14,11 @@ from __future__ import annotations
 import logging
 
 from csi_driver.capabilities import Access
+from csi_driver.controller import context_of
 from csi_driver.devices import Devices, Owner, number_of
 from csi_driver.failures import CsiError, already_exists, failed_precondition, not_found
 from csi_driver.handle import Handle
+from csi_driver.mkfs_options import checked_mkfs_options, split_mkfs_options
 from csi_driver.mounter.client import Mounter, MountError
 from csi_driver.mounter.mount_table import mounts_at
 from curve_py.client.records import AttachMode
@@ -130,7 +132,9 @@ class Staging:
             raise failed_precondition(f"Volume '{volume.name}' holds {held}, not {wanted}.")
         found = await self._mounter.probe(device.device)
         if volume.content == pb.VOLUME_CONTENT_NEW and not reads_only and not found:
-            await self._mounter.make_file_system(device.device, wanted, volume.uuid)
+            words = split_mkfs_options(context_of(volume).get("mkfsOptions", ""))
+            options = checked_mkfs_options(words, wanted)
+            await self._mounter.make_file_system(device.device, wanted, volume.uuid, options)
             found = wanted
         if found != wanted:
             raise failed_precondition(

@@ -187,6 +187,11 @@ class Mounter:
             seconds=QUICK_SECONDS / 2 - 1,
         )
 
+    async def bound_read_only(self, target: str) -> bool | None:
+        """What `bind` was asked for at `target`; None if there is no note of it."""
+        found: bool | None = await self._call("bound_read_only", target=target)
+        return found
+
     async def unmount(self, target: str, *, lazily: bool = False) -> None:
         await self._call("unmount", _LONG_SECONDS, target=target, lazily=lazily)
 

@@ -17,13 +17,15 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from csi_driver.mounter import ext4, xfs
+from csi_driver.mounter import ext4, mount_options, xfs
 from csi_driver.mounter.mount_table import parse_mount_table
-from csi_driver.mounter.programs import CommandError, run
+from csi_driver.mounter.programs import CommandError, run, summary
 from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _MNT_DETACH, _UMOUNT_NOFOLLOW = 2, 8
+_OPEN_TREE, _OPEN_TREE_CLONE, _AT_FDCWD = 428, 1, -100
+_BOUND_ATTRIBUTE = "trusted.curve.bound"
 _EDGE_BYTES = 1 << 20
 _TRIM_BYTES = 4 << 30
 
@@ -142,14 +144,29 @@ def mount(source: str, target: str, kind: str, options: list[str], seconds: floa
     try:
         run(["mount", "-t", kind, *chosen, source, target], seconds)
     except CommandError as error:
-        given = f" Its options were {','.join(options)}." if options else ""
-        if f"cannot mount {source} read-only" in error.message:  # a journal that is to be replayed
-            given = " Its last user did not unmount it: it has to be mounted for writing once."
-        kind_of_error = "refused" if error.kind == "failed" else error.kind
-        raise CommandError(kind_of_error, error.message + given) from None
+        if error.kind != "failed":
+            raise
+        raise CommandError("refused", _why_not_mounted(source, kind, options, error)) from None
+
+
+def _why_not_mounted(source: str, kind: str, flags: list[str], error: CommandError) -> str:
+    options = mount_options.split_options(flags)
+    said = summary(mount_options.without_values(error.output, options)) or error.message
+    if f"cannot mount {source} read-only" in error.message:  # a journal that is to be replayed
+        return f"{said} Its last user did not unmount it: it has to be mounted for writing once."
+    if refused := mount_options.refused_option(source, kind, options):
+        return (
+            f"{kind} refuses the mount option '{mount_options.name_of(refused)}' on this node. "
+            "Correct mountOptions in the PersistentVolume, and in the StorageClass for new volumes."
+        )
+    names = ", ".join(map(mount_options.name_of, options))
+    return f"{said} Its options were {names}." if options else said
 
 
 def bind(source: str, target: str, read_only: bool, seconds: float) -> None:
+    """Notes `read_only` on the target first, for `bound_read_only`."""
+    with contextlib.suppress(OSError):  # the node's file system may have no extended attributes
+        os.setxattr(target, _BOUND_ATTRIBUTE, b"ro" if read_only else b"rw", follow_symlinks=False)
     run(["mount", "--bind", source, target], seconds)
     if read_only:
         try:
@@ -157,6 +174,28 @@ def bind(source: str, target: str, read_only: bool, seconds: float) -> None:
         except CommandError:
             unmount(target, lazily=False)
             raise
+
+
+def bound_read_only(target: str) -> bool | None:
+    """What `bind` was asked for at `target`; None if there is no note of it.
+
+    The mount table cannot tell. A bind mount is made read-only in a second step, which a killed
+    driver may have missed, and which does not propagate to other mount namespaces.
+    """
+    directory, name = os.path.split(target)
+    # A copy of the directory's mount, without the mounts on it, shows what the target covers.
+    copy = _libc.syscall(
+        _OPEN_TREE, _AT_FDCWD, os.fsencode(directory), _OPEN_TREE_CLONE | os.O_CLOEXEC
+    )
+    if copy < 0:
+        return None
+    try:
+        covered = f"/proc/self/fd/{copy}/{name}"
+        return os.getxattr(covered, _BOUND_ATTRIBUTE, follow_symlinks=False) == b"ro"
+    except OSError:
+        return None
+    finally:
+        os.close(copy)
 
 
 def make_read_only(target: str, seconds: float) -> None:
@@ -364,6 +403,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
         check,
         mount,
         bind,
+        bound_read_only,
         unmount,
         grow,
         grow_unmounted,

@@ -21,10 +21,11 @@ class CommandError(Exception):
     reached the largest size of its layout).
     """
 
-    def __init__(self, kind: str, message: str) -> None:
+    def __init__(self, kind: str, message: str, output: str = "") -> None:
         super().__init__(message)
         self.kind = kind
         self.message = message
+        self.output = output  # all that a failed program has printed; `message` has only its end
 
 
 def run(
@@ -57,8 +58,9 @@ def run(
             process.communicate(timeout=1.0)
         raise CommandError("timeout", f"{arguments[0]} took more than {seconds:g} s.") from None
     if process.returncode not in accepted:
-        said = summary((complaint or output).partition("\nUsage: ")[0])
-        raise CommandError("failed", f"{arguments[0]} failed ({process.returncode}): {said}")
+        said = (complaint or output).partition("\nUsage: ")[0]
+        message = f"{arguments[0]} failed ({process.returncode}): {summary(said)}"
+        raise CommandError("failed", message, said)
     return process.returncode, output
 
 

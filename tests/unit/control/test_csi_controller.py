@@ -128,6 +128,19 @@ async def test_a_volume_that_grows_by_itself_while_it_is_expanded(
     assert await refused(call_beyond) is grpc.StatusCode.OUT_OF_RANGE
 
 
+async def test_only_a_whole_match_is_a_claim_of_the_servers(cluster: Cluster) -> None:
+    controller = Controller(cluster.client, KEY, r"storage/data-\d+")
+
+    def claim(name: str) -> dict[str, str]:
+        return {"csi.storage.k8s.io/pvc/namespace": "storage", "csi.storage.k8s.io/pvc/name": name}
+
+    with pytest.raises(CsiError, match="own servers"):
+        await create(controller, "refused", parameters=claim("data-0"))
+    await create(controller, "similar", parameters=claim("data-0-copy"))
+    await create(controller, "without-a-claim")
+    assert len((await controller.ListVolumes(csi.ListVolumesRequest(), None)).entries) == 2
+
+
 async def test_volumes_of_others_are_not_taken(cluster: Cluster, controller: Controller) -> None:
     await cluster.create("theirs")
     call = controller.CreateVolume(request("theirs"), None)

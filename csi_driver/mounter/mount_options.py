@@ -1,0 +1,87 @@
+"""Finds out which option made a mount fail, and keeps the options' values out of messages.
+
+mount(8) reports a refused option in the same words as a bad superblock. The kernel's mount API
+(fsopen, fsconfig) takes options one at a time, and can open a file system without attaching it
+anywhere, so the options can be tried without a mount that anybody sees. The CSI specification says
+that mount flags may hold secrets: a message names an option, never its value. Calls may block.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import os
+import re
+
+_libc = ctypes.CDLL(None, use_errno=True)
+_FSOPEN, _FSCONFIG = 430, 431  # system call numbers, the same on x86-64 and arm64
+_FSOPEN_CLOEXEC = 1
+_SET_FLAG, _SET_STRING, _CREATE = 0, 1, 6
+_OPTION = re.compile(r'(?:"[^"]*"|[^,])+')  # a comma in quotes belongs to the value
+# mount(8) handles these itself; the file system never sees them.
+_OF_THE_PROGRAM = re.compile(
+    r"(no)?(atime|diratime|relatime|strictatime|dev|exec|suid|auto|users?|iversion|symfollow)|"
+    r"defaults|nofail|_netdev|owner|group|silent|loud|comment|[xX]-.*|(fs|def|root)?context|"
+    r"r?(private|shared|slave|unbindable)"
+)
+
+
+def split_options(flags: list[str]) -> list[str]:
+    """One option each; a flag may hold several."""
+    return [option for flag in flags for option in _OPTION.findall(flag)]
+
+
+def name_of(option: str) -> str:
+    name, equals, _ = option.partition("=")
+    return f"{name}=..." if equals else name
+
+
+def without_values(text: str, options: list[str]) -> str:
+    """`text`, which a program has printed, with every value of `options` replaced."""
+    values = {option.partition("=")[2].strip('"') for option in options} - {""}
+    for value in sorted(values, key=len, reverse=True):
+        text = re.sub(rf"(?<![\w/]){re.escape(value)}(?!\w)", "...", text)
+    return text
+
+
+def refused_option(device: str, kind: str, options: list[str]) -> str | None:
+    """The first option that the file system refuses, by itself or with the others. None if the
+    options are not the cause, or if the kernel cannot tell.
+    """
+    always = [option for option in options if option in ("ro", "rw", "nouuid")]
+    tried = [
+        option
+        for option in options
+        if option not in always and not _OF_THE_PROGRAM.fullmatch(option.partition("=")[0])
+    ]
+    for option in tried:
+        if _try(kind, [option], None) == errno.EINVAL:
+            return option
+    if not tried or _try(kind, always, device) or not _try(kind, [*always, *tried], device):
+        return None
+    # Some options are valid only with a later one, so the longest list that works is looked for.
+    while len(tried) > 1 and _try(kind, [*always, *tried[:-1]], device):
+        tried.pop()
+    return tried[-1]
+
+
+def _try(kind: str, options: list[str], device: str | None) -> int:
+    """The errno of giving the options to the kernel, 0 for success. With a device, the file system
+    is also opened and closed again.
+    """
+    context = _libc.syscall(_FSOPEN, kind.encode(), _FSOPEN_CLOEXEC)
+    if context < 0:
+        return ctypes.get_errno()
+    steps: list[tuple[int, bytes | None, bytes | None]] = []
+    for option in options:
+        name, equals, value = os.fsencode(option).partition(b"=")
+        steps.append((_SET_STRING, name, value.strip(b'"')) if equals else (_SET_FLAG, name, None))
+    if device is not None:
+        steps += [(_SET_STRING, b"source", os.fsencode(device)), (_CREATE, None, None)]
+    try:
+        for step in steps:
+            if _libc.syscall(_FSCONFIG, context, *step, 0) < 0:
+                return ctypes.get_errno()
+        return 0
+    finally:
+        os.close(context)
