@@ -320,6 +320,11 @@ class Devices:
         if held:
             self._start(self._take_strays_later(set(held)))
 
+    async def taken_up(self) -> None:
+        """Returns when each device of an earlier agent is served, lost or gone."""
+        if tasks := [each.taking_up for each in self.served() if each.taking_up is not None]:
+            await asyncio.wait(tasks)
+
     async def _look_after(self) -> None:
         """Finds devices that somebody else has ended: `losetup -d`, an aborted connection."""
         while True:

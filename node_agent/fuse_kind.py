@@ -42,7 +42,7 @@ class FuseKind(Kind):
         uuid, read_only = record.volume_uuid, record.read_only
         export = self._node.fuse_start(volume, uuid, read_only)
         try:
-            self._holder.put(uuid, self._node.fuse_fd(export))
+            self._holder.put(uuid, self._node.fuse_fd(export), record.attached_at_ms)
             made = replace(record, number=self._node.fuse_attach(export, uuid, read_only))
             keep(made)
         except BaseException:

@@ -1,27 +1,69 @@
-"""How descriptors outlive the agent's worker: what holder and worker say to each other.
+"""How descriptors outlive the agent's processes: what worker, holder and keepers say to each other.
 
-A pair of SOCK_SEQPACKET sockets; a message is one JSON object, with at most one descriptor. Worker
-to holder: put (key, with a descriptor: keep it), drop (key), get (send me all there are), serving
-(it has started well). Holder to worker, after get: held (key, with a descriptor) for each, then
-end. What was sent is the kernel's to deliver: a worker that is killed right after a put has put it.
-Only the standard library: the holder stays small. Blocking.
+The sockets are SOCK_SEQPACKET; a message is one JSON object, with at most one descriptor. What was
+sent is the kernel's to deliver: a worker that is killed right after a put has put it. Programs of
+different versions talk to each other, so unknown messages and fields are ignored.
+
+    worker to holder    claim (a Claim), put (key, descriptor), drop (key), get, serving
+    holder to worker    granted (the directory's lock) or refused, after claim; all, after get
+    holder to follower  all; each put and drop; released (it may exit); granted (it is in charge)
+    follower to holder  wish (a Wish), whenever that changes
+    keeper to holder    all, when a holder that starts connects to the keeper's own socket
+
+"All" is held (key, descriptor) for each device, then end. Only the standard library. Blocking.
 """
 
 from __future__ import annotations
 
 import array
 import contextlib
+import fcntl
 import json
 import os
 import socket
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 if TYPE_CHECKING:
     import asyncio
 
 ENV_DESCRIPTOR = "CURVE_AGENT_HOLDER"
-_MESSAGE_BYTES_MAX = 4096
+ENV_CLAIMS = "CURVE_AGENT_HOLDER_CLAIMS"  # set by a holder that answers claims; 0.2.0 does not
+WORKER_MODULE = "node_agent.worker"
+LOCK_FILE = "lock"
+CANNOT_RESEND = (
+    "Linux before 6.9 cannot move FUSE devices to another agent. Drain the node: this agent takes "
+    "over when the running one has no such device left."
+)
+_MESSAGE_BYTES_MAX = 32768  # a claim has a path in it
+
+# What a follower wants: only to keep copies, to serve once the holder stops, to serve now, to exit.
+Wish = Literal["keep", "serve", "take over", "leave"]
+
+
+class Claim(NamedTuple):
+    """A worker that is ready to serve asks for its directory. The holder reads no settings."""
+
+    directory: str
+    instance: str  # the setting take_over_as
+    stop_seconds: float
+    resends: bool  # the kernel sends a new worker the FUSE requests that the last one left open
+
+    @classmethod
+    def from_message(cls, message: dict[str, Any]) -> Claim:
+        return cls(*(message[field] for field in cls._fields))
+
+
+def try_lock(directory: Path) -> int:
+    """A descriptor that holds the directory's lock; -1 when it is taken. Raises OSError."""
+    descriptor = os.open(directory / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        os.close(descriptor)
+        return -1
+    return descriptor
 
 
 def send(connection: socket.socket, message: dict[str, Any], descriptor: int = -1) -> None:
@@ -37,7 +79,11 @@ def send(connection: socket.socket, message: dict[str, Any], descriptor: int = -
 def receive(connection: socket.socket) -> tuple[dict[str, Any], int] | None:
     """A message and its descriptor (-1: none); None at the end. Raises OSError."""
     room = socket.CMSG_SPACE(array.array("i").itemsize)
-    data, rights, _, _ = connection.recvmsg(_MESSAGE_BYTES_MAX, room, socket.MSG_CMSG_CLOEXEC)
+    try:
+        data, rights, _, _ = connection.recvmsg(_MESSAGE_BYTES_MAX, room, socket.MSG_CMSG_CLOEXEC)
+    except ConnectionResetError:
+        # The peer exited with messages unread. The kernel says so once, ahead of the peer's own.
+        return receive(connection)
     descriptor = -1
     for level, kind, content in rights:
         if (level, kind) == (socket.SOL_SOCKET, socket.SCM_RIGHTS):
@@ -65,6 +111,16 @@ class Holder:
     def is_there(self) -> bool:
         return self._connection is not None and not self._is_lost
 
+    def claim(self, claim: Claim) -> int:
+        """The directory's lock; -1 when another agent has it. Waits while the holder stands by.
+        Raises OSError.
+        """
+        if self._connection is None or not os.environ.pop(ENV_CLAIMS, ""):
+            return try_lock(Path(claim.directory))
+        send(self._connection, {"is": "claim", **claim._asdict()})
+        answer = receive(self._connection)
+        return answer[1] if answer else -1
+
     def held(self) -> dict[str, int]:
         """What earlier workers have put, by key; the descriptors are the caller's."""
         found: dict[str, int] = {}
@@ -78,8 +134,8 @@ class Holder:
             found[message["key"]] = descriptor
         return found
 
-    def put(self, key: str, descriptor: int) -> None:
-        self._say({"is": "put", "key": key}, descriptor)
+    def put(self, key: str, descriptor: int, attached_at_ms: int) -> None:
+        self._say({"is": "put", "key": key, "attached_at_ms": attached_at_ms}, descriptor)
 
     def drop(self, key: str) -> None:
         self._say({"is": "drop", "key": key})

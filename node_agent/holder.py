@@ -1,29 +1,69 @@
 """`curve-agent --config F`: keeps the devices' descriptors, and their worker running.
 
 Owns: the worker process, and a duplicate of each descriptor without which a device would die with
-the worker. A worker that ends unasked is started again at once and takes up the devices; SIGHUP
-replaces it, which is how a new version is put in place. SIGTERM and SIGINT end it, and then this
-process. Nothing but the standard library is loaded here, so that there is little to go wrong and
-nothing to upgrade. Thread: one; it waits in poll.
+the worker. A worker that exits unasked is started again at once and takes up the devices; SIGHUP
+replaces it, which is how a new version is put in place. SIGTERM and SIGINT stop it, and then this
+process. Invariants: a worker serves only while its holder has the directory's lock, and has exited
+before the lock is handed over (succession.py); a holder leaves devices behind only with a process
+that has all their descriptors. Nothing but the standard library is loaded here, so that there is
+little to go wrong. Thread: one; it waits in poll.
 """
 
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
-import select
+import resource
 import signal
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import Sequence
 
 from curve_py.service import memory
-from node_agent import handover
+from curve_py.service.structured_log import set_up_logging
+from node_agent import handover, keeper, sockets
+from node_agent.descriptors import Descriptors, recorded_devices
+from node_agent.followers import Followers
+from node_agent.handover import WORKER_MODULE
+from node_agent.signals import Signals
+from node_agent.succession import Succession
 
-WORKER_MODULE = "node_agent.worker"
 _PAUSE_SECONDS = 0.2
 _PAUSE_SECONDS_MAX = 5.0
+_log = logging.getLogger(__name__)
+
+
+class _Worker:
+    """One worker process, and how far it has got."""
+
+    def __init__(self, arguments: Sequence[str]) -> None:
+        self.connection, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        inherited = {handover.ENV_DESCRIPTOR: str(theirs.fileno()), handover.ENV_CLAIMS: "1"}
+        with theirs:
+            self.process = subprocess.Popen(
+                [sys.executable, "-m", WORKER_MODULE, *arguments],
+                env=os.environ | inherited,
+                pass_fds=[theirs.fileno()],
+            )
+        self.pidfd = os.pidfd_open(self.process.pid)
+        self.is_connected = True
+        self.has_claimed = self.is_waiting = self.has_served = False
+
+    def watched(self) -> list[int]:
+        return [self.pidfd, self.connection.fileno()] if self.is_connected else [self.pidfd]
+
+    def answer_claim(self, lock: int) -> None:
+        """Without a lock (-1) the claim is refused."""
+        self.is_waiting = False
+        with contextlib.suppress(OSError):
+            handover.send(self.connection, {"is": "granted" if lock >= 0 else "refused"}, lock)
+
+    def close(self) -> None:
+        self.connection.close()
+        os.close(self.pidfd)
 
 
 class Supervisor:
@@ -31,111 +71,209 @@ class Supervisor:
 
     def __init__(self, arguments: Sequence[str]) -> None:
         self._arguments = list(arguments)
-        self._held: dict[str, int] = {}
-        self._stopping = False
-        self._served = self._ever_served = False  # the last worker; some worker
-        self._failures = 0
-        self._signals_in, self._signals_out = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+        self._held = Descriptors()
+        self._signals = Signals()
+        self._worker: _Worker | None = None
+        self._succession: Succession | None = None  # from a worker's first claim on
+        self._ever_served = False
+        self._failures = 0  # workers in a row that exited before they served
+        self._start_at = 0.0  # of the next worker
+        self._stop_asked_at: float | None = None
+        self._is_draining = False  # the worker has been told to take the devices away
+        self._is_done = False
+        self._code = 0
 
     def run(self) -> int:
         """Until stopped; the exit code."""
-        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-            signal.signal(number, lambda *_: None)
-        signal.set_wakeup_fd(self._signals_out)
-        while True:
-            self._served = False
-            code = self._run_worker()
-            if self._stopping:
-                return max(code, 0)
-            if not self._ever_served and not self._held:
-                return code if code > 0 else 1  # it has said why
-            # At once, since I/O waits, unless the last one did not even get as far as that.
-            self._failures = 0 if self._served else self._failures + 1
-            if self._failures:
-                self._wait(min(_PAUSE_SECONDS * self._failures, _PAUSE_SECONDS_MAX))
-            if self._stopping:
-                return 0
+        while not self._is_done:
+            is_needed = not self._is_stopping or self._followers is not None
+            if self._worker is None and is_needed and time.monotonic() >= self._start_at:
+                self._worker = _Worker(self._arguments)
+            self._wait()
+            self._take_signals()
+            self._look_after_worker()
+            if not self._is_done:
+                self._decide()
+        self._kill_worker()
+        if self._succession is not None:
+            self._succession.close()
+        return self._code
 
-    def _run_worker(self) -> int:
-        ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        with ours:
-            worker = subprocess.Popen(
-                [sys.executable, "-m", WORKER_MODULE, *self._arguments],
-                env={**os.environ, handover.ENV_DESCRIPTOR: str(theirs.fileno())},
-                pass_fds=[theirs.fileno()],
-            )
-            theirs.close()
-            ended = os.pidfd_open(worker.pid)
-            poll = select.poll()
-            for descriptor in (ours.fileno(), ended, self._signals_in):
-                poll.register(descriptor, select.POLLIN)
-            try:
-                while True:
-                    ready = {descriptor for descriptor, _ in poll.poll()}
-                    if self._signals_in in ready:
-                        self._take_signals(worker)
-                    # What a worker has said counts, also when it has ended.
-                    if ours.fileno() in ready and not self._listen(ours):
-                        poll.unregister(ours.fileno())
-                    elif ended in ready and ours.fileno() not in ready:
-                        return worker.wait()
-            finally:
-                os.close(ended)
+    @property
+    def _is_stopping(self) -> bool:
+        return self._stop_asked_at is not None
 
-    def _take_signals(self, worker: subprocess.Popen[bytes]) -> None:
-        for number in os.read(self._signals_in, 64):
+    @property
+    def _followers(self) -> Followers | None:
+        """None unless this holder is in charge."""
+        return self._succession.followers if self._succession else None
+
+    def _wait(self) -> None:
+        watched = [self._signals.fileno()]
+        for each in (self._worker, self._succession):
+            watched += each.watched() if each else []
+        stands_by = self._succession is not None and self._followers is None
+        has_timer = stands_by or self._worker is None or self._is_stopping
+        sockets.wait_readable(watched, keeper.RETRY_SECONDS if has_timer else None)
+
+    def _take_signals(self) -> None:
+        for number in self._signals.take():
             if number == signal.SIGHUP:
-                worker.kill()  # the way of replacement is always the same
-            elif number in (signal.SIGTERM, signal.SIGINT):
-                if self._stopping:
-                    worker.kill()
-                self._stopping = True
-                worker.terminate()
+                self._start_at = 0
+                if self._worker is not None:
+                    self._worker.process.kill()  # the way of replacement is always the same
+            elif self._is_stopping:
+                self._is_done = True
+            else:
+                self._stop_asked_at = time.monotonic()
 
-    def _listen(self, ours: socket.socket) -> bool:
-        """One message; False at the end."""
-        try:
-            received = handover.receive(ours)
-        except OSError:
-            return False
-        if received is None:
-            return False
-        message, descriptor = received
-        match message["is"]:
-            case "put":
-                self._drop(message["key"])
-                self._held[message["key"]] = descriptor
-            case "drop":
-                self._drop(message["key"])
-            case "serving":
-                self._served = self._ever_served = True
-            case "get":
-                with contextlib.suppress(OSError):
-                    for key, held in self._held.items():
-                        handover.send(ours, {"is": "held", "key": key}, held)
-                    handover.send(ours, {"is": "end"})
-        return True
+    # --- The worker -----------------------------------------------------------------------------
 
-    def _drop(self, key: str) -> None:
-        descriptor = self._held.pop(key, -1)
-        if descriptor >= 0:
-            os.close(descriptor)
+    def _look_after_worker(self) -> None:
+        worker = self._worker
+        if worker is None:
+            return
+        code = worker.process.poll()
+        self._listen(worker)  # What a worker has said counts, also when it has exited.
+        if code is None:
+            return
+        worker.close()
+        self._worker = None
+        if self._is_draining:
+            self._is_done, self._code = True, max(code, 0)
+        elif not self._ever_served and not (self._held and self._followers):
+            self._is_done, self._code = True, code if code > 0 else 1  # it has said why
+        # At once, since I/O waits, unless the last one did not even get as far as that.
+        self._failures = 0 if worker.has_served else self._failures + 1
+        pause = min(_PAUSE_SECONDS * self._failures, _PAUSE_SECONDS_MAX)
+        self._start_at = time.monotonic() + pause
+        succession = self._succession
+        if succession and self._followers and not (worker.has_claimed or succession.claim.instance):
+            # The installation may be back at version 0.2.0, whose worker takes the lock itself.
+            succession.close()
+            self._succession = None
 
-    def _wait(self, seconds: float) -> None:
-        """Signals end it."""
-        if select.select([self._signals_in], [], [], seconds)[0]:
-            numbers = os.read(self._signals_in, 64)
-            self._stopping = signal.SIGTERM in numbers or signal.SIGINT in numbers
+    def _listen(self, worker: _Worker) -> None:
+        while worker.is_connected and sockets.wait_readable([worker.connection.fileno()], 0):
+            received = handover.receive(worker.connection)
+            if received is None:
+                worker.is_connected = False
+                return
+            message, descriptor = received
+            match message["is"]:
+                case "put" | "drop":
+                    self._held.apply(message, descriptor)
+                    if self._followers is not None:
+                        self._followers.forward(message, descriptor)
+                case "claim":
+                    self._take_claim(worker, handover.Claim.from_message(message))
+                case "serving":
+                    worker.has_served = self._ever_served = True
+                case "get":
+                    with contextlib.suppress(OSError):
+                        self._held.send_all(worker.connection)
+
+    def _take_claim(self, worker: _Worker, claim: handover.Claim) -> None:
+        worker.has_claimed = worker.is_waiting = True
+        if self._succession is not None and self._succession.claim.directory == claim.directory:
+            self._succession.claim = claim
+            return
+        if self._succession is not None:
+            self._succession.close()
+        self._succession = Succession(claim, self._held)
+        if claim.instance or self._ever_served:
+            return
+        with contextlib.suppress(OSError):  # The next step tries again, and logs the error.
+            if not self._succession.take_if_free():
+                self._succession = None
+                worker.answer_claim(-1)
+
+    def _kill_worker(self) -> None:
+        """Leaves the devices as they are, and forwards the worker's last messages."""
+        worker, self._worker = self._worker, None
+        if worker is not None:
+            worker.process.kill()
+            worker.process.wait()
+            self._listen(worker)
+            worker.close()
+
+    def _drain(self) -> None:
+        """Has the worker take the devices away and exit."""
+        if self._worker is None:
+            self._is_done = True
+        elif not self._is_draining:
+            self._worker.process.terminate()
+        self._is_draining = True
+
+    # --- Other agents and keepers ---------------------------------------------------------------
+
+    def _decide(self) -> None:
+        succession, worker = self._succession, self._worker
+        if succession is None:
+            if self._is_stopping:
+                self._drain()
+            return
+        succession.step(worker is not None and worker.is_waiting, self._is_stopping)
+        if succession.followers is not None:
+            self._lead(succession, succession.followers)
+        elif self._is_stopping:
+            self._is_done = succession.may_leave or self._is_overdue(succession)
+
+    def _lead(self, succession: Succession, followers: Followers) -> None:
+        is_broken = self._failures > 0 and not self._ever_served
+        successors = followers.wishing("take over")
+        if self._is_stopping or is_broken:
+            successors += followers.wishing("serve")
+        if successors and succession.can_hand_over:
+            self._kill_worker()
+            succession.hand_over(successors[0])
+            self._is_draining = False
+            if is_broken and not self._is_stopping:
+                self._stop_asked_at, self._code = time.monotonic(), 1
+            return
+        if self._worker is not None and self._worker.is_waiting:
+            self._worker.answer_claim(succession.lock)
+        if self._ever_served or not self._held:
+            followers.release()
+        if self._is_stopping:
+            self._stop_in_charge(succession, followers)
+
+    def _stop_in_charge(self, succession: Succession, followers: Followers) -> None:
+        """An agent that expects a successor serves until that comes. If none comes in time, it
+        leaves the devices with a keeper. Every other agent takes its devices away.
+        """
+        has_devices = bool(self._held)
+        with contextlib.suppress(OSError):
+            has_devices = has_devices or bool(recorded_devices(succession.directory))
+        if not (succession.claim.instance and succession.can_hand_over and has_devices):
+            self._drain()
+        elif not self._is_overdue(succession):
+            return
+        elif followers.wishing("keep"):
+            _log.warning("no agent has taken over: I/O waits for one, and a keeper has the devices")
+            self._is_done = True
+        else:
+            self._drain()
+
+    def _is_overdue(self, succession: Succession) -> bool:
+        assert self._stop_asked_at is not None
+        return time.monotonic() >= self._stop_asked_at + succession.claim.stop_seconds
 
 
 def main() -> int:
     """The console script; returns the exit code."""
-    if {"-h", "--help"} & set(sys.argv[1:]):
-        os.execv(sys.executable, [sys.executable, "-m", WORKER_MODULE, *sys.argv[1:]])
+    arguments = sys.argv[1:]
+    is_keeper = any(word.partition("=")[0] == "--keep" for word in arguments)
+    if {"-h", "--help"} & set(arguments) and not is_keeper:
+        os.execv(sys.executable, [sys.executable, "-m", WORKER_MODULE, *arguments])
     # Inherited by a worker, but for the locking: the kernel may wait for it to write while it is
     # still starting. It says itself what is missing.
     memory.prepare()
-    return Supervisor(sys.argv[1:]).run()
+    with contextlib.suppress(ValueError, OSError):  # one descriptor for each device
+        limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+    set_up_logging("keeper" if is_keeper else "agent", "INFO")
+    return keeper.keep(arguments) if is_keeper else Supervisor(arguments).run()
 
 
 if __name__ == "__main__":

@@ -35,6 +35,15 @@ class AgentSettings(ServiceSettings):
     stop_seconds: float = Field(
         60, ge=0, description="how long an agent that is to end waits for devices that are open"
     )
+    take_over_as: str = Field(
+        "",
+        pattern=r"^[A-Za-z0-9_.-]{0,128}$",
+        description="a name for this instance, such as its Pod's UID: it takes the devices over "
+        "from a running agent, and when it is stopped it waits for a successor",
+    )
+    ready_file: Path | None = Field(
+        None, description="file to create when the agent serves all devices, for a readiness probe"
+    )
 
     @model_validator(mode="after")
     def _check(self) -> AgentSettings:

@@ -9,18 +9,19 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import fcntl
 import logging
 import os
 import sys
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import NoReturn
 
 import grpc
 from prometheus_client import CollectorRegistry
 
 from curve_py.client import AsyncCluster
+from curve_py.client.doctor import choose
 from curve_py.config import load_settings
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto.agent_pb2_grpc import add_NodeAgentServicer_to_server
@@ -31,7 +32,7 @@ from curve_py.service.server import GRACE_SECONDS, listen_unix, make_server
 from curve_py.service.structured_log import set_up_logging
 from node_agent import metrics
 from node_agent.devices import Devices
-from node_agent.handover import Holder
+from node_agent.handover import Claim, Holder
 from node_agent.identity import Identity, load_identity
 from node_agent.records import Records
 from node_agent.servicer import AgentServicer
@@ -49,29 +50,50 @@ def main(arguments: Sequence[str] | None = None) -> int:
         secret = load_secret(settings.secret_file)
         set_up_logging("agent", settings.log_level)
         settings.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        _lock(settings.directory / "lock")
+        for sentence in memory.prepare():
+            _log.warning("short of memory the devices may stand still", extra={"why": sentence})
+        holder = Holder.inherited()
+        _claim_directory(settings, holder)
         identity = load_identity(settings.directory, settings.node_id)
     except CurveError as error:
         return fail(PROGRAM, error)
     except OSError as error:
         return fail(PROGRAM, CurveError(f"{error.strerror or error}: {error.filename or ''}."))
-    for sentence in memory.prepare():
-        _log.warning("short of memory the devices may stand still", extra={"why": sentence})
-    holder = Holder.inherited()
     return run_service(PROGRAM, lambda stop: serve(settings, secret, identity, holder, stop))
 
 
-def _lock(path: Path) -> None:
-    """For as long as this process lives. Raises ConflictError."""
-    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
+def _claim_directory(settings: AgentSettings, holder: Holder) -> None:
+    """Keeps the lock for as long as this process lives. A running agent is disturbed only now,
+    when this one has loaded its code and its settings. Raises ConflictError.
+    """
+    resends = choose("fuse").replaceable
+    directory = str(settings.directory.absolute())
+    lock = holder.claim(Claim(directory, settings.take_over_as, settings.stop_seconds, resends))
+    if lock < 0:
         raise ConflictError(
-            f"Another agent works in {path.parent}.", "There is one agent on a node."
-        ) from None
-    os.ftruncate(descriptor, 0)
-    os.write(descriptor, f"{os.getpid()}\n".encode())  # for those who find no holder
+            f"Another agent works in {settings.directory}.", "There is one agent on a node."
+        )
+    os.ftruncate(lock, 0)
+    os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)  # for those who find no holder
+
+
+def _leave_devices(error: Exception) -> NoReturn:
+    """Exits as if killed. An orderly end would fail the I/O that the next worker can serve."""
+    if isinstance(error, CurveError):
+        fail(PROGRAM, error)
+    elif isinstance(error, OSError):
+        fail(PROGRAM, CurveError(f"{error.strerror or error}: {error.filename or ''}."))
+    else:
+        _log.critical("the agent cannot start", exc_info=error)
+    os._exit(1)
+
+
+async def _report_ready(devices: Devices, path: Path) -> None:
+    await devices.taken_up()
+    try:
+        await asyncio.to_thread(path.touch)
+    except OSError as error:
+        _log.error("ready_file cannot be created", extra={"path": path, "error": error.strerror})
 
 
 def _say_unattended() -> None:
@@ -85,7 +107,7 @@ async def serve(
     # A device that waits, for a cluster without a quorum, must not hold up the others.
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(_THREADS_MAX))
     registry = CollectorRegistry()
-    http = None
+    http = ready = None
     server = make_server(None, registry)
     cluster = AsyncCluster(settings.metaservers, secret)
     records = Records(settings.directory)
@@ -116,9 +138,17 @@ async def serve(
                 "replaceable": holder.is_there,
             },
         )
+        if settings.ready_file is not None:
+            ready = asyncio.create_task(_report_ready(devices, settings.ready_file))
         await stop.wait()
         await devices.drain(settings.stop_seconds)  # who unmounts may ask for them meanwhile
+    except Exception as error:
+        if holder.is_there and not stop.is_set():
+            _leave_devices(error)
+        raise
     finally:
+        if ready is not None:
+            ready.cancel()
         with contextlib.suppress(grpc.RpcError):
             await server.stop(GRACE_SECONDS)
         await devices.close()

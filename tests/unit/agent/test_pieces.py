@@ -93,11 +93,11 @@ def test_descriptors_go_to_the_holder_and_back() -> None:
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     read, write = os.pipe()
     worker = handover.Holder(theirs)
-    worker.put("a", write)
+    worker.put("a", write, 7)
     os.close(write)  # the worker is killed
     message = handover.receive(ours)
     assert message is not None
-    assert message[0] == {"is": "put", "key": "a"}
+    assert message[0] == {"is": "put", "key": "a", "attached_at_ms": 7}
     handover.send(ours, {"is": "held", "key": "a"}, message[1])
     handover.send(ours, {"is": "end"})
     kept = worker.held()
@@ -105,7 +105,7 @@ def test_descriptors_go_to_the_holder_and_back() -> None:
     os.write(kept["a"], b"x")
     assert os.read(read, 1) == b"x"
     ours.close()
-    worker.put("b", read)  # nobody is there: no error
+    worker.put("b", read, 7)  # nobody is there: no error
     assert not worker.is_there
     for descriptor in (read, kept["a"], message[1]):
         os.close(descriptor)
@@ -120,7 +120,7 @@ with open(sys.argv[1], "a") as log:
     print(os.getpid(), *(os.fstat(fd).st_ino for fd in held.values()), file=log)
 if not held:
     descriptor = os.open(sys.argv[1], os.O_RDONLY)
-    holder.put("key", descriptor)
+    holder.put("key", descriptor, 7)
 holder.serving()
 while True:
     time.sleep(1)
@@ -168,7 +168,8 @@ def test_a_worker_that_is_killed_has_a_successor_with_its_descriptors(tmp_path: 
 
 def test_a_worker_that_never_served_ends_the_agent(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(holder, "WORKER_MODULE", "node_agent.no_such_module")
-    before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
+    caught = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+    before = {number: signal.getsignal(number) for number in caught}
     try:
         assert holder.Supervisor([]).run() == 1
     finally:
@@ -184,6 +185,8 @@ def test_the_holder_prepares_its_memory_before_a_worker_starts(
     done: list[str] = []
     monkeypatch.setattr(sys, "argv", ["curve-agent"])
     monkeypatch.setattr(memory, "prepare", lambda: done.append("memory"))
+    monkeypatch.setattr(holder, "set_up_logging", lambda *_: None)
+    monkeypatch.setattr(holder, "Signals", lambda: None)
     monkeypatch.setattr(holder.Supervisor, "run", lambda _: done.append("worker") or 0)
     assert holder.main() == 0
     assert done == ["memory", "worker"]

@@ -1,17 +1,18 @@
 {{- $name := include "curve.name" . -}}
 {{- if .Values.csi.agentInPod }}
 # The agent keeps volumes open and serves devices; it is apart from the driver, so that a driver's
-# update touches no I/O. Its own update waits until the node is drained and its pod deleted. It is
-# on nodes of all zones and of none: Kubernetes deletes it where a label that it asks for changes.
+# update touches no I/O. A new Pod starts beside the old one and takes its devices over
+# (docs/agent.md). It is on nodes of all zones and of none: Kubernetes deletes it where a label that
+# it asks for changes.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: {{ $name }}-agent
   labels: {{- include "curve.labels" . | nindent 4 }}
-  annotations:   # or `agentInPod: false` would end the devices of all nodes at once
-    helm.sh/resource-policy: keep
 spec:
-  updateStrategy: { type: OnDelete }
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   selector:
     matchLabels:
       app.kubernetes.io/instance: {{ .Release.Name }}
@@ -26,7 +27,10 @@ spec:
     spec:
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
-      terminationGracePeriodSeconds: 120   # it waits for volumes that are being unmounted
+      {{- include "curve.imagePullSecrets" $ | nindent 6 }}
+      # A minute for a successor, a minute for volumes that are being unmounted, then the last sync.
+      terminationGracePeriodSeconds: 180
+      hostPID: true   # to take the devices from an agent of 0.2.0, which cannot hand them over
       hostNetwork: true   # I/O must not depend on other pods
       dnsPolicy: ClusterFirstWithHostNet
       {{- with .Values.csi.nodeSelector }}
@@ -45,10 +49,23 @@ spec:
             - |
               umask 077
               cat /etc/curve/secret/secret > /run/curve/secret
-              exec curve-agent --config /etc/curve/config/agent.toml --node-id "$NODE_NAME" {{- with .Values.csi.agentMetricsPort }} --http-listen 0.0.0.0:{{ int . }} {{- end }}
+              rm -f /run/curve/ready
+              {{- with .Values.csi.agentMetricsPort }}
+              case "$HOST_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
+              {{- end }}
+              exec curve-agent --config /etc/curve/config/agent.toml --node-id "$NODE_NAME" \
+                --take-over-as "$POD_UID" --ready-file /run/curve/ready {{- with .Values.csi.agentMetricsPort }} --http-listen "$any:{{ int . }}" {{- end }}
           env:
             - name: NODE_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            - name: POD_UID
+              valueFrom: { fieldRef: { fieldPath: metadata.uid } }
+            - name: HOST_IP
+              valueFrom: { fieldRef: { fieldPath: status.hostIP } }
+          readinessProbe:   # not by a port, which the old and the new Pod of a node would share
+            exec: { command: [test, -e, /run/curve/ready] }
+            periodSeconds: 5
+            timeoutSeconds: 5
           securityContext:
             privileged: true   # /dev/fuse, loop devices, mount
             runAsUser: 0
@@ -90,6 +107,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
+      {{- include "curve.imagePullSecrets" $ | nindent 6 }}
+      terminationGracePeriodSeconds: 90   # the keeper waits a minute if no agent runs
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       {{- with merge (dict) (default dict .nodeSelector) $.Values.csi.nodeSelector }}
@@ -150,6 +169,17 @@ spec:
           resources: {{- toYaml $.Values.csi.sidecarResources | nindent 12 }}
           volumeMounts:
             - { name: socket, mountPath: /csi }
+        # Holds the descriptors of the agent's devices, so that they outlive the agent's Pod.
+        - name: keeper
+          image: {{ include "curve.image" $ }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          command: [curve-agent, --keep, {{ $.Values.csi.agentDir | quote }}]
+          securityContext:
+            privileged: true   # SELinux lets no other container connect to the agent's socket
+            runAsUser: 0
+          resources: {{- toYaml $.Values.csi.sidecarResources | nindent 12 }}
+          volumeMounts:
+            - { name: agent, mountPath: {{ $.Values.csi.agentDir }} }
       volumes:
         - { name: dev, hostPath: { path: /dev } }
         - name: socket

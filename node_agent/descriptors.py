@@ -1,0 +1,89 @@
+"""The descriptors of /dev/fuse that one process holds, by the UUID of their volumes.
+
+A FUSE device lives as long as any process holds its descriptor, so a copy must be closed as soon
+as the agent has given the device up. Each copy carries `attached_at_ms` of its device's record.
+That tells it from the descriptor of an earlier device of the same volume, also in a process that
+has missed messages. Only the standard library. May block (disk).
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from node_agent import handover
+
+UNKNOWN = 0  # in place of attached_at_ms: the sender or the record did not say
+
+
+class Copy(NamedTuple):
+    descriptor: int
+    attached_at_ms: int
+
+
+class Descriptors:
+    """Owns every descriptor that it is given."""
+
+    def __init__(self) -> None:
+        self._copies: dict[str, Copy] = {}
+
+    def __bool__(self) -> bool:
+        return bool(self._copies)
+
+    def uuids(self) -> set[str]:
+        return set(self._copies)
+
+    def put(self, uuid: str, copy: Copy) -> None:
+        self.drop(uuid)
+        self._copies[uuid] = copy
+
+    def drop(self, uuid: str) -> None:
+        if copy := self._copies.pop(uuid, None):
+            os.close(copy.descriptor)
+
+    def apply(self, message: dict[str, Any], descriptor: int) -> None:
+        """Follows a message `put`, `held` or `drop`."""
+        if message["is"] == "drop":
+            self.drop(message["key"])
+        elif descriptor >= 0:
+            self.put(message["key"], Copy(descriptor, message.get("attached_at_ms", UNKNOWN)))
+
+    def send_all(self, connection: socket.socket) -> None:
+        """Sends `held` for each descriptor, then `end`. Raises OSError."""
+        for uuid, copy in self._copies.items():
+            message = {"is": "held", "key": uuid, "attached_at_ms": copy.attached_at_ms}
+            handover.send(connection, message, copy.descriptor)
+        handover.send(connection, {"is": "end"})
+
+    def drop_stale(self, directory: Path) -> None:
+        """Closes the descriptors of devices that have no record any more."""
+        if not self._copies:
+            return
+        try:
+            recorded = recorded_devices(directory)
+        except OSError:
+            return  # Closing cannot be undone, so it needs proof.
+        for uuid, copy in list(self._copies.items()):
+            times = {recorded.get(uuid), copy.attached_at_ms} - {UNKNOWN}
+            if uuid not in recorded or len(times) > 1:
+                self.drop(uuid)
+
+
+def recorded_devices(directory: Path) -> dict[str, int]:
+    """`attached_at_ms` of each record (records.py) of an agent, by UUID. Raises OSError."""
+    found = {}
+    try:
+        paths = [path for path in (directory / "records").iterdir() if path.suffix == ".json"]
+    except FileNotFoundError:
+        return {}
+    for path in paths:
+        try:
+            found[path.stem] = int(json.loads(path.read_text())["attached_at_ms"])
+        except FileNotFoundError:
+            continue
+        except (OSError, ValueError, TypeError, KeyError):
+            found[path.stem] = UNKNOWN
+    return found
