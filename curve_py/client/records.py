@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from curve_py.client.placement_warning import placement_warning
 from curve_py.errors import InvalidError
 from curve_py.proto import common_pb2 as common
 from curve_py.proto import meta_pb2 as pb
@@ -264,6 +265,12 @@ class PoolInfo:
     volume_count: int
     store_ids: tuple[str, ...]
     created_at_ms: int
+    failure_domain: str = ""  # zone, server, chunkserver; "": the metaserver is too old to tell
+    copysets_sharing_server: int = 0  # copysets with two replicas on one server
+    copysets_sharing_zone: int = 0  # with two in one zone, in a pool that was promised zones
+    shared_servers: tuple[str, ...] = ()
+    shared_zones: tuple[str, ...] = ()
+    placement_warning: str = ""  # what is shared, and the remedy; "": nothing is
 
 
 @dataclass(frozen=True, slots=True)
@@ -429,6 +436,12 @@ def pool_info(message: pb.Pool) -> PoolInfo:
         volume_count=message.volume_count,
         store_ids=tuple(uuid_text(store) for store in message.store_ids),
         created_at_ms=message.created_at_ms,
+        failure_domain=message.failure_domain,
+        copysets_sharing_server=message.copysets_sharing_server,
+        copysets_sharing_zone=message.copysets_sharing_zone,
+        shared_servers=tuple(message.shared_servers),
+        shared_zones=tuple(message.shared_zones),
+        placement_warning=placement_warning(message),
     )
 
 

@@ -397,7 +397,7 @@ class ListChunkserversResponse(_message.Message):
     def __init__(self, chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ...) -> None: ...
 
 class Pool(_message.Message):
-    __slots__ = ("id", "name", "copyset_count", "replica_count", "state", "created_at_ms", "volume_count", "store_ids")
+    __slots__ = ("id", "name", "copyset_count", "replica_count", "state", "created_at_ms", "volume_count", "store_ids", "failure_domain", "copysets_sharing_server", "copysets_sharing_zone", "shared_servers", "shared_zones", "server_count", "zone_count")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -406,6 +406,13 @@ class Pool(_message.Message):
     CREATED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     VOLUME_COUNT_FIELD_NUMBER: _ClassVar[int]
     STORE_IDS_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_DOMAIN_FIELD_NUMBER: _ClassVar[int]
+    COPYSETS_SHARING_SERVER_FIELD_NUMBER: _ClassVar[int]
+    COPYSETS_SHARING_ZONE_FIELD_NUMBER: _ClassVar[int]
+    SHARED_SERVERS_FIELD_NUMBER: _ClassVar[int]
+    SHARED_ZONES_FIELD_NUMBER: _ClassVar[int]
+    SERVER_COUNT_FIELD_NUMBER: _ClassVar[int]
+    ZONE_COUNT_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
     copyset_count: int
@@ -414,7 +421,14 @@ class Pool(_message.Message):
     created_at_ms: int
     volume_count: int
     store_ids: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., state: _Optional[_Union[PoolState, str]] = ..., created_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    failure_domain: str
+    copysets_sharing_server: int
+    copysets_sharing_zone: int
+    shared_servers: _containers.RepeatedScalarFieldContainer[str]
+    shared_zones: _containers.RepeatedScalarFieldContainer[str]
+    server_count: int
+    zone_count: int
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., state: _Optional[_Union[PoolState, str]] = ..., created_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., failure_domain: _Optional[str] = ..., copysets_sharing_server: _Optional[int] = ..., copysets_sharing_zone: _Optional[int] = ..., shared_servers: _Optional[_Iterable[str]] = ..., shared_zones: _Optional[_Iterable[str]] = ..., server_count: _Optional[int] = ..., zone_count: _Optional[int] = ...) -> None: ...
 
 class CreatePoolRequest(_message.Message):
     __slots__ = ("header", "name", "copyset_count", "replica_count", "failure_domain")

@@ -10,11 +10,11 @@ from __future__ import annotations
 import random
 from bisect import bisect_left, insort
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import permutations
 
-from metaserver.domain.entities import Chunkserver, FailureDomain
+from metaserver.domain.entities import Chunkserver, ChunkserverLife, Copyset, FailureDomain
 
 _Domain = tuple[str, ...]
 _Rank = tuple[float, float, int]  # load for its capacity, a random number, position
@@ -29,6 +29,12 @@ class Placement:
     failure_domain: FailureDomain
     stores: tuple[bytes, ...]
     copysets: tuple[tuple[int, ...], ...]  # positions in `stores`, preferred leader first
+
+
+@dataclass(frozen=True, slots=True)
+class Sharing:
+    copyset_count: int = 0
+    domain_names: tuple[str, ...] = ()
 
 
 def domain_of(chunkserver: Chunkserver, level: FailureDomain) -> _Domain:
@@ -49,10 +55,38 @@ def choose_domain(
         if len({domain_of(c, level) for c in chunkservers}) >= replica_count:
             return level
     level = levels[-1]
-    count = len({domain_of(c, level) for c in chunkservers})
+    found = {domain_of(c, level): _domain_name(c, level) for c in chunkservers}
+    names = f": {', '.join(sorted(found.values()))}" if found else ""
     raise ImpossiblePlacementError(
-        f"{replica_count} replicas need as many different {level.value}s and there are {count}."
+        f"{replica_count} replicas need as many different {level.value}s and there "
+        f"{'is' if len(found) == 1 else 'are'} {len(found)}{names}."
     )
+
+
+def _domain_name(chunkserver: Chunkserver, level: FailureDomain) -> str:
+    if level is FailureDomain.CHUNKSERVER:
+        return chunkserver.data_address
+    return domain_of(chunkserver, level)[-1]
+
+
+def find_sharing(
+    copysets: Iterable[Copyset], chunkservers: Mapping[bytes, Chunkserver], level: FailureDomain
+) -> Sharing:
+    """Where two replicas of a copyset are in one domain of that level, as they are placed now."""
+    domains = {store_id: domain_of(c, level) for store_id, c in chunkservers.items()}
+    count = 0
+    shared: set[_Domain] = set()
+    for copyset in copysets:
+        used = [domains[store_id] for store_id in copyset.replicas]
+        if len(set(used)) < len(used):
+            count += 1
+            shared.update(domain for domain in used if used.count(domain) > 1)
+    return Sharing(count, tuple(sorted({domain[-1] for domain in shared})))
+
+
+def count_domains(chunkservers: Iterable[Chunkserver], level: FailureDomain) -> int:
+    """The domains of that level that have a chunkserver in service."""
+    return len({domain_of(c, level) for c in chunkservers if c.life is ChunkserverLife.IN_SERVICE})
 
 
 def place(

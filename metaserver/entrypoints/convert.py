@@ -21,6 +21,7 @@ from metaserver.domain.entities import (
     VolumeContent,
 )
 from metaserver.domain.health_view import StoreState
+from metaserver.domain.placement import Sharing, count_domains, find_sharing
 from metaserver.domain.scheduler import Tables
 from metaserver.domain.state import MetaState
 from metaserver.service.assess import assess
@@ -157,6 +158,11 @@ def map_message(encoded: EncodedMap) -> meta_pb2.VolumeMap:
 def pool_message(state: MetaState, pool: Pool) -> meta_pb2.Pool:
     stores = sorted({store for c in state.copysets_of(pool) for store in state.members_of(c)})
     forming = meta_pb2.POOL_STATE_FORMING if pool.unformed else meta_pb2.POOL_STATE_READY
+    chunkservers = state.chunkservers
+    servers = find_sharing(state.copysets_of(pool), chunkservers, FailureDomain.SERVER)
+    zones = Sharing()
+    if pool.failure_domain is FailureDomain.ZONE:
+        zones = find_sharing(state.copysets_of(pool), chunkservers, FailureDomain.ZONE)
     return meta_pb2.Pool(
         id=pool.pool_id,
         name=pool.name,
@@ -166,6 +172,13 @@ def pool_message(state: MetaState, pool: Pool) -> meta_pb2.Pool:
         created_at_ms=pool.created_at_ms,
         volume_count=state.volume_count(pool.pool_id),
         store_ids=stores,
+        failure_domain=pool.failure_domain.value,
+        copysets_sharing_server=servers.copyset_count,
+        copysets_sharing_zone=zones.copyset_count,
+        shared_servers=servers.domain_names,
+        shared_zones=zones.domain_names,
+        server_count=count_domains(chunkservers.values(), FailureDomain.SERVER),
+        zone_count=count_domains(chunkservers.values(), FailureDomain.ZONE),
     )
 
 

@@ -247,9 +247,13 @@ class Metaserver:
                     place, up, copyset_count, replica_count, domain, secrets.randbits(63)
                 )
             except ImpossiblePlacementError as error:
-                raise NoPlacementError(
-                    str(error), "Start more chunkservers, or ask for fewer replicas."
-                ) from None
+                remedy = "Start more chunkservers, or ask for fewer replicas."
+                if domain in (FailureDomain.ZONE, FailureDomain.SERVER):
+                    remedy = (
+                        f"Only chunkservers that are up count. Start some with another `{domain}`, "
+                        "or ask for a narrower failure domain, which protects against less."
+                    )
+                raise NoPlacementError(str(error), remedy) from None
             command = CreatePool(
                 request_id,
                 now_ms(),

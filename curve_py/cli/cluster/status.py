@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import textwrap
+from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
@@ -15,11 +17,22 @@ from curve_py.cli.output import Output
 from curve_py.cli.task.words import progress_sentence
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
-from curve_py.client.records import ChunkserverInfo, ClusterStatus
+from curve_py.client.records import ChunkserverInfo, ClusterStatus, PoolInfo
 from curve_py.errors import UnavailableError
 from curve_py.sizes import format_size
 
 _COLUMNS = ("service", "role", "state", "#pid", "address", "metrics")
+_INDENT = " " * len("pool       ")
+_POOL_FIELDS = (
+    "name",
+    "replica_count",
+    "failure_domain",
+    "copysets_sharing_server",
+    "copysets_sharing_zone",
+    "shared_servers",
+    "shared_zones",
+    "placement_warning",
+)
 
 
 def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A002
@@ -49,11 +62,13 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
             "deletions_pending": status.deletions_pending,
             "capacity_bytes": status.capacity_bytes,
             "used_bytes": status.used_bytes,
-            "pools": [{"name": pool.name, "replica_count": pool.replica_count} for pool in pools],
+            "pools": [{name: getattr(pool, name) for name in _POOL_FIELDS} for pool in pools],
             "copysets_total": status.copysets_total,
             "copysets_with_leader": status.copysets_with_leader,
             "copysets_degraded": status.copysets_degraded,
             "copysets_at_risk": status.copysets_at_risk,
+            "copysets_sharing_server": sum(pool.copysets_sharing_server for pool in pools),
+            "copysets_sharing_zone": sum(pool.copysets_sharing_zone for pool in pools),
             "recovery": asdict(status.recovery),
         },
         _COLUMNS,
@@ -64,14 +79,37 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
         output.result(
             {},
             f"copysets   {status.copysets_total}, {status.copysets_with_leader} with a leader, "
-            f"{status.copysets_degraded} degraded, {status.copysets_at_risk} at risk",
-            *(f"pool       {pool.name}: {_replicas(pool.replica_count)}" for pool in pools),
+            f"{status.copysets_degraded} degraded, {status.copysets_at_risk} at risk"
+            + _sharing(pools),
+            *(line for pool in pools for line in _pool_lines(pool)),
             f"recovery   {progress_sentence(status.recovery)}",
-            *(f"           {names.told(note)}" for note in status.recovery.notes),
+            *(f"{_INDENT}{names.told(note)}" for note in status.recovery.notes),
             f"space      {format_size(status.used_bytes)} used of "
             f"{format_size(status.capacity_bytes)}, replicas counted",
             f"volumes    {status.volume_count} of {format_size(status.volume_bytes)} in sum, "
             f"{status.attachment_count} attachments",
+        )
+
+
+def _sharing(pools: list[PoolInfo]) -> str:
+    """Healthy replicas in one place are not "at risk", so that count must not stand alone."""
+    counts = {
+        "server": sum(pool.copysets_sharing_server for pool in pools),
+        "zone": sum(pool.copysets_sharing_zone for pool in pools),
+    }
+    return "".join(f", {n} with replicas that share a {place}" for place, n in counts.items() if n)
+
+
+def _pool_lines(pool: PoolInfo) -> Iterator[str]:
+    yield f"pool       {pool.name}: {_replicas(pool.replica_count)}"
+    if pool.placement_warning:
+        yield from textwrap.wrap(
+            pool.placement_warning,
+            100,
+            initial_indent=_INDENT,
+            subsequent_indent=_INDENT,
+            break_on_hyphens=False,
+            break_long_words=False,
         )
 
 

@@ -65,6 +65,11 @@ def run(
             output.note(f"The node agent needs root and does not run. Start it: {agent.waits_for}")
     if is_new and len(description.chunkservers) < REPLICAS:
         output.note(_few_replicas(len(description.chunkservers)))
+    elif is_new:
+        output.note(
+            "All replicas are on this machine: the data survives the loss of a chunkserver, but "
+            "not of the machine or its disk."
+        )
     ended = Exports(directory).ended()
     for export in ended:
         output.note(f"Not exported any more; to export it again: {export.command}")

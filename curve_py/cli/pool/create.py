@@ -43,4 +43,5 @@ def run(
         {"pool": asdict(pool)},
         f"Pool '{pool.name}' has {pool.copyset_count} copysets of {pool.replica_count} replicas "
         f"on {len(pool.store_ids)} chunkservers.",
+        *filter(None, [pool.placement_warning]),
     )

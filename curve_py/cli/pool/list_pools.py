@@ -13,9 +13,10 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
     """List pools with their copysets and volumes."""
     with Cluster.connect(dir) as cluster:
         pools = cluster.pools()
-    Output(json).table(
+    output = Output(json)
+    output.table(
         {"pools": [asdict(pool) for pool in pools]},
-        ("name", "state", "#copysets", "#replicas", "#chunkservers", "#volumes"),
+        ("name", "state", "#copysets", "#replicas", "#chunkservers", "#volumes", "failure domain"),
         [
             (
                 pool.name,
@@ -24,8 +25,13 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
                 pool.replica_count,
                 len(pool.store_ids),
                 pool.volume_count,
+                pool.failure_domain or "?",
             )
             for pool in pools
         ],
         empty="There is no pool; make one with `curve pool create`.",
     )
+    if not json:
+        output.result(
+            {}, *(f"{p.name}: {p.placement_warning}" for p in pools if p.placement_warning)
+        )
