@@ -1,5 +1,6 @@
 # For Kubernetes' external storage tests:
 #   e2e.test -ginkgo.focus='External.Storage' -storage.testdriver=external-storage-test-driver.yaml
+# `tools/kubernetes e2e` runs them on the test bed.
 StorageClass:
   FromExistingClassName: curve
 DriverInfo:
@@ -10,6 +11,11 @@ DriverInfo:
   SupportedFsType:
     ext4: {}
     xfs: {}
+  SupportedMountOption:
+    noatime: {}
+  StressTestOptions:
+    NumPods: 4
+    NumRestarts: 3
   TopologyKeys: [topology.csi.curve.storage/zone]
   NumAllowedTopologies: 1
   Capabilities:

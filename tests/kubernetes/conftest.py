@@ -5,6 +5,7 @@ The tests use a bed that is already up and leave it up. Otherwise they start one
 
 from __future__ import annotations
 
+import signal
 import sys
 from pathlib import Path
 
@@ -31,6 +32,8 @@ def pytest_terminal_summary(terminalreporter):
 @pytest.fixture(scope="session")
 def session_bed():
     """The bed, which may be down. For tests that choose their own nodes or IP family."""
+    # tools/test ends a stage with SIGTERM, which would otherwise leave the bed running.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     bed = Bed()
     was_up = bed.is_up
     if was_up:

@@ -7,7 +7,7 @@ import os
 import sys
 from typing import NoReturn
 
-from bed import images, network, programs
+from bed import e2e, images, network, programs
 from bed.cluster import NAMESPACE, NODES_MAX, Bed
 from bed.commands import BedError, note
 
@@ -49,6 +49,8 @@ def main() -> None:
             bed.down()
         case ["load"]:
             bed.load_checkout()
+        case ["e2e", *arguments]:
+            sys.exit(0 if e2e.run_suite(bed, arguments) else 1)
         case ["kubectl" | "helm", *_] as words:
             _replace_process(bed.command(*words))
         case ["shell"]:

@@ -1,7 +1,7 @@
 """Builds Dockerfiles with buildah, on a Debian base that debootstrap makes. No registry is used.
 
-The base differs from Debian's image in one respect: it has ccache, and builds see the user's own
-ccache directory. An image therefore reuses the objects that tools/test has compiled.
+Unlike Debian's own image, the base has ccache, and builds see the user's ccache directory. After
+the first image, a build compiles only the C++ files that have changed.
 """
 
 from __future__ import annotations
@@ -17,10 +17,11 @@ from bed.cache import CACHE, cached, locked
 from bed.commands import Word, run
 
 BASE = "docker.io/library/debian:12-slim"
+BASE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 _BASE_ENVIRONMENT = [
-    "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-    # The compiler, build directory and flags of tools/lib.sh, so that ccache finds its objects.
+    f"PATH={BASE_PATH}",
+    # As in tools/lib.sh. With pip's temporary build directory, ccache would find nothing again.
     "CC=gcc",
     "CXX=g++",
     "SKBUILD_BUILD_DIR=build-package",
@@ -44,6 +45,11 @@ def build(dockerfile: Path, context: Path, output: Path) -> None:
         _buildah("build", *options, f"--tag={output.name}", context)
         _buildah("push", "--disable-compression", output.name, f"dir:{output}")
         _buildah("rmi", "--prune")
+
+
+def debian_root() -> Path:
+    """Returns the root file system of the base image."""
+    return cached("bootstrap", "bookworm with ccache", _bootstrap)
 
 
 def _volumes(scratch: Path) -> list[str]:
@@ -88,7 +94,7 @@ def _create_store(store: Path) -> None:
     policy = {"default": [{"type": "insecureAcceptAnything"}]}
     (store / "policy.json").write_text(json.dumps(policy))
     container = _buildah("from", "scratch")
-    _buildah("add", container, cached("bootstrap", "bookworm with ccache", _bootstrap), "/")
+    _buildah("add", container, debian_root(), "/")
     _buildah("config", *(f"--env={setting}" for setting in _BASE_ENVIRONMENT), container)
     _buildah("commit", "--rm", container, BASE)
 

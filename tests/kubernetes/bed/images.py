@@ -45,7 +45,7 @@ _NODE_SIDECARS = {
 def for_chart() -> list[Image]:
     """Returns all that the checkout's chart runs, and busybox."""
     current = curve()
-    return [current, _attacher(current), *_sidecars(), _pause(), busybox()]
+    return [current, _attacher(current), *_sidecars(), pause(), busybox()]
 
 
 def assembled(
@@ -129,7 +129,14 @@ def busybox() -> Image:
     return assembled(BUSYBOX, file_digest(program), fill, {"Env": ["PATH=/bin"], "Cmd": ["sh"]})
 
 
-def _pause() -> Image:
+def debian() -> Image:
+    """Returns a minimal Debian, the base of images that need GNU tools or the C library."""
+    source = buildah.debian_root()
+    settings = {"Env": [f"PATH={buildah.BASE_PATH}"], "Cmd": ["bash"]}
+    return assembled(buildah.BASE, None, lambda root: run("cp", "-aT", source, root), settings)
+
+
+def pause() -> Image:
     settings = {"User": "65535", "Entrypoint": ["/bin/sleep", "2147483647"], "Cmd": []}
     return assembled(PAUSE, None, lambda _: None, settings, busybox())
 

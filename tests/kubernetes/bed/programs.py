@@ -18,6 +18,8 @@ from bed.commands import BedError, run
 KUBERNETES_VERSION = "1.34.3"
 CONDA = CACHE / "conda"
 DEBIAN = CACHE / "debian"
+# Without optimisation and debug information, Go compiles much faster.
+GO_BUILD_FLAGS = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w"]
 
 _CONDA_PACKAGES = [
     *(f"kubernetes-{part}={KUBERNETES_VERSION}" for part in ("server", "node", "client")),
@@ -43,7 +45,9 @@ def environment() -> dict[str, str]:
     }
 
 
-def conda_environment(name: str, packages: Sequence[str]) -> Path:
+def conda_environment(name: str, packages: Sequence[str], *options: str) -> Path:
+    """Returns a directory with the packages. The options go to `micromamba create`."""
+
     def create(prefix: Path) -> None:
         if not shutil.which("micromamba"):
             raise BedError(
@@ -51,8 +55,8 @@ def conda_environment(name: str, packages: Sequence[str]) -> Path:
                 "https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"
             )
         prefix.rmdir()  # micromamba refuses a directory that it did not create
-        channel = ["--override-channels", "--channel=conda-forge"]
-        run("micromamba", "create", "--yes", "--quiet", "--prefix", prefix, *channel, *packages)
+        settings = ["--yes", "--quiet", "--override-channels", "--channel=conda-forge", *options]
+        run("micromamba", "create", "--prefix", prefix, *settings, *packages)
 
     return cached(name, packages, create)
 
@@ -76,9 +80,8 @@ def go(*arguments: str | Path, directory: Path) -> str:
 
 
 def go_build(directory: Path, *packages: str) -> None:
-    """Builds programs into `directory`, without optimisation, which halves the compile time."""
-    flags = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w"]
-    go("build", *flags, "-o", f"{directory}/", *packages, directory=directory)
+    """Builds programs into `directory`, which has a go.mod."""
+    go("build", *GO_BUILD_FLAGS, "-o", f"{directory}/", *packages, directory=directory)
 
 
 def go_module(directory: Path, requirements: Sequence[str], pinned: Mapping[str, str]) -> None:

@@ -1,0 +1,167 @@
+"""Every file in deploy/examples is applied unchanged and does what its comment promises."""
+
+from __future__ import annotations
+
+import hashlib
+import secrets
+
+import pytest
+from bed import example_images
+from bed.cache import CHECKOUT
+from bed.commands import HopelessError, wait_for
+
+EXAMPLES = CHECKOUT / "deploy/examples"
+
+
+class Namespace:
+    """A namespace of one test, in which it applies an example."""
+
+    def __init__(self, bed):
+        self.bed = bed
+        self.name = f"example-{secrets.token_hex(3)}"
+
+    def kubectl(self, *arguments, **options):
+        return self.bed.kubectl("-n", self.name, *arguments, **options)
+
+    def get(self, *arguments):
+        return self.bed.get("-n", self.name, *arguments)
+
+    def names(self, *arguments):
+        return sorted(each["metadata"]["name"] for each in self.get(*arguments)["items"])
+
+    def apply(self, file):
+        self.kubectl("apply", "-f", EXAMPLES / file)
+
+    def wait_for_rollout(self, workload):
+        self.kubectl("rollout", "status", workload, "--timeout=15m")
+
+    def move(self, pod):
+        """Deletes a StatefulSet's Pod and waits until its successor runs on another node."""
+        node = self.get("pod", pod)["spec"]["nodeName"]
+        self.kubectl("cordon", node)
+        try:
+            self.kubectl("delete", "pod", pod)
+            wait_for(f"a new {pod}", lambda: self.get("pod", pod)["status"]["phase"] == "Running")
+        finally:
+            self.kubectl("uncordon", node)
+        assert self.get("pod", pod)["spec"]["nodeName"] != node
+
+
+@pytest.fixture
+def example(curve):
+    namespace = Namespace(curve)
+    curve.kubectl("create", "namespace", namespace.name)
+    yield namespace
+    print(namespace.kubectl("get", "pods,pvc,events"))  # pytest shows it if the test has failed
+    curve.kubectl("delete", "namespace", namespace.name, "--timeout=15m")
+
+    def volumes_are_deleted():
+        claims = (each["spec"].get("claimRef", {}) for each in curve.get("pv")["items"])
+        return all(claim.get("namespace") != namespace.name for claim in claims)
+
+    wait_for("the example's volumes to be deleted", volumes_are_deleted)
+
+
+def test_every_example_has_a_test():
+    tests = [name for name in globals() if name.startswith("test_")]
+    for file in EXAMPLES.iterdir():
+        prefix = "test_" + file.stem.replace("-", "_")
+        assert any(name.startswith(prefix) for name in tests), f"write {prefix}_..."
+
+
+def test_database_keeps_its_rows_on_another_node(example):
+    def sql(statement):
+        address = "postgresql://postgres:change-me@postgres-0.postgres"
+        return example.kubectl("exec", "postgres-0", "--", "psql", address, "-Atc", statement)
+
+    example.bed.load(example_images.postgres())
+    example.apply("database.yaml")
+    wait_for("PostgreSQL", lambda: sql("SELECT 1"))
+    sql("CREATE TABLE numbers AS SELECT generate_series(1, 100000) AS number")
+
+    example.move("postgres-0")
+
+    total = wait_for("PostgreSQL", lambda: sql("SELECT sum(number) FROM numbers"))
+    assert int(total) == sum(range(1, 100_001))
+
+
+def test_deployment_shared_raw_block_shows_each_write_to_all_pods(example):
+    example.apply("deployment-shared-raw-block.yaml")
+    example.wait_for_rollout("deployment/shared-block")
+    pods = example.names("pods")
+    assert len(pods) == 3
+    assert len({pod["spec"]["nodeName"] for pod in example.get("pods")["items"]}) > 1
+
+    for writer in pods:
+        block = secrets.token_hex(2048)
+        write = ["dd", "of=/dev/shared", "bs=4096", "iflag=fullblock", "oflag=direct"]
+        example.kubectl("exec", "--stdin", writer, "--", *write, stdin=block)
+        digest = hashlib.sha256(block.encode()).hexdigest()
+        for reader in pods:
+            wait_for(
+                f"{reader} to read the block of {writer}",
+                lambda pod=reader, text=digest: text in example.kubectl("logs", pod),
+            )
+
+
+def test_statefulset_independent_volumes_stay_with_their_pods(example):
+    def fetch(pod, file):
+        url = f"http://{pod}.web:8080/{file}"
+        command = ["exec", "web-2", "--", "timeout", "20", "wget", "-qO-", url]
+        return wait_for(url, lambda: example.kubectl(*command))
+
+    example.apply("statefulset-independent-volumes.yaml")
+    example.wait_for_rollout("statefulset/web")
+    pods = ["web-0", "web-1", "web-2"]
+    for pod in pods:
+        example.kubectl("exec", "--stdin", pod, "--", "tee", "/data/owner", stdin=pod)
+
+    example.move("web-0")
+
+    assert [fetch(pod, "owner") for pod in pods] == pods
+    assert [len(fetch(pod, "started").splitlines()) for pod in pods] == [2, 1, 1]
+
+
+def test_spark_executor_scratch_gives_a_claim_to_the_next_executor(example):
+    def driver_says(text):
+        if example.get("job", "spark-submit")["status"].get("failed"):
+            raise HopelessError(example.kubectl("logs", "job/spark-submit", "--tail=50"))
+        for pod in example.get("pods", "-l", "spark-role=driver")["items"]:
+            log = example.kubectl("logs", pod["metadata"]["name"])
+            if pod["status"]["phase"] == "Failed":
+                raise HopelessError(f"the driver has failed:\n{log[-5000:]}")
+            return text in log
+        return False
+
+    def executor_of(claim):
+        for pod in example.get("pods", "-l", "spark-role=executor")["items"]:
+            mounted = [each.get("persistentVolumeClaim", {}) for each in pod["spec"]["volumes"]]
+            is_running = pod["status"]["phase"] == "Running"
+            if is_running and any(each.get("claimName") == claim for each in mounted):
+                return pod["metadata"]["name"]
+        return None
+
+    def shuffle_files(pod):
+        return set(example.kubectl("exec", pod, "--", "find", "/data", "-name", "*.data").split())
+
+    example.bed.load(example_images.spark())
+    example.apply("spark-executor-scratch.yaml")
+    wait_for("the shuffle", lambda: driver_says("first count: 320000"), 1800, 10)
+    claims = example.names("pvc")
+    assert len(claims) == 2
+    executors = {claim: wait_for(claim, lambda c=claim: executor_of(c)) for claim in claims}
+    claim = max(claims, key=lambda claim: len(shuffle_files(executors[claim])))
+    files = {path.rpartition("/")[2] for path in shuffle_files(executors[claim])}
+    assert files
+
+    example.kubectl("delete", "pod", executors[claim])
+
+    successor = wait_for("an executor that reuses the claim", lambda: executor_of(claim))
+    assert successor != executors[claim]
+    assert files <= {path.rpartition("/")[2] for path in shuffle_files(successor)}
+    assert example.names("pvc") == claims
+    (driver,) = example.names("pods", "-l", "spark-role=driver")
+    example.kubectl("exec", driver, "--", "touch", "/tmp/again")
+    wait_for("the second count", lambda: driver_says("second count: 320000"), 1800, 10)
+    example.kubectl("delete", "pod", "-l", "spark-role=driver")
+    wait_for("the claims to be deleted with the driver", lambda: not example.names("pvc"))
