@@ -1,0 +1,41 @@
+"""Trying Curve out on one node, here also in the IP families that the other tests do not have."""
+
+import pytest
+from bed.cluster import NAMESPACE, RELEASE
+from bed.commands import wait_for
+from workload import Workload, curve_command, refusal
+
+APART = ("--set=allowSharedNodes=false", "--set=metaserver.replicas=1")
+
+
+@pytest.fixture
+def one_node(session_bed, request):
+    session_bed.down()
+    session_bed.up(nodes=1, ip_family=request.param)
+    yield session_bed
+    session_bed.down()
+
+
+@pytest.mark.parametrize("one_node", ["ipv6"], indirect=True)
+def test_the_same_command_works_and_warns(one_node):
+    assert "WARNING: Replicas may share a node" in one_node.install_chart()
+    Workload(one_node, "writer").start(one_node.nodes[0])
+    assert "share a server" in curve_command(one_node, "status")
+
+
+@pytest.mark.parametrize("one_node", ["dual-ipv6-first"], indirect=True)
+def test_a_failed_installation_can_be_removed_or_corrected(one_node):
+    bed = one_node
+    refusal(bed.install_chart, "--set=image.tag=missing", "--timeout=10s", *APART)
+    assert bed.get("jobs", "-n", NAMESPACE)["items"]
+    bed.helm("uninstall", RELEASE, "-n", NAMESPACE)
+    wait_for("the Pods to go", lambda: not bed.get("pods,jobs", "-n", NAMESPACE)["items"], 300)
+
+    # Three chunkservers on one node are not three servers, so the pool is refused.
+    refusal(bed.install_chart, "--timeout=10s", *APART)
+    log = ("logs", "job/curve-pool", "-n", NAMESPACE)
+    wait_for("the refusal", lambda: "different servers" in bed.kubectl(*log), 300)
+
+    corrected = ("--reuse-values", "--set=allowSharedNodes=true")
+    bed.helm("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, *corrected)
+    Workload(bed, "writer").start(bed.nodes[0])

@@ -1,0 +1,91 @@
+"""`helm upgrade` from the chart and image of the first release, with its values, under I/O."""
+
+import json
+import secrets
+
+import pytest
+from bed.cluster import NAMESPACE, RELEASE
+from workload import Workload, pods_of, refusal, uids, wait_until_replaced
+
+EVERYTHING = "metaserver,chunkserver,agent,csi-node"
+PROFILE = "curve/seccomp-io-uring.json"
+
+
+@pytest.fixture
+def empty_bed(session_bed):
+    session_bed.down()
+    session_bed.up()
+    yield session_bed
+    session_bed.down()
+
+
+def local_volumes(bed, name, is_default):
+    annotations = {"storageclass.kubernetes.io/is-default-class": json.dumps(is_default)}
+    yield {
+        "apiVersion": "storage.k8s.io/v1",
+        "kind": "StorageClass",
+        "metadata": {"name": name, "annotations": annotations},
+        "provisioner": "kubernetes.io/no-provisioner",
+        "volumeBindingMode": "WaitForFirstConsumer",
+    }
+    for node in bed.nodes:
+        bed.on_node(node, f"mkdir /srv/{name}")
+        here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
+        spec = {"capacity": {"storage": "4Gi"}, "accessModes": ["ReadWriteOnce"]}
+        spec |= {"storageClassName": name, "local": {"path": f"/srv/{name}"}}
+        spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}}
+        metadata = {"name": f"{name}-{node}"}
+        yield {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec}
+
+
+def install_as_released(bed, values_file):
+    """The steps of that release's manual. The metaservers' claims get the default class."""
+    chart = bed.load_released()
+    bed.kubectl("create", "namespace", NAMESPACE)
+    secret = f"--from-literal=secret={secrets.token_hex(32)}"
+    bed.kubectl("create", "secret", "generic", "curve-secret", secret, "-n", NAMESPACE)
+    for node in bed.nodes:
+        target = f"/var/lib/kubelet/seccomp/{PROFILE}"
+        profile = (chart / "files/seccomp-io-uring.json").read_text()
+        bed.on_node(node, f"install -D /dev/stdin {target}", stdin=profile)
+    bed.apply([*local_volumes(bed, "meta", True), *local_volumes(bed, "chunk", False)])
+    values = {
+        "image": {"repository": bed.image_repository},
+        "zones": [{"name": n, "nodeSelector": {"kubernetes.io/hostname": n}} for n in bed.nodes],
+        "metaserver": {"walBytes": "64MiB", "bootstrap": True},
+        "chunkserver": {"replicas": 1, "storageClassName": "chunk"},
+        "seccomp": {"localhostProfile": PROFILE},
+    }
+    values["chunkserver"] |= {"storage": "3Gi", "dataBytes": "1536MiB"}
+    values_file.write_text(json.dumps(values))
+    bed.helm("install", RELEASE, chart, "-n", NAMESPACE, "-f", values_file, "--timeout=15m")
+
+
+def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp_path):
+    bed, values_file = empty_bed, tmp_path / "values.json"
+    install_as_released(bed, values_file)
+    workload = Workload(bed, "writer")
+    workload.start(bed.nodes[1])
+    before = uids(pods_of(bed, EVERYTHING))
+
+    upgrade = ("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, "-f", values_file)
+    said = refusal(bed.helm, *upgrade, "--set=chunkserver.dataBytes=2GiB")
+    assert "cannot be raised from 1536MiB" in said
+    assert "bootstrap" not in bed.helm(*upgrade)
+    wait_until_replaced(bed, EVERYTHING, before)
+    workload.verify()
+    print(f"longest pause of the upgrade: {workload.longest_pause():.1f} s")
+
+    # Each server was running before the next one was created.
+    servers = pods_of(bed, "metaserver,chunkserver")
+    servers.sort(key=lambda each: each["metadata"]["creationTimestamp"])
+    times = []
+    for each in servers:
+        (container,) = each["status"]["containerStatuses"]
+        assert container["restartCount"] == 0
+        times += [each["metadata"]["creationTimestamp"], container["state"]["running"]["startedAt"]]
+    assert times == sorted(times)
+    assert bed.get("configmap", "curve-founding", "-n", NAMESPACE)["data"] == {"founders": ""}
+
+    workload.stop()
+    workload.start(bed.nodes[2])
