@@ -90,10 +90,8 @@ csi:
   controllerTolerations: []
   kubeletDir: /var/lib/kubelet
   agentDir: /var/lib/curve-agent
-  # The agent as a DaemonSet. Its devices end with its pod, so a node is drained before its agent's
-  # pod is deleted (the DaemonSet is OnDelete). False where nodes run curve-agent by themselves
-  # (deploy/systemd/curve-agent.service): then a new version takes over under load. A cluster in use
-  # changes node by node (docs/kubernetes.md).
+  # The agent as a DaemonSet. False where nodes run curve-agent by themselves
+  # (deploy/systemd/curve-agent.service); docs/kubernetes.md says how a cluster in use changes over.
   agentInPod: true
   volumesMax: 128
   agentMetricsPort: 0  # on each node; 0: none. curve_agent_devices{state="lost"} is worth an alarm
