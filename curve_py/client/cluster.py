@@ -23,6 +23,7 @@ from curve_py.client.attachment import (
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.native import VolumeNode, start_node
+from curve_py.client.origin import check_not_displaced
 from curve_py.client.records import (
     AttachMode,
     ChunkserverInfo,
@@ -74,6 +75,7 @@ def resolve(
             split_address(address)
         return list(metaservers), key
     directory = ClusterDirectory(dir)
+    check_not_displaced(directory)
     addresses = [metaserver.grpc_address for metaserver in directory.load().metaservers]
     if secret is None:
         return addresses, load_secret(directory.secret_file)

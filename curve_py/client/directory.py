@@ -1,7 +1,7 @@
 """The directory of a cluster on this machine: what `curve up` made and where it is.
 
 Owns: the layout of the directory and its description, cluster.json (docs/cli.md). Invariant: the
-description is replaced atomically and never loses an identity or a port. Must not start or stop
+description is replaced atomically and never loses an identity. Must not start or stop
 anything. May block (disk).
 """
 
@@ -90,6 +90,15 @@ class ClusterDirectory:
     @property
     def description_file(self) -> Path:
         return self.path / "cluster.json"
+
+    @property
+    def place_file(self) -> Path:
+        return self.path / "place.json"
+
+    @property
+    def relocation_file(self) -> Path:
+        """Exists only while `curve up` adapts a copied or moved directory, or was cut off in it."""
+        return self.path / "relocation.json"
 
     @property
     def lock_file(self) -> Path:

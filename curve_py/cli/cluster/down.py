@@ -11,6 +11,7 @@ from curve_py.cli.local.cluster import LocalCluster
 from curve_py.cli.local.elsewhere import check_meant
 from curve_py.cli.local.exports import Exports
 from curve_py.cli.local.processes import stop_strays
+from curve_py.cli.local.relocation import check_may_stop
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
@@ -36,6 +37,7 @@ def run(
     else:
         description = directory.load()
         cluster = LocalCluster(directory)
+        check_may_stop(directory, delete=delete)
         with cluster.locked():
             agents = LocalAgent(directory, own=True).stop()
             exports = Exports(directory).stop_all()

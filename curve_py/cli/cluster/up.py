@@ -13,6 +13,7 @@ from curve_py.cli.local.cluster import REPLICAS, LocalCluster, service_names
 from curve_py.cli.local.elsewhere import check_meant
 from curve_py.cli.local.exports import Exports, export_fields
 from curve_py.cli.local.processes import AGENT
+from curve_py.cli.local.relocation import relocate
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory, Description
@@ -38,6 +39,13 @@ def run(
     foreground: Annotated[
         bool, typer.Option("--foreground", help="Stay, and stop the cluster when interrupted.")
     ] = False,
+    moved: Annotated[
+        bool,
+        typer.Option(
+            "--moved",
+            help="The directory was moved here, and no other copy uses its stores outside of it.",
+        ),
+    ] = False,
     json: JsonOption = False,
 ) -> None:
     """Start a cluster on this machine, or what is missing of it.
@@ -54,6 +62,9 @@ def run(
     with cluster.locked():
         is_new = not directory.exists
         store_bytes = None if store_size is None else parse_size(store_size)
+        notes = relocate(directory, is_moved=moved)
+        for note in notes:
+            output.note(note)
         description = cluster.describe(metaservers, chunkservers, store_bytes)
         started = cluster.start_missing(description)
         with output.progress() as progress:
@@ -84,6 +95,7 @@ def run(
                 {"name": name, "pid": cluster.processes.pid(name)}
                 for name in service_names(description)
             ],
+            "relocation_notes": notes,
             "exports_ended": [export_fields(export) for export in ended],
         },
         _summary(description, started, directory),

@@ -19,6 +19,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from curve_py.cli.local.processes import AGENT, AGENT_SECONDS, Processes, console_script
+from curve_py.cli.local.relocation import check_agent_config
 from curve_py.client.agent import AgentClient
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import (
@@ -153,7 +154,8 @@ class LocalAgent:
             command = Path(f"/proc/{pid}/cmdline").read_bytes()
         except (OSError, ValueError):
             return None
-        return pid if _WORKER_MODULE in command.split(b"\0") else None
+        is_worker = _WORKER_MODULE in command.split(b"\0")
+        return pid if is_worker and self._processes.is_own(pid) else None
 
     @property
     def _owner(self) -> int:
@@ -216,6 +218,8 @@ class LocalAgent:
             )
         config = self._directory.config_file(AGENT)
         is_new = not config.exists()
+        if not is_new:
+            check_agent_config(self._directory)
         if is_new:
             addresses = [metaserver.grpc_address for metaserver in description.metaservers]
             config.write_text(

@@ -24,6 +24,7 @@ from curve_py.client.directory import (
     LocalChunkserver,
     LocalMetaserver,
 )
+from curve_py.client.origin import check_not_displaced, place_record
 from curve_py.errors import (
     BusyError,
     ConfigError,
@@ -34,6 +35,7 @@ from curve_py.errors import (
     NoSpaceError,
     UnavailableError,
 )
+from curve_py.files import write_durably
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
 from curve_py.service.secret import create_secret, load_secret
@@ -102,7 +104,9 @@ class LocalCluster:
         if store_bytes is not None and store_bytes < STORE_BYTES_MIN:
             raise InvalidError("A store has at least 64 MiB.")
         self.directory.make()
-        if self.directory.exists:
+        is_new = not self.directory.exists
+        if not is_new:
+            check_not_displaced(self.directory)
             description = self.directory.load()
             if not self.directory.secret_file.exists():
                 raise ConfigError(
@@ -142,6 +146,8 @@ class LocalCluster:
         if store_bytes is None:
             store_bytes = description.chunkservers[-1].store_bytes if known else STORE_BYTES
         self._add_chunkservers(description, wanted - known, store_bytes)
+        if is_new or not self.directory.place_file.exists():
+            write_durably(self.directory.place_file, place_record(self.directory))
         self.directory.save(description)
         self._write_configs(description)
         return description
@@ -475,7 +481,8 @@ class LocalCluster:
         files += [*path.glob("log/exporter-*.log"), *path.glob("run/exporter-*.pid")]
         files += [*path.glob("run/exports/exporter-*")]
         files += [directory.config_file(name) for name in (*names, AGENT)]
-        files += [directory.secret_file, directory.description_file, directory.lock_file]
+        files += [directory.secret_file, directory.relocation_file, directory.place_file]
+        files += [directory.description_file, directory.lock_file]
         for file in files:
             file.unlink(missing_ok=True)
         folders = [directory.data_dir(name) for name in names]
@@ -492,7 +499,7 @@ def service_names(description: Description) -> list[str]:
 
 def _quoted(text: str) -> str:
     """A TOML basic string; JSON's escapes are a part of TOML's."""
-    return json.dumps(text)
+    return json.dumps(text, ensure_ascii=False)
 
 
 def _first(silent: Mapping[str, str]) -> str:

@@ -11,13 +11,16 @@ import hashlib
 import os
 from pathlib import Path
 
+from curve_py.cli.local.relocation import relocate
 from curve_py.client.directory import (
     ClusterDirectory,
     Description,
     LocalMetaserver,
     state_directory,
 )
+from curve_py.client.origin import find_origin, place_record
 from curve_py.errors import InvalidError
+from curve_py.files import write_durably
 from curve_py.service.secret import load_secret
 from curve_py.volume_map import split_address
 
@@ -69,13 +72,17 @@ def check_meant(directory: Path | None) -> None:
 def _made(addresses: list[str], secret: Path) -> ClusterDirectory:
     name = hashlib.sha256(",".join(sorted(addresses)).encode()).hexdigest()[:12]
     directory = ClusterDirectory(state_directory() / "elsewhere" / name)
-    if directory.exists and directory.secret_file.readlink() == secret:
+    is_settled = directory.place_file.exists() and find_origin(directory) is None
+    if is_settled and directory.exists and directory.secret_file.readlink() == secret:
         return directory
     directory.make()
     with open(directory.lock_file, "a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        directory.secret_file.unlink(missing_ok=True)
-        directory.secret_file.symlink_to(secret)
+        relocate(directory)
+        if not (directory.secret_file.is_symlink() and directory.secret_file.readlink() == secret):
+            directory.secret_file.unlink(missing_ok=True)
+            directory.secret_file.symlink_to(secret)
+        write_durably(directory.place_file, place_record(directory))
         directory.save(
             Description(
                 cluster_id="",

@@ -27,7 +27,7 @@ def free_addresses(count: int, taken: Container[str] = ()) -> list[str]:
         if len(found) == count:
             break
         address = f"{LOOPBACK}:{port}"
-        if address not in taken and _is_free(port):
+        if address not in taken and is_free(port):
             found.append(address)
             _given.add(port)
     if len(found) < count:
@@ -35,7 +35,7 @@ def free_addresses(count: int, taken: Container[str] = ()) -> list[str]:
     return found
 
 
-def _is_free(port: int) -> bool:
+def is_free(port: int) -> bool:
     with socket.socket() as probe:
         try:
             probe.bind((LOOPBACK, port))

@@ -1,7 +1,8 @@
 """Detached processes by name: started, found again, stopped.
 
 Owns: the pid records run/NAME.pid. Invariant: a process is ours only if its pid, its start time and
-the boot agree with the record, so that a number that was used again is never signalled. May block.
+the boot agree with the record, so that a number that was used again is never signalled. The records
+in a copied directory name the original's processes, which are not ours either. May block.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from curve_py.client.directory import ClusterDirectory
+from curve_py.client.origin import find_origin, is_same_file
 from curve_py.errors import ConfigError, CurveTimeoutError
 from curve_py.types import ENV_PREFIX
 
@@ -67,6 +69,15 @@ def _started_at(pid: int) -> str:
     return "" if after_name[0] in "ZX" else f"{boot}/{after_name[19]}"
 
 
+def _logs_in(pid: int) -> Path | None:
+    """The cluster directory that has the process's log now, also after a move; None: not known."""
+    try:
+        log = Path(os.readlink(f"/proc/{pid}/fd/2"))
+    except OSError:
+        return None
+    return log.parent.parent if log.parent.name == "log" else None
+
+
 class Processes:
     """The processes of one cluster directory."""
 
@@ -80,7 +91,12 @@ class Processes:
         if child is not None:
             child.poll()  # reaps it
         pid, started, _ = self._recorded(name)
-        return pid if started and _started_at(pid) == started else None
+        return pid if started and _started_at(pid) == started and self.is_own(pid) else None
+
+    def is_own(self, pid: int) -> bool:
+        """Of a process that a file in the directory names: it is not that of an original."""
+        here = self._directory.path.resolve()
+        return _logs_in(pid) == here or find_origin(self._directory) is None
 
     @contextlib.contextmanager
     def alone(self) -> Iterator[None]:
@@ -235,7 +251,10 @@ def stop_strays(directory: ClusterDirectory, seconds: float = STOP_SECONDS) -> l
     strays = {
         pid: started
         for pid in found
-        if pid not in known and parents[pid] not in known and (started := _started_at(pid))
+        if pid not in known
+        and parents[pid] not in known
+        and not _has_moved_away(pid, directory)
+        and (started := _started_at(pid))
     }
 
     def left() -> list[int]:
@@ -254,6 +273,14 @@ def stop_strays(directory: ClusterDirectory, seconds: float = STOP_SECONDS) -> l
     for pid in left():
         _signal(pid, signal.SIGKILL)
     return [found[pid] for pid in strays if parents[pid] not in strays]
+
+
+def _has_moved_away(pid: int, directory: ClusterDirectory) -> bool:
+    """The process was started here, and its directory has made way for a copy or a new cluster."""
+    home = _logs_in(pid)
+    if home is None or is_same_file(home, directory.path) or not directory.exists:
+        return False
+    return os.path.exists(ClusterDirectory(home).description_file)
 
 
 def _parent_of(pid: int) -> int:

@@ -8,6 +8,7 @@ import socket
 
 from curve_py.cli.local.processes import Processes
 from curve_py.client.directory import ClusterDirectory
+from curve_py.client.origin import check_not_displaced
 from curve_py.errors import UnavailableError
 from curve_py.volume_map import split_address
 
@@ -16,10 +17,11 @@ _CONNECT_SECONDS = 1.0
 
 def check_running(directory: ClusterDirectory) -> None:
     """Raises UnavailableError when no majority of the metaservers runs. Nothing is known of a
-    directory that has never started them.
+    directory that has never started them. Raises ConflictError for a copy that was not started yet.
     """
     if not directory.exists:
         return
+    check_not_displaced(directory)
     metaservers = directory.load().metaservers
     if not all(directory.config_file(server.name).exists() for server in metaservers):
         return

@@ -13,7 +13,7 @@ from curve_py.errors import UnavailableError
 def test_no_two_services_get_the_same_port(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # Few to choose from: what is drawn twice would show.
     monkeypatch.setattr(ports, "_given", set())  # by earlier tests of this process
-    monkeypatch.setattr(ports, "_is_free", lambda port: True)
+    monkeypatch.setattr(ports, "is_free", lambda port: True)
     monkeypatch.setattr(ports, "_first_ephemeral_port", lambda: ports._FIRST_PORT + 21)
     local = LocalCluster(ClusterDirectory(tmp_path))
     assert len(local.describe(3, 3, 64 * 1024**2).addresses()) == 18

@@ -1,0 +1,182 @@
+"""What `curve up` changes in a copied or moved directory, and what it refuses. Nothing runs."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import socket
+import sys
+import tomllib
+
+import pytest
+
+from curve_py.cli.local import relocation
+from curve_py.cli.local.agent import LocalAgent
+from curve_py.cli.local.cluster import LocalCluster
+from curve_py.cli.local.processes import Processes, stop_strays
+from curve_py.cli.local.relocation import check_may_stop, relocate
+from curve_py.client.directory import ClusterDirectory
+from curve_py.client.origin import find_origin
+from curve_py.errors import ConflictError
+from curve_py.volume_map import split_address
+
+STORE = "chunkserver-1"
+
+
+@pytest.fixture(params=["current", "version 0.1"])
+def original(tmp_path, request):
+    directory = ClusterDirectory(tmp_path / "a")
+    LocalCluster(directory).describe(1, 1, 64 << 20)
+    for name in ("metaserver-1", STORE):
+        directory.data_dir(name).mkdir()
+        (directory.data_dir(name) / "wal").write_text(name)
+    if request.param != "current":
+        directory.place_file.unlink()
+    return directory
+
+
+def copy_of(directory, name="b", **how):
+    target = directory.path.with_name(name)
+    return ClusterDirectory(shutil.copytree(directory.path, target, symlinks=True, **how))
+
+
+def contents(directory):
+    return {file: file.read_bytes() for file in directory.path.rglob("*") if file.is_file()}
+
+
+def settings(directory, name=STORE):
+    return tomllib.loads(directory.config_file(name).read_text())
+
+
+def edit(directory, old, new):
+    config = directory.config_file(STORE)
+    config.write_text(config.read_text().replace(str(old), str(new)))
+
+
+def test_only_paths_ports_and_the_secret_change(original):
+    config = original.config_file(STORE)
+    edit(original, f'"{original.data_dir(STORE)}"', f"'{original.data_dir(STORE)}/' # it's mine")
+    edit(original, settings(original)["http_listen"], "[::]:9999")
+    edits = f'# was "{original.path}"\r\nzone = """{original.path}-not # it"""\r\n'
+    edits += "[options]\r\nbeat_ms=40"
+    config.write_bytes(config.read_bytes() + edits.encode())
+    before, copy = contents(original), copy_of(original, 'b "é😀')
+    relocate(copy)
+
+    new, described = settings(copy), copy.load()
+    assert copy.config_file(STORE).read_bytes().endswith(edits.encode())
+    assert "# it's mine" in copy.config_file(STORE).read_text()
+    assert new["store_path"] == str(copy.data_dir(STORE))
+    assert new["secret_file"] == str(copy.secret_file)
+    assert new["data_listen"] == described.chunkservers[0].data_address
+    assert new["metaservers"] == [described.metaservers[0].grpc_address]
+    assert new["http_listen"].startswith("[::]:")
+    assert new["http_listen"] != "[::]:9999"
+    assert described.addresses().isdisjoint(original.load().addresses())
+    assert copy.secret_file.read_text() != original.secret_file.read_text()
+    assert contents(original) == before
+    assert find_origin(copy) is find_origin(original) is None
+
+
+def test_another_name_of_the_same_directory_is_no_copy(original):
+    link = original.path.with_name("link")
+    link.symlink_to(original.path)
+    assert find_origin(ClusterDirectory(link)) is None
+
+
+def test_a_store_and_a_secret_in_folders_named_like_ours_are_no_original(original, tmp_path):
+    disk = ClusterDirectory(tmp_path / "disk")
+    disk.make()
+    original.data_dir(STORE).rename(disk.data_dir(STORE))
+    edit(original, original.path, disk.path)
+    assert find_origin(original) is None
+
+
+@pytest.mark.parametrize("by_link", [False, True])
+def test_a_store_outside_the_directory_is_not_shared(original, tmp_path, by_link):
+    outside = original.data_dir(STORE).rename(tmp_path / "disk")
+    if by_link:
+        original.data_dir(STORE).symlink_to(outside)
+    else:
+        edit(original, original.data_dir(STORE), outside)
+    copy = copy_of(original)
+    before = contents(copy)
+    with pytest.raises(ConflictError, match=f"both would use {outside}"):
+        relocate(copy, is_moved=True)
+    assert contents(copy) == before
+    if by_link:
+        with pytest.raises(ConflictError, match="may be the original's"):
+            check_may_stop(copy, delete=True)
+
+    shutil.rmtree(original.path)
+    with pytest.raises(ConflictError, match="another copy may use") as refused:
+        relocate(copy)
+    assert "--moved" in refused.value.remedy
+    relocate(copy, is_moved=True)
+    renamed = ClusterDirectory(copy.path.rename(tmp_path / "c"))
+    assert "was moved from" in relocate(renamed)[0]
+
+
+def test_hard_links_and_half_a_copy_are_refused(original):
+    with pytest.raises(ConflictError, match="is a hard link"):
+        relocate(copy_of(original, copy_function=os.link))
+    half = copy_of(original, "half")
+    half.description_file.unlink()
+    with pytest.raises(ConflictError, match=r"cluster\.json is missing"):
+        relocate(half)
+
+
+def test_a_relocation_that_was_cut_off_is_finished(original, monkeypatch):
+    write = relocation.write_durably
+
+    def fail_at_the_description(path, content):
+        if path.name == "cluster.json":
+            raise OSError
+        write(path, content)
+
+    copy = copy_of(original)
+    with monkeypatch.context() as patch:
+        patch.setattr(relocation, "write_durably", fail_at_the_description)
+        with pytest.raises(OSError):  # noqa: PT011
+            relocate(copy)
+    assert find_origin(copy) is not None
+    relocate(copy)
+    assert settings(copy)["data_listen"] == copy.load().chunkservers[0].data_address
+    assert copy.secret_file.read_text() != original.secret_file.read_text()
+
+
+@pytest.mark.parametrize("in_use", [False, True])
+def test_a_restored_backup_keeps_its_ports_unless_they_are_in_use(original, in_use):
+    LocalCluster(original).describe(None, None, None)
+    addresses = original.load().addresses()
+    aside = ClusterDirectory(original.path.rename(original.path.with_name("aside")))
+    restored = copy_of(aside, "a")
+    with socket.create_server(split_address(min(addresses)) if in_use else ("127.0.0.1", 0)):
+        relocate(restored)
+    assert (restored.load().addresses() != addresses) is in_use
+    assert find_origin(restored) is None
+
+
+def test_the_agent_of_the_original_is_not_the_copys(original):
+    agent = original.path / "agent"
+    (agent / "records").mkdir(parents=True)
+    (agent / "records" / "device.json").write_text("{}")
+    (agent / "id").write_text("1234")
+    command = [sys.executable, "-c", "import time; time.sleep(300)", "node_agent.worker"]
+    processes = Processes(original)
+    pid = processes.start("agent", [*command, "--config", str(original.config_file("agent"))])
+    try:
+        (agent / "lock").write_text(str(pid))
+        copy = copy_of(original)
+        assert LocalAgent(original, own=True).pid == pid
+        assert LocalAgent(copy, own=True).stop() == []
+        relocate(copy)
+        assert [entry.name for entry in (copy.path / "agent").iterdir()] == ["id"]
+        assert LocalAgent(copy, own=True).pid is None
+
+        original.path.rename(original.path.with_name("aside"))
+        assert stop_strays(copy_of(copy, "a")) == []
+    finally:
+        os.kill(pid, signal.SIGKILL)
+        processes.pid("agent")  # reaps it
