@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import errno
+import json
 import os
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
+SECCOMP_RUN = Path(__file__).parents[3] / "tools" / "seccomp-run"
 # The user is one that no other process has, because the kernel counts for each user.
 LOOPS = """
 import os, resource, sys
@@ -32,8 +36,8 @@ os._exit(0)
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
 
 
-def start_loops(soft_kib, hard_kib, wanted):
-    command = [sys.executable, "-c", LOOPS, str(soft_kib), str(hard_kib), str(wanted)]
+def start_loops(soft_kib, hard_kib, wanted, prefix=()):
+    command = [*prefix, sys.executable, "-c", LOOPS, str(soft_kib), str(hard_kib), str(wanted)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr
     started, rings_kib = map(int, done.stdout.split())
@@ -48,9 +52,12 @@ def test_the_loops_of_a_node_fit_the_limit_of_a_container(soft_kib, hard_kib, wa
     assert hard_kib / 2 < rings_kib <= hard_kib
 
 
-def test_one_loop_too_many_names_the_limit():
-    started, _, said = start_loops(64, 64, 9)
-    if started == 9:
-        pytest.skip("this kernel does not count rings against RLIMIT_MEMLOCK")
+def test_a_refused_ring_names_the_limit(tmp_path):
+    """A seccomp filter answers as a kernel does that enforces the limit, so any kernel will do."""
+    refusal = {"names": ["io_uring_setup"], "action": "SCMP_ACT_ERRNO", "errnoRet": errno.ENOMEM}
+    profile = tmp_path / "profile.json"
+    profile.write_text(json.dumps({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [refusal]}))
+    started, _, said = start_loops(64, 64, 1, prefix=[sys.executable, SECCOMP_RUN, profile])
+    assert started == 0
     assert "RLIMIT_MEMLOCK, which is 64 KiB" in said
     assert "LimitMEMLOCK=" in said
