@@ -140,8 +140,10 @@ def _drop_resize_inode(device: str, changes: list[str], seconds: float) -> None:
     them. `changes` are more debugfs requests, which go into the same write of the superblock.
     """
     requests = ["feature -resize_inode", "ssv reserved_gdt_blocks 0", "ssv state 0", *changes]
+    # -n: debugfs would not open a file system whose bitmaps have checksums that are out of date.
+    command = ["debugfs", "-w", "-n", "-f", "-", device]
     for script in ("\n".join(requests), "clri <7>"):
-        run(["debugfs", "-w", "-f", "-", device], seconds, (0,), _WHOLE_BLOCK_WRITES, script + "\n")
+        run(command, seconds, (0,), _WHOLE_BLOCK_WRITES, script + "\n")
 
 
 def grow_unmounted(device: str, seconds: float) -> bool:

@@ -41,7 +41,7 @@ def make(device: str, uuid: str, options: list[str], seconds: float) -> None:
     """Formats a device. `options` are words that mkfs_options.py has accepted."""
     size_bytes = device_bytes(device)
     words = ["-m", f"uuid={uuid}", *options]
-    shapes_groups = any(re.search(r"\b(agcount|agsize|su|sunit)=", word) for word in options)
+    shapes_groups = any(re.search(r"\b(agcount|agsize)=", word) for word in options)
     if size_bytes < 4 * _GROUP_BYTES and not shapes_groups:
         group_mib = min(_GROUP_BYTES, size_bytes - _LAST_GROUP_BYTES) >> 20
         words += ["-d", f"agsize={group_mib}m", "-l", "agnum=0"]  # the last group may be too small

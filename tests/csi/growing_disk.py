@@ -66,6 +66,8 @@ class Disk:
             yield
         finally:
             commands.unmount(str(self.target), lazily=False)
+            # A mount namespace that was created meanwhile would keep the file system mounted.
+            commands.renew_directory(str(self.target))
 
     def write(self, directory: str, files: int = 12) -> None:
         """Files of up to 256 KiB in a new directory, synced."""
@@ -160,8 +162,8 @@ def kill_growth_at_each_write(start_bytes, end_bytes, *, classic, stride=1, opti
         restore()
         kills = 0
         for program, writes in enumerate(_traced_growth(disk, None, 0)):
-            # The last writes, which end with the superblock, are never left out.
-            for write in sorted({*range(1, writes + 1, stride), *range(1, writes + 1)[-2:]}):
+            # The last writes, of bitmaps, descriptors and the superblock, are never left out.
+            for write in sorted({*range(1, writes + 1, stride), *range(1, writes + 1)[-8:]}):
                 restore()
                 with contextlib.suppress(CommandError):
                     _traced_growth(disk, program, write)

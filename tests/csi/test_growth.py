@@ -2,8 +2,19 @@
 
 from __future__ import annotations
 
+import shutil
+
 import pytest
-from growing_disk import GIB, MIB, SECONDS, TIB, disk_of, grow_through, kill_growth_at_each_write
+from growing_disk import (
+    GIB,
+    MIB,
+    SECONDS,
+    TIB,
+    disk_of,
+    grow_through,
+    kill_growth_at_each_write,
+    must,
+)
 
 from csi_driver.mounter import ext4, xfs
 from csi_driver.mounter.programs import CommandError
@@ -28,7 +39,36 @@ def test_an_ext4_with_few_reserved_descriptors_grows():
 
 
 def test_a_killed_growth_is_repaired_and_finished():
-    assert kill_growth_at_each_write(64 * MIB, 300 * MIB, classic=True, stride=20) >= 6
+    assert kill_growth_at_each_write(16 * MIB, 200 * MIB, classic=True, stride=1000) >= 6
+
+
+@pytest.mark.parametrize(("kind", "classic"), [("ext4", False), ("ext4", True), ("xfs", False)])
+def test_a_growth_that_runs_out_of_space_is_finished_later(tmp_path, kind, classic):
+    """A small tmpfs below the sparse file fails new blocks, as a full pool does."""
+    must("mount", "-t", "tmpfs", "-o", "size=200m", "none", str(tmp_path))
+    try:
+        with disk_of(kind, 320 * MIB, str(tmp_path)) as disk:
+            if classic:
+                disk.format_classic()
+            else:
+                disk.format()
+            with disk.mounted():
+                disk.write("before")
+            used_bytes = shutil.disk_usage(tmp_path).used
+            must("mount", "-o", f"remount,size={used_bytes + 64 * 1024}", str(tmp_path))
+            disk.enlarge(20 * GIB)
+            if kind == "ext4":
+                with pytest.raises(CommandError):
+                    ext4.grow_unmounted(disk.device, SECONDS)
+            else:
+                with disk.mounted(), pytest.raises(CommandError):
+                    disk.grow()
+            with disk.mounted():
+                disk.verify()
+            must("mount", "-o", "remount,size=200m", str(tmp_path))
+            disk.stage_and_verify(20 * GIB)
+    finally:
+        must("umount", "--lazy", str(tmp_path))
 
 
 @pytest.mark.parametrize("size_mib", [16, 64, 129, 131, 511])

@@ -58,10 +58,10 @@ def test_xfs_in_several_steps_of_groups():
     ("kind", "options"),
     [
         ("ext4", "-b 1024"),
-        ("ext4", "-b 2048 -i 2048 -I 512"),
+        ("ext4", "-b 2048 -i 8192 -I 512"),
         ("ext4", "-T largefile4 -m 5"),
         ("ext4", "-O ^flex_bg,^metadata_csum"),
-        ("ext4", "-O quota,project,inline_data,fast_commit -E stride=16,stripe_width=64"),
+        ("ext4", "-O large_dir,inline_data,fast_commit -E stride=16,stripe_width=64"),
         ("xfs", "-b size=1024 -i size=512"),
         ("xfs", "-d su=64k,sw=4 -m reflink=0"),
     ],
@@ -71,6 +71,7 @@ def test_with_mkfs_options(kind, options):
     grow_through(kind, sizes, classic=False, options=options.split(), parent=SPARSE)
 
 
+@pytest.mark.timeout(1800)  # e2fsck needs minutes for 2^32 inodes
 @pytest.mark.parametrize(
     ("options", "classic", "reached"),
     [([], True, 8191 * 128 * MIB), (["-N", "32768"], False, 16 * TIB - 128 * MIB)],

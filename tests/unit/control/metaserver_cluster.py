@@ -77,8 +77,7 @@ class Cluster:
             admin_listen="127.0.0.1:0",
             metaservers=self.addresses,
             heartbeat_interval_ms=50,
-            server=f"server-{number}",
-            **settings,
+            **{"server": f"server-{number}", **settings},
         )
         address = f"127.0.0.1:{9000 + number}"
         self._run(store, lambda stop: serve_chunkserver(made, SECRET, store, address, stop))

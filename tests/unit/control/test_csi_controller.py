@@ -8,7 +8,7 @@ from typing import Any
 
 import grpc
 import pytest
-from metaserver_cluster import Cluster
+from metaserver_cluster import CLUSTER, Cluster
 
 from csi_driver.controller import Controller
 from csi_driver.failures import CsiError
@@ -139,6 +139,19 @@ async def test_only_a_whole_match_is_a_claim_of_the_servers(cluster: Cluster) ->
     await create(controller, "similar", parameters=claim("data-0-copy"))
     await create(controller, "without-a-claim")
     assert len((await controller.ListVolumes(csi.ListVolumesRequest(), None)).entries) == 2
+
+
+async def test_a_chunkserver_runs_on_a_node_with_the_longest_name(
+    cluster: Cluster, make_store: Any, eventually: Any
+) -> None:
+    cluster.stores.append(make_store(b"\x77" * 16, CLUSTER))
+    cluster.start_chunkserver(cluster.stores[-1], server="n" * 253)
+
+    async def is_registered() -> bool:
+        listed = await cluster.call("ListChunkservers", pb.ListChunkserversRequest())
+        return "n" * 253 in [each.server for each in listed.chunkservers]
+
+    await eventually(is_registered)
 
 
 async def test_volumes_of_others_are_not_taken(cluster: Cluster, controller: Controller) -> None:
