@@ -61,10 +61,10 @@ def step(title: str, function: Callable[[], Any]) -> Any:
     return value
 
 
-def start_cluster() -> None:
+def start_cluster(store_size: str = "2GiB") -> None:
     run(
         str(PROGRAMS / "curve"), "up", "--metaservers", "1", "--chunkservers", "1",
-        "--store-size", "2GiB", "--dir", str(HOME / "c"),
+        "--store-size", store_size, "--dir", str(HOME / "c"),
     )  # fmt: skip
 
 

@@ -2,7 +2,7 @@
 
 Owns: the guest and its disk; both are gone at the end, however it ends. Started by tools/vm-test
 --agent with the Python in which the package is installed: the guest has the host's file system
-(read-only, by 9p) and runs agent_guest.py or nbd_guest.py with that Python. It is emulated in
+(read-only, by 9p) and runs one of the programs *_guest.py with that Python. It is emulated in
 software, so nothing here is about speed. Every wait has a limit.
 """
 
@@ -22,7 +22,8 @@ from pathlib import Path
 MEMORY_MIB = 640
 DISK_BYTES = 6 << 30
 GUEST_SECONDS = 2400
-STEPS_MIN = 13  # a guest that ends earlier without a word has failed
+# By test, whose program is TEST_guest.py. A guest that ends earlier without a word has failed.
+STEPS_MIN = {"agent": 13, "nbd": 13, "limits": 9, "ext4_growth": 1}
 
 
 def command(options: argparse.Namespace, disk: Path) -> list[str]:
@@ -43,7 +44,7 @@ def command(options: argparse.Namespace, disk: Path) -> list[str]:
     # fmt: on
 
 
-def watch(guest: subprocess.Popen[bytes], log: Path) -> tuple[int, int]:
+def watch(guest: subprocess.Popen[bytes], log: Path, steps_min: int) -> tuple[int, int]:
     """Prints the guest's steps; returns how many passed and failed."""
     passed = failed = 0
     ended = False
@@ -63,7 +64,7 @@ def watch(guest: subprocess.Popen[bytes], log: Path) -> tuple[int, int]:
                 break
             lead = {"PASS": "ok      guest: ", "FAIL": "FAILED  guest: "}.get(kind, " " * 8)
             print(f"{lead}{rest}", flush=True)
-    if not ended or (passed + failed < STEPS_MIN and not failed):
+    if not ended or (passed + failed < steps_min and not failed):
         print(f"FAILED  the guest did not come to its end: see {log}")
         failed += 1
     return passed, failed
@@ -73,7 +74,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--kernel", type=Path, required=True)
     parser.add_argument("--initramfs", type=Path, required=True)
-    parser.add_argument("--test", choices=("agent", "nbd"), default="agent")
+    parser.add_argument("--test", choices=STEPS_MIN, default="agent")
     parser.add_argument("--logs", type=Path, required=True, help="gets the guest's console")
     options = parser.parse_args()
     for number in (signal.SIGTERM, signal.SIGHUP):
@@ -91,7 +92,8 @@ def main() -> int:
         timer = threading.Timer(GUEST_SECONDS, guest.kill)
         timer.start()
         try:
-            passed, failed = watch(guest, options.logs / f"{options.test}-console.log")
+            log = options.logs / f"{options.test}-console.log"
+            passed, failed = watch(guest, log, STEPS_MIN[options.test])
         finally:
             timer.cancel()
             guest.kill()

@@ -13,7 +13,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "csi"))
+sys.path.insert(0, str(Path(__file__).parent))
 
+from agent_guest import say, step
 from growing_disk import GIB, MIB, SECONDS, Disk, disk_of
 
 from csi_driver.mounter import ext4
@@ -63,7 +65,7 @@ def grow_mounted(
         with disk.mounted():
             disk.verify()
     layout = "converted" if offline_bytes else "classic" if classic else "new"
-    print(f"mounted ext4, {layout}: {start_bytes // MIB} MiB to {end_bytes // GIB} GiB", flush=True)
+    say(f"NOTE mounted ext4, {layout}: {start_bytes // MIB} MiB to {end_bytes // GIB} GiB")
 
 
 def main() -> None:
@@ -75,4 +77,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    step("a mounted ext4 grows under writes and stays intact", main)
