@@ -5,7 +5,8 @@ sent is the kernel's to deliver: a worker that is killed right after a put has p
 different versions talk to each other, so unknown messages and fields are ignored.
 
     worker to holder    claim (a Claim), put (key, descriptor), drop (key), get, serving
-    holder to worker    granted (the directory's lock) or refused, after claim; all, after get
+    holder to worker    after claim: granted (the directory's lock), refused, or alone (take the
+                        lock yourself); after get: all
     holder to follower  all; each put and drop; released (it may exit); granted (it is in charge)
     follower to holder  wish (a Wish), whenever that changes
     keeper to holder    all, when a holder that starts connects to the keeper's own socket
@@ -21,7 +22,7 @@ import fcntl
 import json
 import os
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
@@ -66,6 +67,18 @@ def try_lock(directory: Path) -> int:
     return descriptor
 
 
+@contextlib.contextmanager
+def kill_lock(directory: Path | None, operation: int) -> Iterator[None]:
+    """A worker holds this lock shared while it must not die, and the holder takes it exclusively to
+    kill the worker. Both go on without it if its file cannot be opened.
+    """
+    with contextlib.ExitStack() as opened:
+        if directory is not None:
+            with contextlib.suppress(OSError):
+                fcntl.flock(opened.enter_context(open(directory / "kill.lock", "ab")), operation)
+        yield
+
+
 def send(connection: socket.socket, message: dict[str, Any], descriptor: int = -1) -> None:
     """Raises OSError when the other side is gone."""
     data = json.dumps(message).encode()
@@ -100,6 +113,7 @@ class Holder:
     def __init__(self, connection: socket.socket | None) -> None:
         self._connection = connection
         self._is_lost = False
+        self._directory: Path | None = None
 
     @classmethod
     def inherited(cls) -> Holder:
@@ -115,11 +129,14 @@ class Holder:
         """The directory's lock; -1 when another agent has it. Waits while the holder stands by.
         Raises OSError.
         """
+        self._directory = Path(claim.directory)
         if self._connection is None or not os.environ.pop(ENV_CLAIMS, ""):
-            return try_lock(Path(claim.directory))
+            return try_lock(self._directory)
         send(self._connection, {"is": "claim", **claim._asdict()})
         answer = receive(self._connection)
-        return answer[1] if answer else -1
+        if answer is None:
+            return -1
+        return try_lock(self._directory) if answer[0]["is"] == "alone" else answer[1]
 
     def held(self) -> dict[str, int]:
         """What earlier workers have put, by key; the descriptors are the caller's."""
@@ -139,6 +156,10 @@ class Holder:
 
     def drop(self, key: str) -> None:
         self._say({"is": "drop", "key": key})
+
+    def kill_deferred(self) -> contextlib.AbstractContextManager[None]:
+        """Within it the holder does not kill this worker, for a reload or for a successor."""
+        return kill_lock(self._directory, fcntl.LOCK_SH)
 
     def serving(self) -> None:
         self._say({"is": "serving"})

@@ -12,6 +12,7 @@ little to go wrong. Thread: one; it waits in poll.
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import logging
 import os
 import resource
@@ -21,6 +22,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Sequence
+from typing import Literal
 
 from curve_py.service import memory
 from curve_py.service.structured_log import set_up_logging
@@ -55,11 +57,10 @@ class _Worker:
     def watched(self) -> list[int]:
         return [self.pidfd, self.connection.fileno()] if self.is_connected else [self.pidfd]
 
-    def answer_claim(self, lock: int) -> None:
-        """Without a lock (-1) the claim is refused."""
+    def answer_claim(self, answer: Literal["granted", "refused", "alone"], lock: int = -1) -> None:
         self.is_waiting = False
         with contextlib.suppress(OSError):
-            handover.send(self.connection, {"is": "granted" if lock >= 0 else "refused"}, lock)
+            handover.send(self.connection, {"is": answer}, lock)
 
     def close(self) -> None:
         self.connection.close()
@@ -121,7 +122,7 @@ class Supervisor:
             if number == signal.SIGHUP:
                 self._start_at = 0
                 if self._worker is not None:
-                    self._worker.process.kill()  # the way of replacement is always the same
+                    self._send_kill(self._worker)  # the way of replacement is always the same
             elif self._is_stopping:
                 self._is_done = True
             else:
@@ -181,21 +182,36 @@ class Supervisor:
         if self._succession is not None:
             self._succession.close()
         self._succession = Succession(claim, self._held)
-        if claim.instance or self._ever_served:
+        if claim.instance:
             return
-        with contextlib.suppress(OSError):  # The next step tries again, and logs the error.
-            if not self._succession.take_if_free():
-                self._succession = None
-                worker.answer_claim(-1)
+        try:
+            if self._succession.take_if_free() or self._ever_served:
+                return
+            worker.answer_claim("refused")
+        except TimeoutError:
+            return  # A keeper does not answer. The next step tries again, and logs that.
+        except OSError:
+            # The directory takes no sockets, which this agent can do without; or it cannot be used
+            # at all, which the worker will report.
+            self._succession.close()
+            worker.answer_claim("alone")
+        self._succession = None
 
     def _kill_worker(self) -> None:
         """Leaves the devices as they are, and forwards the worker's last messages."""
         worker, self._worker = self._worker, None
         if worker is not None:
-            worker.process.kill()
+            self._send_kill(worker)
             worker.process.wait()
             self._listen(worker)
             worker.close()
+
+    def _send_kill(self, worker: _Worker) -> None:
+        """Waits while the worker resizes an nbd device, which would not survive its death."""
+        succession = self._succession
+        directory = succession.directory if succession and succession.followers else None
+        with handover.kill_lock(directory, fcntl.LOCK_EX):
+            worker.process.kill()
 
     def _drain(self) -> None:
         """Has the worker take the devices away and exit."""
@@ -232,7 +248,7 @@ class Supervisor:
                 self._stop_asked_at, self._code = time.monotonic(), 1
             return
         if self._worker is not None and self._worker.is_waiting:
-            self._worker.answer_claim(succession.lock)
+            self._worker.answer_claim("granted", succession.lock)
         if self._ever_served or not self._held:
             followers.release()
         if self._is_stopping:

@@ -79,7 +79,7 @@ class Kind(ABC):
 
     @abstractmethod
     def grow(self, export: int, record: Record, size_bytes: int) -> None:
-        """Raises CurveError."""
+        """May wait for the requests in flight. Raises CurveError."""
 
     @abstractmethod
     def detach(self, record: Record, force: bool) -> None:

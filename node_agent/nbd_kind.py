@@ -77,7 +77,9 @@ class NbdKind(Kind):
         return ""
 
     def grow(self, export: int, record: Record, size_bytes: int) -> None:
-        kernel_nbd.resize(record.number, record.volume_uuid, size_bytes)
+        kernel_nbd.wait_for_requests(record.number)
+        with self._holder.kill_deferred():
+            kernel_nbd.resize(record.number, record.volume_uuid, size_bytes)
 
     def detach(self, record: Record, force: bool) -> None:
         number, uuid = record.number, record.volume_uuid

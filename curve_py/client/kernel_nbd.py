@@ -5,7 +5,7 @@ no device is touched that is not ours by its backend identifier ("curve:UUID"), 
 checks too. A request that a killed process has not answered is sent again by the kernel, once the
 device has another connection: it looks for such requests whenever one's time is up, hence the short
 time, which means nothing else (without NBD_ATTR_TIMEOUT no connection is given up for it). Thread:
-any; calls block, for a moment, and never for I/O to the device.
+any; calls block for a moment, but resize and wait_for_requests wait for the device's I/O.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ import errno
 import os
 import socket
 import stat
+import subprocess
 import time
 from pathlib import Path
 from typing import Any
@@ -28,7 +29,7 @@ from curve_py.errors import BusyError, CurveIoError, UnsupportedError
 
 MAJOR = 43
 BLOCK_BYTES = 4096
-# How long I/O waits for an agent before it fails.
+# How long a request waits for a connection before it fails. One that was sent already has no limit.
 DEAD_CONNECTION_SECONDS = 600
 
 _CONNECT, _DISCONNECT, _RECONFIGURE = 1, 2, 3
@@ -169,8 +170,27 @@ def reconnect(number: int, uuid: str) -> int:
     raise CurveIoError(f"{path_of(number)} has another connection.")
 
 
+def wait_for_requests(number: int) -> None:
+    """On a kernel whose resize waits for the requests in flight, waits for them in a harmless way.
+
+    Such a kernel also waits for them before it changes a setting of the queue, and then holds no
+    lock that a reconnect needs. Another program writes the setting, because a process cannot be
+    killed while it waits there.
+    """
+    with contextlib.suppress(OSError):
+        subprocess.run(
+            ["tee", _timeout_file(number)],
+            input=f"{_LOOK_AGAIN_MS}\n".encode(),
+            capture_output=True,
+            check=False,
+        )
+
+
 def resize(number: int, uuid: str, size: int) -> None:
-    """Raises CurveIoError."""
+    """From Linux 6.11 the kernel waits here for the requests in flight, and holds the locks that a
+    reconnect or disconnect needs. If the device's server dies meanwhile, that wait never ends.
+    So call wait_for_requests first, which leaves only a moment for that. Raises CurveIoError.
+    """
     _ask(_RECONFIGURE, _named(number, uuid) | {"NBD_ATTR_SIZE_BYTES": size})
 
 
@@ -244,9 +264,13 @@ def _is_at_end(connection: socket.socket) -> bool:
         return False
 
 
+def _timeout_file(number: int) -> Path:
+    return _BLOCK / f"nbd{number}" / "queue" / "io_timeout"
+
+
 def _look_again_after(number: int, milliseconds: int) -> None:
     try:
-        (_BLOCK / f"nbd{number}" / "queue" / "io_timeout").write_text(f"{milliseconds}\n")
+        _timeout_file(number).write_text(f"{milliseconds}\n")
     except OSError as error:
         raise CurveIoError(
             f"The time limit of {path_of(number)} cannot be set: {error.strerror}.",

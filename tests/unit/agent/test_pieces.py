@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -166,6 +167,52 @@ def test_a_worker_that_is_killed_has_a_successor_with_its_descriptors(tmp_path: 
         running.wait()
 
 
+RESIZING_WORKER = """
+import os, signal, sys, time
+from node_agent.handover import Claim, Holder
+def say(number):
+    with open(sys.argv[1] + "/log", "a") as log:
+        print(number, file=log)
+holder = Holder.inherited()
+holder.claim(Claim(sys.argv[1], "", 0, True))
+holder.serving()
+signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1})
+with holder.kill_deferred():
+    say(os.getpid())
+    signal.sigwait({signal.SIGUSR1})
+    say(0)
+time.sleep(600)
+"""
+
+
+def test_a_reload_waits_while_the_worker_must_not_die(tmp_path: Path) -> None:
+    (tmp_path / "fake_worker.py").write_text(RESIZING_WORKER)
+    log = tmp_path / "log"
+    log.write_text("")
+    program = (
+        "import sys; from node_agent import holder; holder.WORKER_MODULE = 'fake_worker'; "
+        "sys.exit(holder.Supervisor(sys.argv[1:]).run())"
+    )
+    environment = {**os.environ, "PYTHONPATH": str(tmp_path)}
+    running = subprocess.Popen(
+        [sys.executable, "-c", program, tmp_path], env=environment, start_new_session=True
+    )
+    try:
+        ((first,),) = lines(log, 1)
+        running.send_signal(signal.SIGHUP)
+        waits = re.compile(rf"-> FLOCK +ADVISORY +WRITE +{running.pid} ")
+        while not waits.search(Path("/proc/locks").read_text()):
+            assert len(lines(log, 1)) == 1, "the worker was replaced"
+            time.sleep(0.02)
+        os.kill(first, signal.SIGUSR1)
+        _, (finished,), (second,) = lines(log, 3)
+        assert finished == 0
+        assert second != first
+    finally:
+        os.killpg(running.pid, signal.SIGKILL)
+        running.wait()
+
+
 def test_a_worker_that_never_served_ends_the_agent(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(holder, "WORKER_MODULE", "node_agent.no_such_module")
     caught = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
@@ -190,6 +237,18 @@ def test_the_holder_prepares_its_memory_before_a_worker_starts(
     monkeypatch.setattr(holder.Supervisor, "run", lambda _: done.append("worker") or 0)
     assert holder.main() == 0
     assert done == ["memory", "worker"]
+
+
+def test_a_lock_that_cannot_be_opened_is_named(tmp_path: Path) -> None:
+    (tmp_path / "lock").mkdir()
+    secret = tmp_path / "secret"
+    secret.touch(0o600)
+    secret.write_text("ab" * 32)
+    options = ["--secret-file", secret, "--directory", tmp_path, "--metaservers", "127.0.0.1:1"]
+    command = [sys.executable, "-m", "node_agent.holder", *options]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 1
+    assert f"curve-agent: Is a directory: {tmp_path}/lock." in done.stderr
 
 
 def test_settings(tmp_path: Path) -> None:
