@@ -1,4 +1,4 @@
-"""Takes the devices from an agent that cannot hand them over: one of version 0.2.0, whose holder
+"""Takes the devices from an agent that cannot hand them over: one of version 0.1.0, whose holder
 has no socket, or a worker whose holder was killed.
 
 Such an agent takes its devices away on SIGTERM. So its descriptors are copied out of it with

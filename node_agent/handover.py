@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     import asyncio
 
 ENV_DESCRIPTOR = "CURVE_AGENT_HOLDER"
-ENV_CLAIMS = "CURVE_AGENT_HOLDER_CLAIMS"  # set by a holder that answers claims; 0.2.0 does not
+ENV_CLAIMS = "CURVE_AGENT_HOLDER_CLAIMS"  # set by a holder that answers claims; 0.1.0 does not
 WORKER_MODULE = "node_agent.worker"
 LOCK_FILE = "lock"
 CANNOT_RESEND = (

@@ -150,7 +150,7 @@ class Supervisor:
         self._start_at = time.monotonic() + pause
         succession = self._succession
         if succession and self._followers and not (worker.has_claimed or succession.claim.instance):
-            # The installation may be back at version 0.2.0, whose worker takes the lock itself.
+            # The installation may be back at version 0.1.0, whose worker takes the lock itself.
             succession.close()
             self._succession = None
 

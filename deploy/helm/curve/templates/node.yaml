@@ -30,7 +30,7 @@ spec:
       {{- include "curve.imagePullSecrets" $ | nindent 6 }}
       # A minute for a successor, a minute for volumes that are being unmounted, then the last sync.
       terminationGracePeriodSeconds: 180
-      hostPID: true   # to take the devices from an agent of 0.2.0, which cannot hand them over
+      hostPID: true   # to take the devices from an agent of 0.1.0, which cannot hand them over
       hostNetwork: true   # I/O must not depend on other pods
       dnsPolicy: ClusterFirstWithHostNet
       {{- with .Values.csi.nodeSelector }}
