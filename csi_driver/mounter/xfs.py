@@ -29,11 +29,12 @@ class Layout:
 
 def read_layout(target: str, seconds: float) -> Layout:
     """Of the file system that is mounted at `target`."""
-    _, output = run(["xfs_info", target], seconds)
+    # Not xfs_info: it queries every loop device of the node, and hangs on one that does not answer.
+    _, output = run(["xfs_growfs", "-n", target], seconds)
     group = re.search(r"agsize=(\d+) blks", output)
     data = re.search(r"data\s*=\s*bsize=(\d+)\s+blocks=(\d+)", output)
     if group is None or data is None:
-        raise CommandError("failed", f"xfs_info does not show the layout of {target}.")
+        raise CommandError("failed", f"xfs_growfs does not show the layout of {target}.")
     return Layout(int(data[1]), int(data[2]), int(group[1]))
 
 
