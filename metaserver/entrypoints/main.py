@@ -131,6 +131,7 @@ async def serve(
             members,
             settings.advertised,
             http_address,
+            secret,
         )
         add_MetaServiceServicer_to_server(servicer, server)
         address = listen(server, settings.grpc_listen)

@@ -15,6 +15,7 @@ from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundEr
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.meta_pb2_grpc import MetaServiceServicer
 from curve_py.types import CHUNK_BYTES, REGION_CHUNKS, TRACE_MS_MAX
+from metaserver.adapters import log_version
 from metaserver.bootstrap import Member
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import (
@@ -26,6 +27,7 @@ from metaserver.domain.entities import (
 )
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import NodeView, RaftNode
+from metaserver.domain.publications import is_first_long_name
 from metaserver.domain.scheduler import Tables
 from metaserver.domain.state import MetaState
 from metaserver.entrypoints import convert, convert_tasks
@@ -71,6 +73,7 @@ class MetaServicer(MetaServiceServicer):
         members: Sequence[Member],
         grpc_address: str,
         http_address: str,
+        secret: bytes,
     ) -> None:
         self._meta = metaserver
         self._replicator = metaserver.replicator
@@ -83,6 +86,7 @@ class MetaServicer(MetaServiceServicer):
         self._members = members
         self._grpc_address = grpc_address
         self._http_address = http_address
+        self._secret = secret
 
     # --- Cluster --------------------------------------------------------------------------------
 
@@ -155,6 +159,7 @@ class MetaServicer(MetaServiceServicer):
             grpc_address=self._grpc_address,
             http_address=self._http_address,
             members=self._member_messages(view),
+            log_version=log_version.LOG_VERSION,
         )
 
     def _member_messages(self, view: NodeView) -> list[pb.MetaserverMember]:
@@ -507,6 +512,13 @@ class MetaServicer(MetaServiceServicer):
             zone=request.zone,
             volumes_max=request.volumes_max,
         )
+        if is_first_long_name(self._replicator.state, command):
+            await log_version.require_of_all(
+                [member.grpc_address for member in self._members if not member.leaving],
+                self._secret,
+                log_version.LONG_NODE_NAMES,
+                f"A node name of more than {cmd.NODE_CHARACTERS_MAX_FORMERLY} characters",
+            )
         return convert.node_message(await self._meta.register_node(command))
 
     async def ListNodes(self, request: pb.ListNodesRequest, _: Any) -> pb.ListNodesResponse:
