@@ -1,9 +1,8 @@
 """Tells when every replica has caught up, so that one more server may stop.
 
 A lag of zero never shows under load. So the watch notes each Raft group's commit index when it
-first sees the cluster healthy, and waits until every replica has reached that mark while the
-cluster stays healthy. It uses only RPCs that version 0.1.0 has, since it watches upgrades from it.
-Blocks.
+first sees all replicas up, and waits until every replica has reached that mark while the
+servers stay up. It uses only RPCs of version 0.1.0, since it watches upgrades from it. Blocks.
 """
 
 from __future__ import annotations
@@ -21,7 +20,11 @@ from curve_py.service.meta_client import MetaClient
 _STEADY_SECONDS = 8.0
 _CALL_SECONDS = 10.0
 _METASERVERS_GROUP = 0
-_VOTING_ROLES = (common_pb2.REPLICA_ROLE_FOLLOWER, common_pb2.REPLICA_ROLE_LEADER)
+_VOTING_ROLES = (
+    common_pb2.REPLICA_ROLE_FOLLOWER,
+    common_pb2.REPLICA_ROLE_CANDIDATE,
+    common_pb2.REPLICA_ROLE_LEADER,
+)
 
 
 class NotCaughtUpError(Exception):
@@ -30,11 +33,14 @@ class NotCaughtUpError(Exception):
 
 @dataclass(slots=True)
 class View:
-    """A healthy cluster at one moment."""
+    """A cluster whose replicas are all up, at one moment."""
 
     leading_metaserver: str = ""  # host name, which in Kubernetes is the Pod's name
     copysets_by_host: dict[str, set[int]] = field(default_factory=dict)  # of running chunkservers
     commit_indexes: dict[int, list[int]] = field(default_factory=dict)  # by group, of each replica
+    # A copyset has no leader, or its leader does not hear a follower. A large cluster often shows
+    # that for a moment, so it delays a restart without starting the wait again.
+    is_unsettled: bool = False
 
 
 def look(client: MetaClient, metaservers: Sequence[str]) -> View:
@@ -50,8 +56,9 @@ def look(client: MetaClient, metaservers: Sequence[str]) -> View:
         }
         view.copysets_by_host = {host: set() for host in hosts.values()}
         for copyset in _copysets(client, status):
-            if not _is_healthy(copyset, hosts):
+            if not all(_votes(replica, hosts) for replica in copyset.replicas):
                 raise NotCaughtUpError("Some replicas are down or catching up; see `curve status`.")
+            view.is_unsettled |= not _is_settled(copyset)
             view.commit_indexes[copyset.id] = [r.report.commit_index for r in copyset.replicas]
             for replica in copyset.replicas:
                 view.copysets_by_host[hosts[replica.store_id]].add(copyset.id)
@@ -76,18 +83,21 @@ def _copysets(client: MetaClient, status: pb.ClusterStatus) -> Iterator[pb.Copys
         yield from client.call("ListCopysets", request, _CALL_SECONDS).copysets
 
 
-def _is_healthy(copyset: pb.Copyset, hosts: dict[bytes, str]) -> bool:
+def _votes(replica: pb.CopysetReplica, hosts: dict[bytes, str]) -> bool:
+    report = replica.report
+    return replica.store_id in hosts and report.role in _VOTING_ROLES and not report.damaged
+
+
+def _is_settled(copyset: pb.Copyset) -> bool:
     return bool(copyset.leader_store_id) and all(
-        replica.store_id in hosts
-        and replica.report.role in _VOTING_ROLES
-        and not replica.report.damaged
-        and all(peer.active and not peer.syncing for peer in replica.report.peers)
+        peer.active and not peer.syncing
         for replica in copyset.replicas
+        for peer in replica.report.peers
     )
 
 
 class CatchUp:
-    """Asked about once a second. Any sign of trouble starts the wait again."""
+    """Asked about once a second. A replica that is down starts the wait again."""
 
     def __init__(
         self, look_now: Callable[[], View], clock: Callable[[], float] = time.monotonic
@@ -115,6 +125,8 @@ class CatchUp:
             for group, indexes in view.commit_indexes.items()
         ):
             raise NotCaughtUpError("All servers are up, and their replicas are catching up.")
+        if view.is_unsettled:
+            raise NotCaughtUpError("A copyset has no leader, or its leader misses a follower.")
         return view
 
 

@@ -63,6 +63,14 @@ def test_trouble_starts_the_wait_again():
     assert watched.is_caught_up_after(5)
 
 
+def test_an_election_delays_a_restart_but_does_not_start_the_wait_again():
+    watched = Watched(View(is_unsettled=True))
+    assert not watched.is_caught_up_after(0)
+    assert not watched.is_caught_up_after(60)
+    watched.view = View()
+    assert watched.is_caught_up_after(1)
+
+
 def test_metaservers_go_first_one_at_a_time_and_their_leader_last():
     pods = [metaserver("m0"), metaserver("m1"), metaserver("m2"), chunkserver("c0", "n0")]
     assert chosen(pods, {"c0": {1}}, leader="m0") == ["m1"]
