@@ -35,6 +35,12 @@ class Namespace:
     def wait_for_rollout(self, workload):
         self.kubectl("rollout", "status", workload, "--timeout=15m")
 
+    def kill(self, pod):
+        """Kills a Pod's container as the out-of-memory killer would."""
+        found = self.get("pod", pod)
+        container = found["status"]["containerStatuses"][0]["containerID"].partition("//")[2]
+        self.bed.on_node(found["spec"]["nodeName"], f"ctr -n k8s.io task kill -s KILL {container}")
+
     def move(self, pod):
         """Deletes a StatefulSet's Pod and waits until its successor runs on another node."""
         node = self.get("pod", pod)["spec"]["nodeName"]
@@ -133,16 +139,18 @@ def test_spark_executor_scratch_gives_a_claim_to_the_next_executor(example):
             return text in log
         return False
 
-    def executor_of(claim):
+    def executor_of(claim, other_than=""):
         for pod in example.get("pods", "-l", "spark-role=executor")["items"]:
             mounted = [each.get("persistentVolumeClaim", {}) for each in pod["spec"]["volumes"]]
-            is_running = pod["status"]["phase"] == "Running"
-            if is_running and any(each.get("claimName") == claim for each in mounted):
-                return pod["metadata"]["name"]
+            name = pod["metadata"]["name"]
+            is_candidate = pod["status"]["phase"] == "Running" and name != other_than
+            if is_candidate and any(each.get("claimName") == claim for each in mounted):
+                return name
         return None
 
     def shuffle_files(pod):
-        return set(example.kubectl("exec", pod, "--", "find", "/data", "-name", "*.data").split())
+        find = ["find", "/data", "-name", "shuffle_*.data", "-printf", "%f\\n"]
+        return set(example.kubectl("exec", pod, "--", *find).split())
 
     example.bed.load(example_images.spark())
     example.apply("spark-executor-scratch.yaml")
@@ -151,14 +159,13 @@ def test_spark_executor_scratch_gives_a_claim_to_the_next_executor(example):
     assert len(claims) == 2
     executors = {claim: wait_for(claim, lambda c=claim: executor_of(c)) for claim in claims}
     claim = max(claims, key=lambda claim: len(shuffle_files(executors[claim])))
-    files = {path.rpartition("/")[2] for path in shuffle_files(executors[claim])}
+    files = shuffle_files(executors[claim])
     assert files
 
-    example.kubectl("delete", "pod", executors[claim])
+    example.kill(executors[claim])  # on SIGTERM, Spark would delete the files itself
 
-    successor = wait_for("an executor that reuses the claim", lambda: executor_of(claim))
-    assert successor != executors[claim]
-    assert files <= {path.rpartition("/")[2] for path in shuffle_files(successor)}
+    successor = wait_for("the claim's reuse", lambda: executor_of(claim, executors[claim]))
+    wait_for("the successor to have the files", lambda: files <= shuffle_files(successor))
     assert example.names("pvc") == claims
     (driver,) = example.names("pods", "-l", "spark-role=driver")
     example.kubectl("exec", driver, "--", "touch", "/tmp/again")

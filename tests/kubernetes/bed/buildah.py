@@ -76,7 +76,7 @@ def _run_unshared(*command: Word) -> str:
     }
     environment = os.environ | programs.environment() | settings
     # buildah runs itself again without LD_LIBRARY_PATH, so its libraries go to the usual place.
-    usual = "/usr/lib/x86_64-linux-gnu"
+    usual = f"/{programs.LIBRARIES}"
     script = f'mount -t overlay -o "lowerdir={usual}:$0{usual}" overlay {usual} && exec "$@"'
     unshare = ["unshare", "--mount", "sh", "-c", script, programs.DEBIAN]
     return run(*unshare, *command, environment=environment)

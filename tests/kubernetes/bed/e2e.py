@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+import sys
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -29,7 +30,7 @@ def run_suite(bed: Bed, ginkgo_arguments: Sequence[str]) -> bool:
     programs.install()
     command = _command(ginkgo_arguments)
     if "--dry-run" in ginkgo_arguments:
-        return _run(["unshare", "--net", *command])
+        return _ginkgo(["unshare", "--net", *command]) == 0
     was_up = bed.is_up
     try:
         if was_up:
@@ -38,7 +39,7 @@ def run_suite(bed: Bed, ginkgo_arguments: Sequence[str]) -> bool:
             bed.up()
         bed.ensure_chart()
         bed.load(*e2e_programs.pod_images())
-        return _run(bed.command(*command, f"--kubeconfig={KUBECONFIG}"))
+        return _run_and_sum_up(bed.command(*command, f"--kubeconfig={KUBECONFIG}"))
     finally:
         if not was_up:
             bed.down()
@@ -47,28 +48,34 @@ def run_suite(bed: Bed, ginkgo_arguments: Sequence[str]) -> bool:
 def _command(ginkgo_arguments: Sequence[str]) -> list[str]:
     built = e2e_programs.build()
     defaults = ["--timeout=12h", "--silence-skips", f"--json-report={_REPORT.name}"]
+    if not sys.stdout.isatty():
+        defaults.append("--no-color")
     if not any(argument.startswith(("--procs", "--dry-run")) for argument in ginkgo_arguments):
         defaults.append("--procs=4")  # the tests wait far more than they compute
-    # Without any filter, the suite would leave out all tests that have a feature tag.
-    defaults += [f"--output-dir={_OUTPUT}", "--label-filter=/.*/"]
+    # Without a filter, the suite would leave out all tests with a feature tag. This matches none.
+    defaults += [f"--output-dir={_OUTPUT}", "--skip=^$"]
     suite = [str(built / "e2e.test"), "--", f"--storage.testdriver={_DRIVER}"]
     return [str(built / "ginkgo"), *defaults, *ginkgo_arguments, *suite]
 
 
-def _run(command: Sequence[str]) -> bool:
+def _ginkgo(command: Sequence[str]) -> int:
     _OUTPUT.mkdir(exist_ok=True)
     _REPORT.unlink(missing_ok=True)
     # With another home directory, the suite does not find the user's SSH keys.
     environment = programs.environment() | {"HOME": str(_OUTPUT)}
-    status = subprocess.run(command, env=environment, cwd=_OUTPUT).returncode
+    return subprocess.run(command, env=environment, cwd=_OUTPUT).returncode
+
+
+def _run_and_sum_up(command: Sequence[str]) -> bool:
+    status = _ginkgo(command)
     if not _REPORT.exists():
         raise BedError(f"ginkgo exited with {status} and wrote no report")
     reports = json.loads(_REPORT.read_text())[0]["SpecReports"] or []
-    print(summary([report for report in reports if report["LeafNodeType"] == "It"]))
+    print(_summary([report for report in reports if report["LeafNodeType"] == "It"]))
     return status == 0
 
 
-def summary(tests: Sequence[Mapping[str, Any]]) -> str:
+def _summary(tests: Sequence[Mapping[str, Any]]) -> str:
     """Names the failed tests, and counts the others by result and by the reason for skipping."""
     skipped = Counter(_skip_reason(test) for test in tests if test["State"] == "skipped")
     failed = [test for test in tests if test["State"] not in ("passed", "skipped")]

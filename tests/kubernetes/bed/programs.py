@@ -18,6 +18,7 @@ from bed.commands import BedError, run
 KUBERNETES_VERSION = "1.34.3"
 CONDA = CACHE / "conda"
 DEBIAN = CACHE / "debian"
+LIBRARIES = "usr/lib/x86_64-linux-gnu"
 # Without optimisation and debug information, Go compiles much faster.
 GO_BUILD_FLAGS = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w"]
 
@@ -41,7 +42,7 @@ def environment() -> dict[str, str]:
     path = [CONDA / "bin", DEBIAN / "usr/bin", DEBIAN / "usr/sbin"]
     return {
         "PATH": ":".join([*map(str, path), "/usr/sbin:/usr/bin:/sbin:/bin"]),
-        "LD_LIBRARY_PATH": str(DEBIAN / "usr/lib/x86_64-linux-gnu"),
+        "LD_LIBRARY_PATH": str(DEBIAN / LIBRARIES),
     }
 
 
@@ -66,6 +67,7 @@ def _unpack_debian_packages(target: Path) -> None:
     plan = run("apt-get", "install", "--simulate", "--no-install-recommends", *_DEBIAN_PACKAGES)
     missing = [line.split()[1] for line in plan.splitlines() if line.startswith("Inst ")]
     libraries = [package for package in missing if package.startswith("lib")]
+    (target / LIBRARIES).mkdir(parents=True)  # even if the machine has all libraries
     with tempfile.TemporaryDirectory() as downloads:
         run("apt-get", "download", *_DEBIAN_PACKAGES, *libraries, directory=Path(downloads))
         for package in Path(downloads).iterdir():
