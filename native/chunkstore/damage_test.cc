@@ -30,13 +30,12 @@ struct DamageTest : testing::Test {
     EXPECT_FALSE(opened.ok());
     return opened.ok() ? Error{} : opened.error();
   }
-  // kCorrupt, with path, structure, offset and remedy.
+  // kCorrupt, with path, structure and offset. The chunkserver adds the remedy.
   void expect_refused(const std::string& structure, uint64_t offset) {
     const Error error = refusal();
     EXPECT_EQ(error.code, Code::kCorrupt) << error.message;
-    for (const std::string& part :
-         {real.path, structure, "at offset " + std::to_string(offset), std::string("expected"),
-          std::string("found"), std::string("out of service")})
+    for (const std::string& part : {real.path, structure, "at offset " + std::to_string(offset),
+                                    std::string("expected"), std::string("found")})
       EXPECT_NE(error.message.find(part), std::string::npos)
           << part << " is missing in: " << error.message;
   }
@@ -123,7 +122,11 @@ TEST_F(DamageTest, SizesThatDoNotFitAndUnknownVersionsAreRefused) {
 
 TEST_F(DamageTest, ACutFileIsRefused) {
   real.truncate(geometry.bytes - 4096);
-  expect_refused("file", geometry.bytes - 4096);
+  const Error error = refusal();
+  EXPECT_EQ(error.code, Code::kCorrupt);
+  EXPECT_EQ(error.message, real.path + ": is truncated: it has " +
+                               std::to_string(geometry.bytes - 4096) +
+                               " bytes, its superblock says " + std::to_string(geometry.bytes));
 }
 
 TEST_F(DamageTest, ABadCopyOfTheRootHeaderIsHealed) {
