@@ -180,10 +180,13 @@ def test_a_metaserver_with_a_new_disk_joins(curve):
     curve.kubectl(*IN_METASERVER, "python", "/etc/curve/config/whole.py")
 
 
-def test_an_uninstall_leaves_nothing_running_and_keeps_the_data(curve, workload):
+def test_an_uninstall_leaves_nothing_running_and_keeps_the_data(curve, workload, tmp_path):
     workload.stop()
     wait_for("the volumes to be detached", lambda: not curve.get("volumeattachments")["items"])
+    values = tmp_path / "values.yaml"
+    values.write_text(curve.helm("get", "values", RELEASE, "-n", NAMESPACE, "-o=yaml"))
     curve.helm("uninstall", RELEASE, "-n", NAMESPACE)
     wait_for("the Pods to go", lambda: not curve.get("pods,jobs", "-n", NAMESPACE)["items"], 300)
-    curve.install_chart()
+    curve.install_chart("-f", values)
+    curve.wait_for_chart()
     workload.start(curve.nodes[0])
