@@ -85,6 +85,8 @@ def _api_server(address: str, services: str) -> list[Word]:
         f"--bind-address={address}",
         f"--service-cluster-ip-range={services}",
         "--allow-privileged",
+        # With this etcd, the feature fails every watch that names no resource version.
+        "--feature-gates=WatchList=false",
         "--authorization-mode=RBAC",
         f"--client-ca-file={PKI}/ca.crt",
         f"--tls-cert-file={PKI}/apiserver.crt",
