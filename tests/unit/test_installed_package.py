@@ -11,7 +11,14 @@ from pathlib import Path, PurePosixPath
 import pytest
 
 PACKAGES = {"curve_py", "metaserver", "chunkserver", "csi_driver", "node_agent"}
-SCRIPTS = {"curve", "curve-metaserver", "curve-chunkserver", "curve-csi", "curve-agent"}
+SCRIPTS = {
+    "curve",
+    "curve-metaserver",
+    "curve-chunkserver",
+    "curve-csi",
+    "curve-agent",
+    "curve-operator",
+}
 
 
 @pytest.fixture(scope="module")
