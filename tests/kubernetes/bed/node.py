@@ -20,7 +20,8 @@ from bed.programs import CONDA
 
 PRIVATE_DIRECTORIES = {"/var/lib": "lib", "/var/log": "log", "/srv": "srv"}
 
-_CURVE_DISK_BYTES = 8 << 30  # the chart sizes a store by the free space of its file system
+# A store takes half of this. The e2e suite formats 128 volumes at once, whose journals need 4 GiB.
+_CURVE_DISK_BYTES = 12 << 30
 
 # The kubelet sets these for the whole machine unless they have these values, so it is shown files.
 _KUBELET_SYSCTLS = {
