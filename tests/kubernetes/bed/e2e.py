@@ -1,7 +1,7 @@
 """Runs Kubernetes' external storage suite against the chart, and sums up ginkgo's report.
 
-The bed excludes no test. The suite itself skips those that need a feature which the driver does not
-declare in deploy/external-storage-test-driver.yaml, or SSH access to the nodes.
+The bed excludes one test. The suite itself skips those that need a feature which the driver does
+not declare in deploy/external-storage-test-driver.yaml, or SSH access to the nodes.
 """
 
 from __future__ import annotations
@@ -23,6 +23,8 @@ from bed.machine import KUBECONFIG
 _DRIVER = CHECKOUT / "deploy/external-storage-test-driver.yaml"
 _OUTPUT = CACHE / "e2e-output"
 _REPORT = _OUTPUT / "report.json"
+# It needs the images hello-populator and volume-data-source-validator, which the bed cannot build.
+_EXCLUDED = "should provision storage with any volume data source"
 
 
 def run_suite(bed: Bed, ginkgo_arguments: Sequence[str]) -> bool:
@@ -52,8 +54,8 @@ def _command(ginkgo_arguments: Sequence[str]) -> list[str]:
         defaults.append("--no-color")
     if not any(argument.startswith(("--procs", "--dry-run")) for argument in ginkgo_arguments):
         defaults.append("--procs=4")  # the tests wait far more than they compute
-    # Without a filter, the suite would leave out all tests with a feature tag. This matches none.
-    defaults += [f"--output-dir={_OUTPUT}", "--skip=^$"]
+    # Without a filter, the suite would also leave out all tests with a feature tag.
+    defaults += [f"--output-dir={_OUTPUT}", f"--skip={_EXCLUDED}"]
     suite = [str(built / "e2e.test"), "--", f"--storage.testdriver={_DRIVER}"]
     return [str(built / "ginkgo"), *defaults, *ginkgo_arguments, *suite]
 
