@@ -54,6 +54,8 @@ data:
     spark.kubernetes.driver.ownPersistentVolumeClaim true
     spark.kubernetes.driver.reusePersistentVolumeClaim true
     spark.kubernetes.driver.waitToReusePersistentVolumeClaim true
+    # Spark reuses only a claim that is older than this timeout, which is ten minutes by default.
+    spark.kubernetes.allocation.executor.timeout 60s
     # A new executor registers the shuffle files that it finds on its claim.
     spark.shuffle.sort.io.plugin.class org.apache.spark.shuffle.KubernetesLocalDiskShuffleDataIO
   executor.yaml: |
