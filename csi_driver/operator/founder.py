@@ -7,13 +7,14 @@ takes its token with it, so its successor is never a founder. Blocks.
 
 from __future__ import annotations
 
-import os
 import secrets
 import socket
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+
+from curve_py.files import write_durably
 
 TOKEN_ROUTE = "/founding-token"
 _TOKEN_BYTES = 16
@@ -35,15 +36,7 @@ def _durable_token(path: Path) -> str:
     if path.exists() and len(token := path.read_text(errors="replace")) == 2 * _TOKEN_BYTES:
         return token
     token = secrets.token_hex(_TOKEN_BYTES)
-    with path.open("w") as file:
-        file.write(token)
-        file.flush()
-        os.fsync(file.fileno())
-    directory = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
+    write_durably(path, token)
     return token
 
 
