@@ -22,7 +22,7 @@ from csi_driver.failures import CsiError, aborted, already_exists, exhausted, in
 from csi_driver.handle import Handle, parse_handle
 from csi_driver.in_flight import InFlight
 from csi_driver.mkfs_options import checked_mkfs_options
-from csi_driver.parameters import KUBERNETES_PREFIX, Parameters, parse_parameters
+from csi_driver.parameters import CONTEXT_KEYS, KUBERNETES_PREFIX, Parameters, parse_parameters
 from csi_driver.pools import Pools
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.proto.csi_pb2_grpc import ControllerServicer
@@ -40,14 +40,6 @@ CONTEXT_MODE = "attachMode"
 CONTEXT_FILE_SYSTEM = "fsType"
 CONTEXT_READ_ONLY = "readOnly"  # for drivers that know no attachMode
 _LIST_MAX = 1000
-_CONTEXT_KEYS = (
-    "autoGrowThreshold",
-    "autoGrowStep",
-    "autoGrowLimit",
-    "trimInterval",
-    "fsType",
-    "mkfsOptions",
-)
 _Rpc = csi.ControllerServiceCapability.RPC
 _CAPABILITIES = (
     _Rpc.CREATE_DELETE_VOLUME,
@@ -453,6 +445,6 @@ def context_of(volume: pb.Volume) -> dict[str, str]:
     """What nodes are told of a volume; nothing of one that somebody else has made."""
     try:
         kept = json.loads(volume.labels[LABEL_REQUEST])["parameters"]
-        return parse_parameters({k: v for k, v in kept.items() if k in _CONTEXT_KEYS}).context()
+        return parse_parameters({k: v for k, v in kept.items() if k in CONTEXT_KEYS}).context()
     except (KeyError, ValueError, CsiError):
         return {}  # made by somebody else

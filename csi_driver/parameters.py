@@ -86,20 +86,16 @@ class Parameters:
         }
 
 
-_KEYS = frozenset(
-    (
-        "pool",
-        "stripeUnit",
-        "stripeCount",
-        "accessibleFrom",
-        "autoGrowThreshold",
-        "autoGrowStep",
-        "autoGrowLimit",
-        "trimInterval",
-        "fsType",
-        "mkfsOptions",
-    )
+# The parameters that a volume keeps in its context, for the node that stages it.
+CONTEXT_KEYS = (
+    "autoGrowThreshold",
+    "autoGrowStep",
+    "autoGrowLimit",
+    "trimInterval",
+    "fsType",
+    "mkfsOptions",
 )
+_KEYS = frozenset(("pool", "stripeUnit", "stripeCount", "accessibleFrom", *CONTEXT_KEYS))
 
 
 def parse_parameters(given: Mapping[str, str]) -> Parameters:
