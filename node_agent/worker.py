@@ -74,7 +74,7 @@ def _claim_directory(settings: AgentSettings, holder: Holder) -> None:
             f"Another agent works in {settings.directory}.", "There is one agent on a node."
         )
     os.ftruncate(lock, 0)
-    os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)  # for those who find no holder
+    os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)  # read by commands that find no holder
 
 
 def _leave_devices(error: Exception) -> NoReturn:

@@ -131,7 +131,7 @@ class CatchUp:
 
 
 def wait_until_caught_up(metaservers: Sequence[str], secret: bytes) -> None:
-    """For a person who is about to stop a node. Prints what it waits for."""
+    """Returns when a node with servers may be stopped. Prints what it waits for."""
     said = ""
     with MetaClient(metaservers, secret) as client:
         catch_up = CatchUp(lambda: look(client, metaservers))
