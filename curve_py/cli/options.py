@@ -63,12 +63,12 @@ def of_any_cluster(run: Callable[..., None]) -> Callable[..., None]:
 
     @functools.wraps(run)
     def verb(metaservers: str, secret: Path | None, **others: Any) -> None:
-        from curve_py.cli.local.elsewhere import find_directory  # not for a --help
+        from curve_py.local.elsewhere import find_directory  # not for a --help
 
         others["dir"] = find_directory(others["dir"], metaservers, secret)
         if wants_running:
-            from curve_py.cli.local.running import check_running
             from curve_py.client.directory import ClusterDirectory
+            from curve_py.local.running import check_running
 
             check_running(ClusterDirectory(others["dir"]))
         run(**others)

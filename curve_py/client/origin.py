@@ -1,7 +1,7 @@
 """Whether a cluster directory is still where its configuration says, or was copied or moved.
 
 A copy has the original's paths, ports and secret, so anything done with it would reach the
-original. It is "displaced" until `curve up` has given it its own (cli/local/relocation.py).
+original. It is "displaced" until `curve up` has given it its own (curve_py/local/relocation.py).
 Owns: place.json, which holds the path and inode that the directory had then. Directories of
 version 0.1 have none; their configuration files tell where they were. May block (disk).
 """

@@ -19,8 +19,8 @@ from typing import Any
 import grpc
 import pytest
 
-from curve_py.cli.local.ports import free_addresses
 from curve_py.client.native import READ, WRITE, start_node
+from curve_py.local.ports import free_addresses
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import common_pb2
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminStub

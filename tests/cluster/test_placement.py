@@ -9,8 +9,8 @@ import time
 import pytest
 from running_cluster import RunningCluster
 
-from curve_py.cli.local.cluster import LocalCluster
 from curve_py.client.directory import ClusterDirectory
+from curve_py.local.cluster import LocalCluster
 
 MIB = 1 << 20
 

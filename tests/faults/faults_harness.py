@@ -20,9 +20,9 @@ from pathlib import Path
 from history import NEVER, Operation, check
 
 from curve_py.cli.bench.failover import wait_caught_up
-from curve_py.cli.local.cluster import LocalCluster, service_names
 from curve_py.client import AttachMode, Cluster
 from curve_py.client.directory import ClusterDirectory, LocalChunkserver, LocalMetaserver
+from curve_py.local.cluster import LocalCluster, service_names
 
 MIB = 1024**2
 VOLUME_BYTES = 512 * MIB  # of a load

@@ -21,8 +21,6 @@ from typing import Any
 import pytest
 from faults_harness import BOUND_SECONDS, MIB, Servers, checked_load, eventually, more
 
-from curve_py.cli.local.ports import free_addresses
-from curve_py.cli.local.processes import Processes
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import (
     CurveIoError,
@@ -30,6 +28,8 @@ from curve_py.errors import (
     NotLeaderError,
     UnavailableError,
 )
+from curve_py.local.ports import free_addresses
+from curve_py.local.processes import Processes
 from curve_py.types import new_uuid
 from metaserver.adapters.raft_node import NativeRaftNode
 from metaserver.domain import commands as cmd

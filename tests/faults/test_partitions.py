@@ -33,8 +33,8 @@ from faults_harness import (
 from history import check
 from networks import Networks, NotAllowedError, links, namespaces
 
-from curve_py.cli.local.processes import Processes
 from curve_py.client import AttachMode
+from curve_py.local.processes import Processes
 
 CLIENTS = ("client-1", "client-2")
 FLAPS = 12

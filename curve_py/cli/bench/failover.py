@@ -23,13 +23,13 @@ import typer
 from curve_py.cli.bench.ending import ended_in_order
 from curve_py.cli.bench.load import SECTOR_BYTES, Ledger, Reader, Writer, series
 from curve_py.cli.bench.temporary import temporary_cluster
-from curve_py.cli.local.cluster import LocalCluster
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.records import AttachMode
 from curve_py.errors import CurveTimeoutError, UnavailableError
+from curve_py.local.cluster import LocalCluster
 from curve_py.placement import CHUNK_BYTES, chunk_of, copyset_index, region_of
 from curve_py.proto import common_pb2 as common
 from curve_py.proto import meta_pb2 as pb

@@ -26,11 +26,11 @@ from curve_py.cli.bench.ending import ended_in_order
 from curve_py.cli.bench.failover import wait_caught_up
 from curve_py.cli.bench.load import Ledger, Reader, Writer
 from curve_py.cli.bench.temporary import temporary_cluster
-from curve_py.cli.local.cluster import LocalCluster
 from curve_py.cli.options import JsonOption, finite_seconds
 from curve_py.cli.output import Output
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.errors import CurveTimeoutError
+from curve_py.local.cluster import LocalCluster
 from curve_py.placement import CHUNK_BYTES
 from curve_py.sizes import format_size, parse_size
 

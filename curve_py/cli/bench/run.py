@@ -48,11 +48,11 @@ from curve_py.cli.bench.suites import (
 )
 from curve_py.cli.bench.systems import CurveSystem, OtherSystem, System, find_fio, find_program
 from curve_py.cli.bench.temporary import check_space, temporary_cluster
-from curve_py.cli.local.cluster import LocalCluster
 from curve_py.cli.options import finite_seconds
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
+from curve_py.local.cluster import LocalCluster
 from curve_py.sizes import parse_size
 
 

@@ -17,9 +17,9 @@ from curve_py.cli.bench.report import Result, Sample, summarise
 from curve_py.cli.bench.suites import SCENARIO, STOLEN, Limit
 from curve_py.cli.bench.systems import CurveSystem
 from curve_py.cli.bench.temporary import temporary_cluster
-from curve_py.cli.local.cluster import LocalCluster, service_names
 from curve_py.cli.output import Output
 from curve_py.errors import NotFoundError, UnsupportedError
+from curve_py.local.cluster import LocalCluster, service_names
 
 _GIB = 1024**3
 _IDLE_COPYSETS = 1024

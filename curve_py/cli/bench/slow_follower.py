@@ -20,10 +20,10 @@ from curve_py.cli.bench.load import Ledger, Writer, series
 from curve_py.cli.bench.measure import Settings
 from curve_py.cli.bench.report import Sample
 from curve_py.cli.bench.temporary import temporary_cluster
-from curve_py.cli.local.cluster import LocalCluster
 from curve_py.cli.output import Output
 from curve_py.client import AttachMode, Cluster
 from curve_py.errors import CurveTimeoutError, UnavailableError, UnsupportedError
+from curve_py.local.cluster import LocalCluster
 from curve_py.placement import CHUNK_BYTES
 
 _WRITES_PER_SECOND = 2

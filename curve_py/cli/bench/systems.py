@@ -19,9 +19,6 @@ from typing import Any, Protocol
 
 from curve_py.cli.bench.ending import run_program
 from curve_py.cli.bench.fio import Fio
-from curve_py.cli.local.cluster import LocalCluster, service_names
-from curve_py.cli.local.exports import Exports
-from curve_py.cli.local.processes import console_script
 from curve_py.client import AttachMode, Cluster
 from curve_py.errors import (
     ConfigError,
@@ -32,6 +29,9 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.local.cluster import LocalCluster, service_names
+from curve_py.local.exports import Exports
+from curve_py.local.processes import console_script
 
 _COMMAND_SECONDS = 300.0
 _DRAIN_SECONDS = 600.0

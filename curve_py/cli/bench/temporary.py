@@ -8,10 +8,10 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 
-from curve_py.cli.local.cluster import COPYSETS, LocalCluster
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import NoSpaceError
+from curve_py.local.cluster import COPYSETS, LocalCluster
 from curve_py.sizes import format_size
 
 _STEP_SECONDS = 600.0  # stores may be written once from end to end

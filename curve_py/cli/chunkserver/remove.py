@@ -8,11 +8,11 @@ import typer
 
 from curve_py.cli.chunkserver.find import HELP, find_chunkserver
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.local.cluster import LocalCluster
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
+from curve_py.local.cluster import LocalCluster
 
 
 def run(

@@ -6,15 +6,15 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.local.agent import LocalAgent
-from curve_py.cli.local.cluster import LocalCluster
-from curve_py.cli.local.elsewhere import check_meant
-from curve_py.cli.local.exports import Exports
-from curve_py.cli.local.processes import stop_strays
-from curve_py.cli.local.relocation import check_may_stop
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
+from curve_py.local.agent import LocalAgent
+from curve_py.local.cluster import LocalCluster
+from curve_py.local.elsewhere import check_meant
+from curve_py.local.exports import Exports
+from curve_py.local.processes import stop_strays
+from curve_py.local.relocation import check_may_stop
 
 
 def run(

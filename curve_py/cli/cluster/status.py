@@ -9,9 +9,6 @@ from typing import Any
 
 from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.cluster.reported import reported_services
-from curve_py.cli.local.agent import LocalAgent
-from curve_py.cli.local.processes import Processes
-from curve_py.cli.local.running import check_running
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.words import progress_sentence
@@ -19,6 +16,9 @@ from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.records import ChunkserverInfo, ClusterStatus, PoolInfo
 from curve_py.errors import UnavailableError
+from curve_py.local.agent import LocalAgent
+from curve_py.local.processes import Processes
+from curve_py.local.running import check_running
 from curve_py.sizes import format_size
 
 _COLUMNS = ("service", "role", "state", "#pid", "address", "metrics")

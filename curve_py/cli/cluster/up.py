@@ -8,15 +8,15 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.local.agent import LocalAgent
-from curve_py.cli.local.cluster import REPLICAS, LocalCluster, service_names
-from curve_py.cli.local.elsewhere import check_meant
-from curve_py.cli.local.exports import Exports, export_fields
-from curve_py.cli.local.processes import AGENT
-from curve_py.cli.local.relocation import relocate
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory, Description
+from curve_py.local.agent import LocalAgent
+from curve_py.local.cluster import REPLICAS, LocalCluster, service_names
+from curve_py.local.elsewhere import check_meant
+from curve_py.local.exports import Exports, export_fields
+from curve_py.local.processes import AGENT
+from curve_py.local.relocation import relocate
 from curve_py.sizes import parse_size
 
 

@@ -1,7 +1,7 @@
 """curve internal exporter: the process behind `curve volume export`.
 
 Owns: one NBD server with its volumes, each with an attachment of its own; a control socket
-(curve_py/cli/local/exports.py); optionally a port for /metrics. The data path is on the native
+(curve_py/local/exports.py); optionally a port for /metrics. The data path is on the native
 thread alone: this loop may stand still without any I/O being slower.
 
 Invariants: no volume is taken for an asker that is gone; a process without volumes ends by itself.
@@ -24,8 +24,6 @@ import typer
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 
-from curve_py.cli.local.exports import START_SECONDS, Export, Exports, short_path
-from curve_py.cli.local.processes import Processes
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import (
@@ -35,6 +33,8 @@ from curve_py.errors import (
     InvalidError,
     UnavailableError,
 )
+from curve_py.local.exports import START_SECONDS, Export, Exports, short_path
+from curve_py.local.processes import Processes
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.lifecycle import run_service

@@ -8,13 +8,13 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.chunkserver.names import check_attachable
-from curve_py.cli.local.agent import LocalAgent
-from curve_py.cli.local.exports import Exports
 from curve_py.cli.options import DirOption, JsonOption, ReadOnlyOption, SharedOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import device_fields
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import InvalidError
+from curve_py.local.agent import LocalAgent
+from curve_py.local.exports import Exports
 from curve_py.proto import agent_pb2 as pb
 
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from curve_py.cli.local.agent import LocalAgent
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import attachment_fields, device_fields
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
+from curve_py.local.agent import LocalAgent
 from curve_py.proto import agent_pb2 as pb
 
 

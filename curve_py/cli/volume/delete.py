@@ -6,11 +6,11 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.local.exports import Exports
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
+from curve_py.local.exports import Exports
 
 
 def run(

@@ -9,8 +9,6 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.chunkserver.names import check_attachable
-from curve_py.cli.local.agent import LocalAgent
-from curve_py.cli.local.exports import Exports, export_fields, parse_nbd_address
 from curve_py.cli.options import DirOption, JsonOption, ReadOnlyOption, SharedOption
 from curve_py.cli.output import Output
 from curve_py.client import AttachMode, Cluster
@@ -22,6 +20,8 @@ from curve_py.errors import (
     NotFoundError,
     UnavailableError,
 )
+from curve_py.local.agent import LocalAgent
+from curve_py.local.exports import Exports, export_fields, parse_nbd_address
 from curve_py.proto import agent_pb2 as pb
 
 

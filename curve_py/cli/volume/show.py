@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from curve_py.cli.local.exports import Exports, export_fields
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
+from curve_py.local.exports import Exports, export_fields
 from curve_py.sizes import format_size
 
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from curve_py.cli.local.exports import Exports, export_fields
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
+from curve_py.local.exports import Exports, export_fields
 
 
 def run(name: str, dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A002

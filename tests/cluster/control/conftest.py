@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.local.ports import free_addresses
 from curve_py.errors import CurveError
+from curve_py.local.ports import free_addresses
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient

@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.local.ports import free_addresses
 from curve_py.client import Cluster
+from curve_py.local.ports import free_addresses
 from curve_py.service.secret import create_secret
 from curve_py.volume_map import split_address
 

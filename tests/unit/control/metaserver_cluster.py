@@ -9,7 +9,7 @@ from typing import Any
 
 from chunkserver.main import serve as serve_chunkserver
 from chunkserver.settings import ChunkserverSettings
-from curve_py.cli.local.ports import free_addresses
+from curve_py.local.ports import free_addresses
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 from metaserver.entrypoints.main import serve as serve_metaserver

@@ -10,15 +10,15 @@ from typing import Any
 
 import pytest
 
-from curve_py.cli.local.agent import LocalAgent
-from curve_py.cli.local.cluster import LocalCluster
-from curve_py.cli.local.exports import Export, Exports
-from curve_py.cli.local.processes import AGENT, Processes
 from curve_py.cli.main import main
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError, UnavailableError, UnsupportedError
+from curve_py.local.agent import LocalAgent
+from curve_py.local.cluster import LocalCluster
+from curve_py.local.exports import Export, Exports
+from curve_py.local.processes import AGENT, Processes
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service import memory
@@ -83,7 +83,7 @@ def test_an_agent_without_rights_is_replaced_by_who_has_them(
     devices: tuple[str, ...],
 ) -> None:
     monkeypatch.setattr(memory, "capabilities", lambda pid=None: 0 if pid == running else 1 << 21)
-    monkeypatch.setattr("curve_py.cli.local.agent.AgentClient", _Agent)
+    monkeypatch.setattr("curve_py.local.agent.AgentClient", _Agent)
     monkeypatch.setattr(_Agent, "devices", devices)
     started: list[str] = []
     monkeypatch.setattr(LocalAgent, "_start", lambda _: started.append(AGENT))
@@ -137,7 +137,7 @@ def meta(monkeypatch: pytest.MonkeyPatch) -> _Meta:
         return cluster
 
     monkeypatch.setattr(Cluster, "connect", connect)
-    monkeypatch.setattr("curve_py.cli.local.running.check_running", lambda _: None)
+    monkeypatch.setattr("curve_py.local.running.check_running", lambda _: None)
     return fake
 
 

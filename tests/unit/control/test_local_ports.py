@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.local import ports
-from curve_py.cli.local.cluster import LocalCluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
+from curve_py.local import ports
+from curve_py.local.cluster import LocalCluster
 
 
 def test_no_two_services_get_the_same_port(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

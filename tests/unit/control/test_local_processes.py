@@ -13,14 +13,14 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.local.agent import LocalAgent
-from curve_py.cli.local.cluster import LocalCluster
-from curve_py.cli.local.processes import Processes, stop_strays
-from curve_py.cli.local.running import check_running
 from curve_py.cli.main import main
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConfigError, InvalidError, UnavailableError
+from curve_py.local.agent import LocalAgent
+from curve_py.local.cluster import LocalCluster
+from curve_py.local.processes import Processes, stop_strays
+from curve_py.local.running import check_running
 
 EVENT = json.dumps({"level": "info", "message": "serving"})
 FAILURE = json.dumps({"level": "critical", "message": "It is broken."})

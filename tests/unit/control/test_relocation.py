@@ -11,14 +11,14 @@ import tomllib
 
 import pytest
 
-from curve_py.cli.local import relocation
-from curve_py.cli.local.agent import LocalAgent
-from curve_py.cli.local.cluster import LocalCluster
-from curve_py.cli.local.processes import Processes, stop_strays
-from curve_py.cli.local.relocation import check_may_stop, relocate
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.origin import find_origin
 from curve_py.errors import ConflictError
+from curve_py.local import relocation
+from curve_py.local.agent import LocalAgent
+from curve_py.local.cluster import LocalCluster
+from curve_py.local.processes import Processes, stop_strays
+from curve_py.local.relocation import check_may_stop, relocate
 from curve_py.volume_map import split_address
 
 STORE = "chunkserver-1"

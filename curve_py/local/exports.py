@@ -23,7 +23,6 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from curve_py.cli.local.processes import Processes
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import (
@@ -35,6 +34,7 @@ from curve_py.errors import (
     UnavailableError,
     error_of_kind,
 )
+from curve_py.local.processes import Processes
 from curve_py.proto import meta_pb2 as pb
 from curve_py.volume_map import split_address
 

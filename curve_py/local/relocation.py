@@ -19,8 +19,6 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from curve_py.cli.local.ports import free_addresses, is_free
-from curve_py.cli.local.processes import AGENT, Processes
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.origin import (
     Origin,
@@ -32,6 +30,8 @@ from curve_py.client.origin import (
 )
 from curve_py.errors import ConfigError, ConflictError, CurveError
 from curve_py.files import sync_folder, write_durably
+from curve_py.local.ports import free_addresses, is_free
+from curve_py.local.processes import AGENT, Processes
 from curve_py.service.secret import create_secret
 from curve_py.volume_map import split_address
 

@@ -6,10 +6,10 @@ from __future__ import annotations
 
 import socket
 
-from curve_py.cli.local.processes import Processes
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.origin import check_not_displaced
 from curve_py.errors import UnavailableError
+from curve_py.local.processes import Processes
 from curve_py.volume_map import split_address
 
 _CONNECT_SECONDS = 1.0

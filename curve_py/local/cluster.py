@@ -16,8 +16,6 @@ import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping
 
-from curve_py.cli.local.ports import free_addresses
-from curve_py.cli.local.processes import AGENT, Processes, console_script
 from curve_py.client.directory import (
     ClusterDirectory,
     Description,
@@ -36,6 +34,8 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.files import write_durably
+from curve_py.local.ports import free_addresses
+from curve_py.local.processes import AGENT, Processes, console_script
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
 from curve_py.service.secret import create_secret, load_secret

@@ -18,8 +18,6 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from curve_py.cli.local.processes import AGENT, AGENT_SECONDS, Processes, console_script
-from curve_py.cli.local.relocation import check_agent_config
 from curve_py.client.agent import AgentClient
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import (
@@ -30,6 +28,8 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.local.processes import AGENT, AGENT_SECONDS, Processes, console_script
+from curve_py.local.relocation import check_agent_config
 from curve_py.service import memory
 
 ENV_SOCKET = "CURVE_AGENT"

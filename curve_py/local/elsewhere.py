@@ -11,7 +11,6 @@ import hashlib
 import os
 from pathlib import Path
 
-from curve_py.cli.local.relocation import relocate
 from curve_py.client.directory import (
     ClusterDirectory,
     Description,
@@ -21,6 +20,7 @@ from curve_py.client.directory import (
 from curve_py.client.origin import find_origin, place_record
 from curve_py.errors import InvalidError
 from curve_py.files import write_durably
+from curve_py.local.relocation import relocate
 from curve_py.service.secret import load_secret
 from curve_py.volume_map import split_address
 

@@ -1,1 +1,0 @@
-"""Processes of a cluster on this machine."""
