@@ -7,7 +7,7 @@
 #include <cstring>
 
 #include "native/base/crc32c.h"
-#include "native/chunkstore/real_store_test.h"
+#include "native/chunkstore/testing/real_store_test.h"
 
 namespace curve::chunkstore {
 namespace {

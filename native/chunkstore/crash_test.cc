@@ -11,7 +11,7 @@
 
 #include "native/base/log.h"
 #include "native/base/mutant.h"
-#include "native/chunkstore/store_test.h"
+#include "native/chunkstore/testing/store_test.h"
 #include "native/sim/disk.h"
 #include "native/sim/world.h"
 

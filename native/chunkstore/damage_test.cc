@@ -6,7 +6,7 @@
 #include <random>
 
 #include "native/base/log.h"
-#include "native/chunkstore/real_store_test.h"
+#include "native/chunkstore/testing/real_store_test.h"
 
 namespace curve::chunkstore {
 namespace {

@@ -2,7 +2,7 @@
 // nothing is promised on it; an error of a read is no reason to stop.
 #include <gtest/gtest.h>
 
-#include "native/chunkstore/store_test.h"
+#include "native/chunkstore/testing/store_test.h"
 #include "native/sim/disk.h"
 #include "native/sim/world.h"
 

@@ -1,7 +1,7 @@
 // Repair in place (R11): only what the map still promises is written, newer content comes last.
 #include <gtest/gtest.h>
 
-#include "native/chunkstore/real_store_test.h"
+#include "native/chunkstore/testing/real_store_test.h"
 
 namespace curve::chunkstore {
 namespace {

@@ -1,6 +1,6 @@
 // Stores that say nothing: slow, stopped, or behind a connection that is dead. On the virtual clock
 // only.
-#include "native/client/volume_client_test.h"
+#include "native/client/testing/volume_client_test.h"
 
 namespace curve::client {
 namespace {

@@ -1,6 +1,6 @@
 // The volume client against three fake stores that refuse, fall silent, reset and lie. The real
 // ones are in the spine test (native/copyset) and in the simulation.
-#include "native/client/volume_client_test.h"
+#include "native/client/testing/volume_client_test.h"
 
 #include <optional>
 #include <random>

@@ -11,7 +11,7 @@ curve_test(fuse_export_test SOURCES fuse_export_test.cc DEPS devices export io_u
 curve_test(loop_device_test SOURCES loop_device_test.cc DEPS devices export io_uring)
 
 if(CURVE_TESTS)
-  curve_executable(nbd_ram_server SOURCES nbd_ram_server.cc DEPS export io_uring)
+  curve_executable(nbd_ram_server SOURCES testing/nbd_ram_server.cc DEPS export io_uring)
   add_test(NAME nbd_tools_test COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/nbd_tools_test.sh" $<TARGET_FILE:nbd_ram_server>)
   set_tests_properties(nbd_tools_test PROPERTIES TIMEOUT 120)
 endif()

@@ -11,8 +11,8 @@
 #include <map>
 #include <random>
 
-#include "native/export/ram_device.h"
-#include "native/io/test_loop.h"
+#include "native/export/testing/ram_device.h"
+#include "native/io/testing/test_loop.h"
 
 namespace curve::exports {
 namespace {

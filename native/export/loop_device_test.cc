@@ -19,7 +19,7 @@
 #include <vector>
 
 #include "native/export/fuse_export.h"
-#include "native/export/ram_device.h"
+#include "native/export/testing/ram_device.h"
 #include "native/io/loop_thread.h"
 
 namespace curve::exports {

@@ -1,5 +1,5 @@
 // Several connections to one export of the NBD server: who waits for whom, and how many there are.
-#include "native/export/nbd_test_client.h"
+#include "native/export/testing/nbd_test_client.h"
 
 namespace curve::exports {
 namespace {

@@ -9,9 +9,9 @@
 #include <algorithm>
 #include <array>
 
-#include "native/export/ram_device.h"
+#include "native/export/testing/ram_device.h"
 #include "native/io/adopt.h"
-#include "native/wire/test_loop.h"
+#include "native/wire/testing/test_loop.h"
 
 namespace curve::exports {
 namespace {

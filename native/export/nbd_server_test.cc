@@ -1,6 +1,6 @@
 // The NBD server byte by byte: what a well-behaved client never sends, limits, death in mid
 // request, growth. The well-behaved clients are in nbd_tools_test.sh.
-#include "native/export/nbd_test_client.h"
+#include "native/export/testing/nbd_test_client.h"
 
 namespace curve::exports {
 namespace {

@@ -17,7 +17,7 @@ set_target_properties(fio_curve PROPERTIES LINKER_LANGUAGE CXX)
 _curve_link(fio_curve PRIVATE fio_session io_uring Threads::Threads)
 
 if(CURVE_TESTS)
-  curve_executable(fio_local_stores SOURCES local_stores.cc DEPS copyset io_uring)
+  curve_executable(fio_local_stores SOURCES testing/local_stores.cc DEPS copyset io_uring)
   if(NOT CURVE_SANITIZE)  # a sanitizer's library cannot be loaded into a program without it
     add_test(NAME fio_engine_test COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/fio_engine_test.sh" "${CURVE_FIO_SOURCE}/fio"
              $<TARGET_FILE:fio_curve> $<TARGET_FILE:fio_local_stores>)

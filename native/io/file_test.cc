@@ -9,7 +9,7 @@
 #include <fstream>
 #include <thread>
 
-#include "native/io/test_loop.h"
+#include "native/io/testing/test_loop.h"
 
 namespace curve::io {
 namespace {

@@ -2,7 +2,7 @@
 // whose tests both have this file.
 #include <gtest/gtest.h>
 
-#include "native/io/test_loop.h"
+#include "native/io/testing/test_loop.h"
 
 namespace curve::io {
 namespace {

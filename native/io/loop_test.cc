@@ -4,7 +4,7 @@
 #include <atomic>
 #include <thread>
 
-#include "native/io/test_loop.h"
+#include "native/io/testing/test_loop.h"
 
 namespace curve::io {
 namespace {

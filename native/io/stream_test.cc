@@ -16,7 +16,7 @@
 #include <thread>
 
 #include "native/io/address.h"
-#include "native/io/test_loop.h"
+#include "native/io/testing/test_loop.h"
 #include "native/io/uring_backend.h"
 
 namespace curve::io {

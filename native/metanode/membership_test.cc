@@ -7,7 +7,7 @@
 #include <filesystem>
 
 #include "native/base/log.h"
-#include "native/metanode/test_metaservers.h"
+#include "native/metanode/testing/test_metaservers.h"
 #include "native/raft/config.h"
 #include "native/raft/quorum.h"
 

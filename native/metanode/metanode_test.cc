@@ -3,8 +3,8 @@
 // them.
 #include <filesystem>
 
-#include "native/io/test_loop.h"
-#include "native/metanode/test_member.h"
+#include "native/io/testing/test_loop.h"
+#include "native/metanode/testing/test_member.h"
 
 namespace curve::metanode {
 namespace {

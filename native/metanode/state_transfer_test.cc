@@ -3,7 +3,7 @@
 #include <cstring>
 
 #include "native/metanode/snapshot_files.h"
-#include "native/metanode/test_metaservers.h"
+#include "native/metanode/testing/test_metaservers.h"
 #include "native/raft/types.h"
 #include "native/replica/replica.h"
 #include "native/wire/frame.h"

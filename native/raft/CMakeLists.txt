@@ -3,12 +3,12 @@ set(raft_sources config.cc timers.cc group.cc group_follower.cc group_election.c
 curve_library(raft SOURCES ${raft_sources} DEPS base)
 curve_test(raft_quick_test SOURCES quick_test.cc DEPS raft base)
 curve_test(raft_many_groups_test SOURCES many_groups_test.cc DEPS raft base)
-curve_test(raft_scenario_test SOURCES scenario_test.cc scenario.cc scenario_world.cc DEPS raft base)
-curve_test(raft_random_test SOURCES random_test.cc world.cc world_load.cc world_check.cc DEPS raft base)
+curve_test(raft_scenario_test SOURCES scenario_test.cc testing/scenario.cc testing/scenario_world.cc DEPS raft base)
+curve_test(raft_random_test SOURCES random_test.cc testing/world.cc testing/world_load.cc testing/world_check.cc DEPS raft base)
 if(CURVE_TESTS)
-  curve_executable(raft_bench SOURCES bench.cc DEPS raft base)
+  curve_executable(raft_bench SOURCES bench/bench.cc DEPS raft base)
   # The same sources with deliberate bugs in them, which the randomized test has to notice.
-  curve_test(raft_mutants_test SOURCES mutants_test.cc world.cc world_load.cc world_check.cc scenario.cc scenario_world.cc
+  curve_test(raft_mutants_test SOURCES mutants_test.cc testing/world.cc testing/world_load.cc testing/world_check.cc testing/scenario.cc testing/scenario_world.cc
              ${raft_sources} DEPS base)
   target_compile_definitions(raft_mutants_test PRIVATE CURVE_MUTANTS)
   foreach(test raft_scenario_test raft_mutants_test)

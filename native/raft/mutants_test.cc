@@ -10,8 +10,8 @@
 
 #include "native/base/log.h"
 #include "native/base/mutant.h"
-#include "native/raft/scenario.h"
-#include "native/raft/world.h"
+#include "native/raft/testing/scenario.h"
+#include "native/raft/testing/world.h"
 
 namespace curve::raft::testing {
 namespace {

@@ -5,7 +5,7 @@
 #include <cstdio>
 #include <cstdlib>
 
-#include "native/raft/world.h"
+#include "native/raft/testing/world.h"
 
 namespace curve::raft::testing {
 namespace {

@@ -7,7 +7,7 @@
 #include <fstream>
 #include <sstream>
 
-#include "native/raft/scenario.h"
+#include "native/raft/testing/scenario.h"
 
 namespace curve::raft::testing {
 

@@ -7,5 +7,5 @@ curve_library(wal
 curve_test(wal_test SOURCES wal_test.cc recovery_test.cc crash_matrix_test.cc wal_fuzz_test.cc group_log_test.cc DEPS wal base io_sim)
 curve_test(wal_io_test SOURCES wal_io_test.cc DEPS wal base io_uring)
 if(CURVE_TESTS)
-  curve_executable(wal_bench SOURCES wal_bench.cc DEPS wal base io_uring)
+  curve_executable(wal_bench SOURCES bench/wal_bench.cc DEPS wal base io_uring)
 endif()

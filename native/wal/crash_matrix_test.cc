@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <optional>
 
-#include "native/wal/test_log.h"
+#include "native/wal/testing/test_log.h"
 
 namespace curve::wal {
 namespace {

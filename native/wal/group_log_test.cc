@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "native/sim/random.h"
-#include "native/wal/test_log.h"
+#include "native/wal/testing/test_log.h"
 
 namespace curve::wal {
 namespace {

@@ -3,7 +3,7 @@
 // fields are changed and CRCs made right again, so that what is behind the CRC check is reached.
 #include <gtest/gtest.h>
 
-#include "native/wal/test_log.h"
+#include "native/wal/testing/test_log.h"
 
 namespace curve::wal {
 namespace {

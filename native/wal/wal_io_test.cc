@@ -4,7 +4,7 @@
 #include <cstring>
 
 #include "native/base/crc32c.h"
-#include "native/io/test_loop.h"
+#include "native/io/testing/test_loop.h"
 #include "native/wal/wal.h"
 
 namespace curve::wal {

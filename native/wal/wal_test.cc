@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-#include "native/wal/test_log.h"
+#include "native/wal/testing/test_log.h"
 
 namespace curve::wal {
 namespace {

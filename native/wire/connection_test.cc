@@ -11,7 +11,7 @@
 
 #include "native/wire/codec.h"
 #include "native/wire/handshake.h"
-#include "native/wire/test_loop.h"
+#include "native/wire/testing/test_loop.h"
 
 namespace curve::wire {
 namespace {

@@ -9,7 +9,7 @@
 #include "native/base/log.h"
 #include "native/export/nbd_protocol.h"
 #include "native/export/nbd_server.h"
-#include "native/export/ram_device.h"
+#include "native/export/testing/ram_device.h"
 #include "native/sim/world.h"
 
 namespace {

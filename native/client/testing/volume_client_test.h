@@ -9,9 +9,9 @@
 #include <memory>
 #include <vector>
 
-#include "native/client/fake_store.h"
+#include "native/client/testing/fake_store.h"
 #include "native/client/volume_client.h"
-#include "native/wire/test_loop.h"
+#include "native/wire/testing/test_loop.h"
 
 namespace curve::client {
 

@@ -2,7 +2,7 @@
 // and faults.
 #include <algorithm>
 
-#include "native/raft/world.h"
+#include "native/raft/testing/world.h"
 
 namespace curve::raft::testing {
 

@@ -2,7 +2,7 @@
 // are written down.
 #include <algorithm>
 
-#include "native/raft/scenario.h"
+#include "native/raft/testing/scenario.h"
 
 namespace curve::raft::testing {
 namespace {

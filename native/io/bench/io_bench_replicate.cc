@@ -13,7 +13,7 @@
 #include <deque>
 #include <vector>
 
-#include "native/io/io_bench.h"
+#include "native/io/bench/io_bench.h"
 
 namespace curve::io {
 namespace {

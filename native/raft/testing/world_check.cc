@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "native/raft/config.h"
-#include "native/raft/world.h"
+#include "native/raft/testing/world.h"
 
 namespace curve::raft::testing {
 

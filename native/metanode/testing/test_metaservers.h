@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "native/io/test_loop.h"
-#include "native/metanode/test_member.h"
+#include "native/io/testing/test_loop.h"
+#include "native/metanode/testing/test_member.h"
 #include "native/wal/format.h"
 #include "native/wal/wal.h"
 

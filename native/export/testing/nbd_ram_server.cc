@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "native/export/nbd_server.h"
-#include "native/export/ram_device.h"
+#include "native/export/testing/ram_device.h"
 
 int main(int argc, char** argv) {
   using namespace curve;

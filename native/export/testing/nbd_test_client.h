@@ -7,8 +7,8 @@
 
 #include "native/export/nbd_protocol.h"
 #include "native/export/nbd_server.h"
-#include "native/export/ram_device.h"
-#include "native/wire/test_loop.h"
+#include "native/export/testing/ram_device.h"
+#include "native/wire/testing/test_loop.h"
 
 namespace curve::exports {
 

@@ -1,6 +1,6 @@
 // The world of world.h: events, stores, disks and connections. Load and faults are in
 // world_load.cc, checkers in world_check.cc.
-#include "native/raft/world.h"
+#include "native/raft/testing/world.h"
 
 #include <algorithm>
 #include <cstdarg>

@@ -6,7 +6,7 @@
 //   io_bench echo loop|blocking SECONDS
 //   io_bench disk DIR loop|blocking SECONDS
 //   io_bench replicate DIR write|read DEPTH SECONDS [GIB]
-#include "native/io/io_bench.h"
+#include "native/io/bench/io_bench.h"
 
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -291,7 +291,7 @@ int main(int count, char** arguments) {
                      .seconds = std::stoull(a[4]),
                      .file_bytes = (a.size() == 6 ? std::stoull(a[5]) : 1) << 30});
   } else {
-    std::fprintf(stderr, "usage: see the head of native/io/io_bench.cc\n");
+    std::fprintf(stderr, "usage: see the head of native/io/bench/io_bench.cc\n");
     return 2;
   }
   return 0;

@@ -1,5 +1,5 @@
 // The commands of scenario.h. How the world between two commands goes on is in scenario_world.cc.
-#include "native/raft/scenario.h"
+#include "native/raft/testing/scenario.h"
 
 #include <algorithm>
 

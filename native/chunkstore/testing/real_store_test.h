@@ -4,8 +4,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "native/chunkstore/store_test.h"
-#include "native/io/test_loop.h"
+#include "native/chunkstore/testing/store_test.h"
+#include "native/io/testing/test_loop.h"
 
 namespace curve::chunkstore {
 
