@@ -1,7 +1,10 @@
 # Compiler flags of every native target: build type, warnings, instruction set, sanitizers, ccache.
 
+# The default has no debug information, which is slow to compile. For a debugger, configure with
+# -DCMAKE_BUILD_TYPE=RelWithDebInfo, or install the package with
+# `pip install . -C cmake.build-type=RelWithDebInfo -C install.strip=false`.
 if(NOT CMAKE_BUILD_TYPE)
-  set(CMAKE_BUILD_TYPE RelWithDebInfo CACHE STRING "Build type" FORCE)
+  set(CMAKE_BUILD_TYPE Release CACHE STRING "Build type" FORCE)
 endif()
 
 if(NOT CMAKE_CXX_COMPILER_LAUNCHER)
@@ -45,6 +48,7 @@ if(CURVE_WERROR)
 endif()
 
 if(CURVE_SANITIZE)
+  set(CMAKE_CXX_FLAGS_RELEASE "-O1 -g1")
   set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O1 -g1")
   add_compile_options(-fsanitize=${CURVE_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${CURVE_SANITIZE})
