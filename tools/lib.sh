@@ -137,7 +137,7 @@ install_package() {
 }
 
 # build_native [DIRECTORY [CMAKE OPTION...]]: configures and builds everything native, tests
-# included.
+# included, or only the target that CURVE_TARGET names.
 build_native() {
   local directory=${1:-$CURVE_BUILD}
   [ $# -eq 0 ] || shift
@@ -146,7 +146,7 @@ build_native() {
     cat "$directory/configure.log" >&2
     return 1
   }
-  cmake --build "$directory" -j "$CURVE_JOBS" -- --quiet
+  cmake --build "$directory" --target "${CURVE_TARGET:-all}" -j "$CURVE_JOBS" -- --quiet
 }
 
 # Programs written in Go, by their modules; the pinned version is part of the path.
