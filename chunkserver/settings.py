@@ -1,6 +1,6 @@
 """The chunkserver's settings.
 
-Every key is a TOML key, CURVE_<KEY> and --<key>; docs/operations.md.
+Every key is a TOML key, CURVE_<KEY> and --<key>; docs/reference/settings.md.
 """
 
 from __future__ import annotations
@@ -54,7 +54,8 @@ class ChunkserverSettings(ServiceSettings):
         description="of the new store's data: only the space, or also zeros written over all of it",
     )
     options: dict[str, Annotated[int, Field(ge=0, lt=2**32)]] = Field(
-        default_factory=dict, description="tuning of the native store, see docs/operations.md"
+        default_factory=dict,
+        description="tuning of the native store, see docs/reference/settings.md",
     )
 
     @model_validator(mode="after")

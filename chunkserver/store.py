@@ -45,7 +45,7 @@ _CHECK_SECONDS = 24 * 3600.0
 _DAMAGE_REMEDY = (
     "Do not format or delete this store: it may hold the last replica of some data. Check that "
     "the right disks are mounted, and repeat a copy that was cut off. If it cannot be made whole, "
-    "keep it until its replicas are rebuilt on other stores (docs/operations.md, A store that "
+    "keep it until its replicas are rebuilt on other stores (docs/guides/recovery.md, A store that "
     "does not start)."
 )
 _UNUSED_REMEDY = (

@@ -63,7 +63,7 @@ def _read_edges(device: str) -> None:
 
 def make_file_system(device: str, kind: str, uuid: str, options: list[str], seconds: float) -> None:
     """Of whatever an earlier attempt has left nothing stays. Raises "refused" where anything is
-    that may have been used: the metaservers can have forgotten it (docs/operations.md).
+    that may have been used: the metaservers can have forgotten it (docs/guides/recovery.md).
     """
     if found := probe(device, seconds):
         raise CommandError("refused", f"{device} has {found} on it: no file system is made there.")

@@ -394,7 +394,7 @@ cdef class StoreServer:
         cdef cbool opened
         for name, value in options.items():
             if not store_option(native, name.encode(), <uint64_t>value):
-                raise InvalidError(f"There is no store option {name!r}.", "See docs/operations.md for the names.")
+                raise InvalidError(f"There is no store option {name!r}.", "See docs/reference/settings.md for the names.")
         with nogil:
             opened = store_open(wal_path, data_path, address, key, native, self._node, error)
         if not opened:

@@ -112,14 +112,14 @@ class LocalCluster:
                 raise ConfigError(
                     f"The cluster's secret is gone from {self.directory.secret_file}.",
                     "Put a copy back from a machine that uses the cluster. If there is none, run "
-                    "`curve down` and make a new one (docs/operations.md, Secret).",
+                    "`curve down` and make a new one (docs/guides/several-hosts.md).",
                 )
             if metaservers not in (None, len(description.metaservers)):
                 raise ConflictError(
                     f"This cluster has {len(description.metaservers)} metaservers, and `curve up` "
                     "does not change their number.",
-                    "Leave out --metaservers. To add some by hand, see docs/operations.md, "
-                    "Replacing a metaserver.",
+                    "Leave out --metaservers. To add some by hand, see docs/guides/maintenance.md, "
+                    "Adding or removing metaservers.",
                 )
         else:
             with contextlib.suppress(FileExistsError):

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 DAMAGE_REMEDY = (
     "Do not delete the directory, and do not use --bootstrap. Repeat a copy that was cut off. If "
     "the store cannot be made whole and most other metaservers run, replace this metaserver: "
-    "another, empty directory, a new node_id and --join (docs/operations.md, A store that does "
-    "not start)."
+    "another, empty directory, a new node_id and --join (docs/guides/recovery.md, A store that "
+    "does not start)."
 )
 COMMAND_BYTES_MAX = 1024 * 1024
 

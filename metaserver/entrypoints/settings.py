@@ -1,6 +1,6 @@
 """The metaserver's settings.
 
-Every key is a TOML key, CURVE_<KEY> and --<key>; docs/operations.md.
+Every key is a TOML key, CURVE_<KEY> and --<key>; docs/reference/settings.md.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class MetaserverSettings(ServiceSettings):
     rescue: bool = Field(
         False,
         description="begin again as the member that this was, with an empty directory, when most"
-        " have lost their disks: once, see docs/operations.md",
+        " have lost their disks: once, see docs/guides/recovery.md",
     )
     cluster_id: Uuid = Field(b"", description="UUID of the cluster; by default a new one")
     cluster_name: str = Field("curve", description="name of the cluster, for people")

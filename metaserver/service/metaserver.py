@@ -299,7 +299,7 @@ class Metaserver:
                     f"({chunkserver.data_address}) holds copysets that these metaservers never "
                     "made: new volumes would be mixed with old data.",
                     "Bring the metaservers back that know its volumes; or, if nobody needs them any"
-                    " more, empty its disk: it becomes a new store (docs/operations.md).",
+                    " more, empty its disk: it becomes a new store (docs/guides/recovery.md).",
                 )
 
     async def register_node(self, command: RegisterNode) -> Node:
@@ -382,8 +382,8 @@ class Metaserver:
         ):
             raise UnavailableError(
                 f"These metaservers never gave out attachment {attachment_id}.",
-                "They have lost what they knew: see docs/operations.md, When most metaservers are"
-                " lost.",
+                "They have lost what they knew: see docs/guides/recovery.md, When most"
+                " metaservers are lost.",
             )
 
     def _still_attached(

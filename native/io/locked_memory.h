@@ -1,6 +1,6 @@
 // How much of RLIMIT_MEMLOCK one event loop may use. Registered buffers count against that limit,
 // and since Linux 6.14 the rings do too. The kernel adds up all processes of one user, across
-// containers, so each loop takes only a small share. Limits: docs/operations.md, Locked memory.
+// containers, so each loop takes only a small share. Limits: docs/reference/limits.md.
 // Any thread; nothing here blocks.
 #pragma once
 

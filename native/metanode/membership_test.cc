@@ -291,7 +291,7 @@ TEST_F(Metaservers, WhoCannotBeDialledDialsItself) {
   ::close(silent);
 }
 
-// docs/operations.md "When most metaservers are lost".
+// docs/guides/recovery.md "When most metaservers are lost".
 TEST_F(Metaservers, WhatOneOfThreeStillHasIsNotLost) {
   for (const size_t i : {0, 1, 2}) start(i, list({0, 1, 2}), true);
   ASSERT_TRUE(goes_on());

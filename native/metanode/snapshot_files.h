@@ -36,7 +36,7 @@ struct Snapshot {
 // store).
 inline constexpr const char* kReplaceMetaserver =
     "replace this metaserver: keep the old directory, and start with an empty one, a new node_id "
-    "and --join (docs/operations.md)";
+    "and --join (docs/guides/recovery.md)";
 
 // Makes names in it durable. May block.
 bool sync_directory(const std::string& directory);

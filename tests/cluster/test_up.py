@@ -117,7 +117,7 @@ def test_a_chunkserver_whose_disk_is_lost_is_replaced(own: RunningCluster) -> No
 
 
 def test_removing_a_store_leaves_the_new_one_at_its_address(own: RunningCluster) -> None:
-    """docs/operations.md, "Replacing a disk"."""
+    """docs/guides/recovery.md, "Replacing a disk"."""
 
     def stores() -> dict[str, str]:
         return {c["store_id"]: c["name"] for c in own.curve("chunkserver", "list")["chunkservers"]}

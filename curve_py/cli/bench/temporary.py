@@ -43,7 +43,7 @@ def temporary_cluster(
 ) -> Iterator[LocalCluster]:
     """Three metaservers and so many chunkservers, in a new directory below $TMPDIR.
 
-    `options`: of each store, a TOML table (docs/operations.md).
+    `options`: of each store, a TOML table (docs/reference/settings.md).
     """
     keys: dict[str, str | int] = {"preallocation": f'"{preallocation}"'}
     if wal_bytes:

@@ -30,13 +30,13 @@ zones:
   - name: default
 
 # Requests, so that no pod is the first to be killed when a node is short of memory. No limits on
-# memory: at a limit the kernel ends the process, or lets it wait for its own I/O (docs/kubernetes.md).
+# memory: at a limit the kernel ends the process, or lets it wait for its own I/O (docs/guides/kubernetes.md).
 
 metaserver:
   replicas: 3        # 1, 3 or 5; later only more, each new one with `joined`
   bootstrap: false   # Accepted, and without effect: the cluster forms by itself, once.
   # A metaserver that has lost its disk, or comes later than the first installation, joins the others:
-  # its number, and how often it did so. { "1": 1 }; docs/kubernetes.md has the steps.
+  # its number, and how often it did so. { "1": 1 }; docs/guides/kubernetes.md has the steps.
   joined: {}
   # True only while most metaservers are without their disks and begin again from one that has its own;
   # the CSI driver's controller is stopped meanwhile.
@@ -91,7 +91,7 @@ csi:
   kubeletDir: /var/lib/kubelet
   agentDir: /var/lib/curve-agent
   # The agent as a DaemonSet. False where nodes run curve-agent by themselves
-  # (deploy/systemd/curve-agent.service); docs/kubernetes.md says how a cluster in use changes over.
+  # (deploy/systemd/curve-agent.service); docs/guides/kubernetes.md says how a cluster in use changes over.
   agentInPod: true
   volumesMax: 128
   agentMetricsPort: 0  # on each node; 0: none. curve_agent_devices{state="lost"} is worth an alarm

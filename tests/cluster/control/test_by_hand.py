@@ -1,4 +1,4 @@
-"""The command with a cluster that `curve up` has not made (docs/operations.md)."""
+"""The command with a cluster that `curve up` has not made (docs/guides/several-hosts.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A metaserver that has lost its disk is replaced as docs/operations.md says it, then the next."""
+"""A metaserver that has lost its disk is replaced (docs/guides/recovery.md), then the next."""
 
 from __future__ import annotations
 
