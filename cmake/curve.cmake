@@ -11,13 +11,19 @@ function(_curve_link target visibility)
   endforeach()
 endfunction()
 
-# curve_library(name SOURCES a.cc ... DEPS base ...): static library curve_<name>; without SOURCES a
-# header library.
+# curve_library(name [UNITY] SOURCES a.cc ... DEPS base ...): static library curve_<name>; without
+# SOURCES a header library. UNITY compiles the sources as one file, so that their headers are parsed
+# once. Names that are private to a file must then be unique within the library.
 function(curve_library name)
-  cmake_parse_arguments(ARG "" "" "SOURCES;DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "UNITY" "" "SOURCES;DEPS" ${ARGN})
   if(ARG_SOURCES)
     add_library(curve_${name} STATIC ${ARG_SOURCES})
     target_compile_options(curve_${name} PRIVATE ${CURVE_WARNINGS})
+    if(ARG_UNITY)
+      set_target_properties(curve_${name} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
+      # gcc takes the included sources for headers, where a file-private type would be a mistake.
+      target_compile_options(curve_${name} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+    endif()
     set(visibility PUBLIC)
   else()
     add_library(curve_${name} INTERFACE)

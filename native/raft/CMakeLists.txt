@@ -1,6 +1,6 @@
 set(raft_sources config.cc timers.cc group.cc group_follower.cc group_election.cc group_leader.cc group_replication.cc
     group_sync.cc beats.cc host.cc)
-curve_library(raft SOURCES ${raft_sources} DEPS base)
+curve_library(raft UNITY SOURCES ${raft_sources} DEPS base)
 curve_test(raft_quick_test SOURCES quick_test.cc DEPS raft base)
 curve_test(raft_many_groups_test SOURCES many_groups_test.cc DEPS raft base)
 curve_test(raft_scenario_test SOURCES scenario_test.cc testing/scenario.cc testing/scenario_world.cc DEPS raft base)
