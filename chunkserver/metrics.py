@@ -5,23 +5,90 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
-from prometheus_client.core import (
-    CounterMetricFamily,
-    GaugeMetricFamily,
-    HistogramMetricFamily,
-)
+from prometheus_client.core import HistogramMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from chunkserver.ports import NativeStore
+from curve_py.service.metric_spec import MetricSpec, declare
 
-_SIZES = ("capacity_bytes", "used_bytes", "wal_capacity_bytes", "wal_used_bytes")
+_PREFIX = "curve_chunkserver"
+_SIZES = declare(
+    _PREFIX,
+    "gauge",
+    capacity_bytes="Size of the store's data area.",
+    used_bytes="Bytes of the data area in use.",
+    wal_capacity_bytes="Size of the WAL.",
+    wal_used_bytes="Bytes of the WAL in use.",
+)
+# The keys are those of "gauges" and "counters" in the native store's status.
+_GAUGES = declare(
+    _PREFIX,
+    "gauge",
+    sessions="Open client sessions.",
+    blocks_reserved="Blocks set aside for accepted writes that have not been flushed yet.",
+    blocks_pending_free="Released blocks that become free with the next checkpoint.",
+    pages_total="Metadata pages that the store has space for.",
+    pages_free="Free metadata pages.",
+    wal_torn_tail="1 if the WAL ended in an incomplete append at the last start, as after a crash.",
+    wal_damaged="1 if the last start found corruption in the WAL.",
+    pages_lost="Metadata pages that the last start found corrupt.",
+    out_of_service="1 if the store has stopped serving, for example after a failed write.",
+    scrub_running="1 while a scrub runs.",
+    scrub_finished_seconds="Unix time at which the last complete scrub ended.",
+    wal_undrained_bytes="Bytes in the WAL that have not been flushed to the chunk store yet.",
+    overlay_blocks="Blocks whose newest data is only in the WAL.",
+    fence_bytes="Bytes that the fences of volumes take in a checkpoint.",
+    fence_bytes_max="Limit of `fence_bytes`. At the limit the store refuses new volumes.",
+)
+_COUNTERS = declare(
+    _PREFIX,
+    "counter",
+    reads="Client reads served as a leader.",
+    writes="Client writes accepted as a leader.",
+    zeroes="Discard and write-zeroes requests accepted as a leader.",
+    read_bytes="Bytes that clients have read.",
+    written_bytes="Bytes that clients have written.",
+    refused="Client requests answered with an error, or with a redirect or a request to retry.",
+    parked="Times that a request had to wait for the leader's lease.",
+    waited_for_log="Writes that had to wait for free WAL space.",
+    merges="Writes of part of a sector, which the leader merged with the rest of the sector.",
+    wal_appends="Appends to the WAL. One append holds all writes of a turn of the event loop.",
+    checkpoints="Checkpoints written.",
+    background_blocks="Blocks flushed from the WAL to the chunk store.",
+    syncs_started="Backfills of replicas on this store that have started.",
+    syncs_finished="Backfills of replicas on this store that have finished.",
+    sync_bytes="Bytes received by backfill.",
+    damaged_reads="Reads from the disk that failed or had a wrong checksum.",
+    damaged_sectors="Corrupt sectors found on this store.",
+    repaired_sectors="Corrupt sectors repaired from another replica.",
+    repairs_failed="Corrupt sectors whose repair was given up.",
+    repairs_answered="Repair requests of other replicas that this store answered.",
+    repairs_dropped="Repair answers discarded because the sector had been overwritten meanwhile.",
+    blocks_restored="Blocks that this store, as a leader, wrote again because replicas differed.",
+    scrub_passes="Complete scrubs.",
+    scrub_damaged_blocks="Corrupt blocks that scrub found.",
+    scrub_damaged_pages="Corrupt metadata pages that scrub found.",
+    scrub_chunks_compared="Chunks whose replicas scrub compared.",
+    scrub_chunks_differ="Chunks whose replicas differed.",
+)
+_REPLICAS = MetricSpec(
+    f"{_PREFIX}_replicas", "gauge", "Replicas on this store by their role.", ("role",)
+)
+_LATENCY = MetricSpec(
+    f"{_PREFIX}_latency_seconds",
+    "histogram",
+    "Latency by operation. `read` and `write`: from request to answer on the leader. `replicate`: "
+    "from a write's place in the log until it is applied. `wal_append`: until an append is "
+    "durable.",
+    ("operation",),
+)
+METRICS = (*_SIZES.values(), _REPLICAS, _LATENCY, *_GAUGES.values(), *_COUNTERS.values())
 
 
 class _Store(Collector):
@@ -30,42 +97,20 @@ class _Store(Collector):
 
     def collect(self) -> Iterator[Metric]:
         status = self._native.status()
-        for key in _SIZES:
-            yield _gauge(key, float(status.get(key, 0)))
-        for key, value in status.get("gauges", {}).items():
-            yield _gauge(_name(key), float(value))
-        for key, value in status.get("counters", {}).items():
-            yield CounterMetricFamily(
-                f"curve_chunkserver_{_name(key)}", f"native counter {key}", value=float(value)
-            )
-        yield from _replicas(status)
+        for key, spec in _SIZES.items():
+            yield spec.single(status.get(key, 0))
+        for section, specs in (("gauges", _GAUGES), ("counters", _COUNTERS)):
+            for key, value in status.get(section, {}).items():
+                yield specs[key].single(value)
+        roles = Counter(str(copyset.get("role")) for copyset in status.get("copysets", ()))
+        yield _REPLICAS.family(([role], count) for role, count in sorted(roles.items()))
         yield from _latency(status.get("latency", {}))
-
-
-def _name(key: str) -> str:
-    return re.sub(r"[^a-zA-Z0-9_]", "_", key)
-
-
-def _gauge(key: str, value: float) -> GaugeMetricFamily:
-    return GaugeMetricFamily(f"curve_chunkserver_{key}", key.replace("_", " "), value=value)
-
-
-def _replicas(status: dict[str, Any]) -> Iterator[Metric]:
-    family = GaugeMetricFamily(
-        "curve_chunkserver_replicas", "replicas of copysets by role", labels=["role"]
-    )
-    roles = Counter(str(copyset.get("role")) for copyset in status.get("copysets", ()))
-    for role, count in sorted(roles.items()):
-        family.add_metric([role], count)
-    yield family
 
 
 def _latency(latency: dict[str, Any]) -> Iterator[Metric]:
     if not latency:
         return
-    family = HistogramMetricFamily(
-        "curve_chunkserver_latency_seconds", "from request to answer", labels=["operation"]
-    )
+    family = HistogramMetricFamily(_LATENCY.name, _LATENCY.help, labels=_LATENCY.labels)
     for operation, histogram in sorted(latency.items()):
         total = 0
         buckets = []

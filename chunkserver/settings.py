@@ -22,40 +22,74 @@ _DATA_BYTES = 10 * _GIB
 class ChunkserverSettings(ServiceSettings):
     """Of one process, which owns one store."""
 
-    store_path: Path = Field(description="directory of the store")
-    wal_device: Path | None = Field(None, description="block device for the store's log")
-    data_device: Path | None = Field(None, description="block device for the store's data")
-    data_listen: Address = Field(description="HOST:PORT of the data port")
-    data_advertise: OptionalAddress = Field("", description="IP:PORT that others use")
-    admin_listen: Address = Field(description="HOST:PORT of the gRPC port for the metaservers")
-    admin_advertise: OptionalAddress = Field("", description="HOST:PORT that metaservers use")
-    metaservers: list[Address] = Field(description="gRPC addresses of all metaservers")
-    zone: str = Field("default", description="failure domain: power, room or building")
+    store_path: Path = Field(
+        description="Directory of the store. It holds the files wal and data, the table of "
+        "peers and identity.json."
+    )
+    wal_device: Path | None = Field(
+        None, description="Block device that holds the WAL instead of the file."
+    )
+    data_device: Path | None = Field(
+        None, description="Block device that holds the data instead of the file."
+    )
+    data_listen: Address = Field(description="HOST:PORT for clients and other chunkservers.")
+    data_advertise: OptionalAddress = Field(
+        "",
+        description="IP:PORT that clients and other chunkservers connect to. Default: "
+        "data_listen. Required if that is a wildcard address.",
+    )
+    admin_listen: Address = Field(description="HOST:PORT for the metaservers (gRPC).")
+    admin_advertise: OptionalAddress = Field(
+        "",
+        description="HOST:PORT that the metaservers connect to. Default: admin_listen. Required "
+        "if that is a wildcard address.",
+    )
+    metaservers: list[Address] = Field(description="gRPC addresses of all metaservers.")
+    zone: str = Field(
+        "default", description="The wider failure domain, such as a rack, a room or a building."
+    )
     server: str = Field(
-        default_factory=socket.gethostname, description="failure domain: the machine"
+        default_factory=socket.gethostname, description="The narrower failure domain: the machine."
     )
-    heartbeat_interval_ms: int = Field(1000, ge=50, le=60_000)
-    format: bool = Field(False, description="make a new store first; there must be none")
+    heartbeat_interval_ms: int = Field(
+        1000,
+        ge=50,
+        le=60_000,
+        description="Time between two reports to the metaservers. Keep it at 4000 or less: a "
+        "chunkserver counts as down after 5 s without a report.",
+    )
+    format: bool = Field(
+        False, description="Create a new store before starting. Fails if there is one."
+    )
     format_once: bool = Field(
-        False, description="make a new store first, unless one was ever complete there"
+        False,
+        description="Create a new store unless a complete one has ever been there. It is safe "
+        "to give at every start.",
     )
-    force: bool = Field(False, description="format over a store or a device that is not empty")
-    cluster_id: Uuid = Field(b"", description="UUID of the cluster, for --format")
+    force: bool = Field(
+        False,
+        description="With format: destroy an existing store, or the contents of a device that "
+        "is not empty.",
+    )
+    cluster_id: Uuid = Field(
+        b"", description="UUID of the cluster. Required with format and format_once."
+    )
     data_bytes: SizeBytes = Field(
-        0, description="size of the new store's data; 0: 10 GiB, or all of data_device"
+        0, description="Size of a new store's data. 0: 10 GiB, or all of data_device."
     )
     wal_bytes: SizeBytes = Field(
         0,
-        description="size of the new store's log; 0: a tenth of the data, at most 16 GiB, or all "
-        "of wal_device",
+        description="Size of a new store's WAL. 0: a tenth of the data (256 MiB to 16 GiB), or "
+        "all of wal_device up to 16 GiB.",
     )
     preallocation: Literal["falloc", "full"] = Field(
         "falloc",
-        description="of the new store's data: only the space, or also zeros written over all of it",
+        description="How a new data file is prepared: falloc allocates its space, and full also "
+        "writes zeros over it.",
     )
     options: dict[str, Annotated[int, Field(ge=0, lt=2**32)]] = Field(
         default_factory=dict,
-        description="tuning of the native store, see docs/reference/settings.md",
+        description="Tuning of the store: docs/reference/settings.md#store-options.",
     )
 
     @model_validator(mode="after")

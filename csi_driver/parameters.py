@@ -95,7 +95,25 @@ CONTEXT_KEYS = (
     "fsType",
     "mkfsOptions",
 )
-_KEYS = frozenset(("pool", "stripeUnit", "stripeCount", "accessibleFrom", *CONTEXT_KEYS))
+# Every parameter that the driver accepts; tools/gen-docs makes a table of it.
+MEANINGS = {
+    "fsType": "`ext4` (default) or `xfs`, in any letter case. `csi.storage.k8s.io/fstype` has the "
+    "same effect.",
+    "mkfsOptions": "Further options for mkfs, such as `-i 4096 -L data`.",
+    "pool": "The pool of the volume. Default: `default`.",
+    "stripeUnit": "Consecutive bytes on one copyset. Default: `16MiB`.",
+    "stripeCount": "Number of copysets, and so of leaders, that share each 16 GiB. Raise it for a "
+    "volume that needs more IOPS than one leader can serve. Default: `1`.",
+    "accessibleFrom": "`anywhere` (default), or `pool-zones`: only nodes in the zones where the "
+    "pool has chunkservers may use the volume.",
+    "autoGrowLimit": "Turns automatic growth on, up to this size (rounded down to MiB).",
+    "autoGrowThreshold": "A mounted file system grows when it is this many percent full. Default: "
+    "`80`.",
+    "autoGrowStep": "How much it grows: a size, or a share of the volume. Default: `20%`.",
+    "trimInterval": "How often a mounted file system returns its free space to the pool, such as "
+    "`12h` (units `s`, `m`, `h`, `d`). Default: never.",
+}
+_KEYS = frozenset(MEANINGS)
 
 
 def parse_parameters(given: Mapping[str, str]) -> Parameters:

@@ -1,6 +1,6 @@
 """The driver's settings.
 
-Every key is a TOML key, CURVE_<KEY> and --<key>; docs/csi.md.
+Every key is a TOML key, CURVE_<KEY> and --<key>; docs/reference/settings.md.
 """
 
 from __future__ import annotations
@@ -20,34 +20,51 @@ _NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
 class CsiSettings(ServiceSettings):
     """Of one process."""
 
-    endpoint: str = Field(description="unix:///PATH of the socket for Kubernetes' sidecars")
+    endpoint: str = Field(description="unix:///PATH of the socket for Kubernetes' sidecars.")
     mode: Literal["controller", "node", "all"] = Field(
-        "all", description="which services: controller, node or all"
+        "all", description="Which CSI services run: controller, node or all."
     )
-    metaservers: list[Address] = Field(description="gRPC addresses of all metaservers")
+    metaservers: list[Address] = Field(description="gRPC addresses of all metaservers.")
     node_id: str = Field(
         "",
         max_length=NODE_CHARACTERS_MAX,
-        description="name of this node; must be the node agent's",
+        description="Name of this node. It must equal the node agent's node_id. Required unless "
+        "mode is controller.",
     )
-    zone: str = Field("default", max_length=NODE_CHARACTERS_MAX, description="zone of this node")
+    zone: str = Field(
+        "default",
+        max_length=NODE_CHARACTERS_MAX,
+        description="Zone of this node, reported as the topology segment "
+        "topology.DRIVER_NAME/zone.",
+    )
     agent_socket: Path = Field(
-        Path("/var/lib/curve-agent/agent.sock"), description="socket of the node agent"
+        Path("/var/lib/curve-agent/agent.sock"), description="Control socket of the node agent."
     )
-    driver_name: str = Field("csi.curve.storage", description="name that StorageClasses say")
+    driver_name: str = Field(
+        "csi.curve.storage", description="The provisioner name that StorageClasses use."
+    )
     volumes_max: int = Field(
-        128, ge=0, le=4096, description="volumes on this node at once; 0: no limit is told"
+        128,
+        ge=0,
+        le=4096,
+        description="Volumes that may be published to this node at once. 0: no limit.",
     )
     call_seconds: float = Field(
-        110.0, gt=0, description="after so long a call is answered; its work goes on"
+        110.0,
+        gt=0,
+        description="A call is answered DEADLINE_EXCEEDED after this long. Its work goes on, "
+        "and a retry gets ABORTED meanwhile.",
     )
     watch_seconds: float = Field(
-        10.0, gt=0, description="how often file systems are looked at for growing and trimming"
+        10.0,
+        gt=0,
+        description="How often mounted file systems are checked for automatic growth and trimming.",
     )
     server_claims: str = Field(
         "",
-        description="regular expression for NAMESPACE/NAME of the claims of Curve's own servers, "
-        "which get no volume",
+        description="Regular expression for NAMESPACE/NAME of the claims of Curve's own "
+        "servers. The driver refuses these, so that no store lands on a Curve "
+        "volume. It needs the provisioner's --extra-create-metadata.",
     )
 
     @field_validator("server_claims")

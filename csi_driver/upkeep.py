@@ -37,6 +37,7 @@ from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
+from curve_py.service.metric_spec import MetricSpec
 
 _log = logging.getLogger(__name__)
 
@@ -45,6 +46,12 @@ _QUICK_SECONDS = 1.0  # between two looks at a volume that may be full soon
 _NEAR_PERCENT = 10  # so close to its threshold
 _LATELY_SECONDS = 60.0
 _TURN_SECONDS = 0.2
+
+_GROWN = MetricSpec("curve_csi_volumes_grown", "counter", "Times that a volume grew automatically.")
+_TRIMMED = MetricSpec(
+    "curve_csi_trimmed_bytes", "counter", "Bytes that periodic trimming returned to the pool."
+)
+METRICS = (_GROWN, _TRIMMED)
 
 
 @dataclass(slots=True)
@@ -82,12 +89,8 @@ class Upkeep:
         self._tending: dict[int, asyncio.Task[None]] = {}
         self._trims: dict[int, asyncio.Task[None]] = {}
         self._one_trim = asyncio.Semaphore()  # at a time, of all volumes
-        self._grown = Counter(
-            "curve_csi_volumes_grown", "times that a volume grew by itself", registry=registry
-        )
-        self._trimmed = Counter(
-            "curve_csi_trimmed_bytes", "space that file systems gave back", registry=registry
-        )
+        self._grown = Counter(_GROWN.name, _GROWN.help, registry=registry)
+        self._trimmed = Counter(_TRIMMED.name, _TRIMMED.help, registry=registry)
 
     async def run(self) -> None:
         try:

@@ -94,10 +94,12 @@ class ServiceSettings(BaseSettings):
         env_prefix=ENV_PREFIX, env_nested_delimiter="__", extra="forbid"
     )
 
-    secret_file: Path = Field(description="file with the cluster's secret, mode 0600")
-    http_listen: OptionalAddress = Field("", description="HOST:PORT of /metrics, /healthz, /readyz")
+    secret_file: Path = Field(description="File with the cluster's secret, mode 0600.")
+    http_listen: OptionalAddress = Field(
+        "", description="HOST:PORT for /metrics, /healthz and /readyz. Empty: no HTTP port."
+    )
     log_level: Literal["DEBUG", "INFO", "WARNING", "ERROR"] = Field(
-        "INFO", description="DEBUG, INFO, WARNING or ERROR"
+        "INFO", description="Lowest level that is logged: DEBUG, INFO, WARNING or ERROR."
     )
 
     @classmethod

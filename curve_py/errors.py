@@ -61,76 +61,110 @@ class NotLeaderError(CurveError):
 
 
 class UnavailableError(CurveError):
+    """A service that the call needs does not answer, or too many replicas are down."""
+
     kind = ErrorKind.UNAVAILABLE
 
 
 class BusyError(CurveError):
+    """Other work is in the way. Try again later."""
+
     kind = ErrorKind.BUSY
 
 
 class NotFoundError(CurveError):
+    """The volume, pool, chunkserver or file does not exist."""
+
     kind = ErrorKind.NOT_FOUND
 
 
 class ExistsError(CurveError):
+    """The name is already in use."""
+
     kind = ErrorKind.EXISTS
 
 
 class InvalidError(CurveError):
+    """An argument is wrong, such as an unaligned offset or one beyond the end of the volume."""
+
     kind = ErrorKind.INVALID
 
 
 class ConflictError(CurveError):
+    """The present state forbids the call, for example because the volume is attached."""
+
     kind = ErrorKind.CONFLICT
 
 
 class FencedError(CurveError):
-    """R12: a newer attachment has the volume. R1: the store was removed from the cluster."""
+    """A newer attachment has taken the volume over (R12), or the store was removed (R1)."""
 
     kind = ErrorKind.FENCED
 
 
 class NoPlacementError(CurveError):
+    """There are too few chunkservers, servers or zones for the replicas."""
+
     kind = ErrorKind.NO_PLACEMENT
 
 
 class UnauthenticatedError(CurveError):
+    """The secret is not the cluster's, or the clocks are too far apart."""
+
     kind = ErrorKind.UNAUTHENTICATED
 
 
 class CurveTimeoutError(CurveError):
+    """A control call did not finish in time. It may still take effect."""
+
     kind = ErrorKind.TIMEOUT
 
 
 class UnsupportedError(CurveError):
+    """This machine or this version of a service lacks the feature."""
+
     kind = ErrorKind.UNSUPPORTED
 
 
 class InternalError(CurveError):
+    """An unexpected failure. The service's log has the details."""
+
     kind = ErrorKind.INTERNAL
 
 
 class NoSpaceError(CurveError):
+    """A store is full."""
+
     kind = ErrorKind.NO_SPACE
 
 
 class ReadOnlyError(CurveError):
+    """The volume was attached read-only."""
+
     kind = ErrorKind.READ_ONLY
 
 
 class CurveIoError(CurveError):
+    """A disk or a system call failed."""
+
     kind = ErrorKind.IO
 
 
 class CorruptError(CurveError):
+    """Stored data is corrupt."""
+
     kind = ErrorKind.CORRUPT
 
 
 class LockedError(CurveError):
+    """Another process is using the store."""
+
     kind = ErrorKind.LOCKED
 
 
 class ClosedError(CurveError):
+    """The volume or the cluster was closed."""
+
     kind = ErrorKind.CLOSED
 
 

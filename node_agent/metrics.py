@@ -8,14 +8,31 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from curve_py.proto import agent_pb2 as pb
+from curve_py.service.metric_spec import MetricSpec, declare
 from node_agent.devices import Devices
 
-_COUNTERS = ("requests", "errors", "read_bytes", "written_bytes", "resent")
+_LABELS = ("volume", "device")
+_OF_DEVICE = declare(
+    "curve_agent_device",
+    "counter",
+    _LABELS,
+    requests="Requests from the kernel.",
+    errors="Requests that were answered with an error.",
+    read_bytes="Bytes read from the device.",
+    written_bytes="Bytes written to the device.",
+    resent="Requests that the kernel sent again after the worker was replaced (FUSE).",
+) | declare("curve_agent_device", "gauge", _LABELS, inflight="Requests in flight.")
+_BY_STATE = MetricSpec(
+    "curve_agent_devices",
+    "gauge",
+    "Devices by state: `starting`, `serving` or `lost`. All I/O of a lost device fails.",
+    ("state",),
+)
+METRICS = (_BY_STATE, *_OF_DEVICE.values())
 
 
 class _Devices(Collector):
@@ -24,32 +41,19 @@ class _Devices(Collector):
 
     def collect(self) -> Iterator[Metric]:
         states = dict.fromkeys(pb.DeviceState.values(), 0)
-        counters = {
-            key: CounterMetricFamily(
-                f"curve_agent_device_{key}", f"device {key}", labels=["volume", "device"]
-            )
-            for key in _COUNTERS
-        }
-        inflight = GaugeMetricFamily(
-            "curve_agent_device_inflight", "requests in flight", labels=["volume", "device"]
-        )
+        exported = []
         for served in self._devices.served():
             states[served.state] += 1
-            if not served.export:
-                continue
-            labels = [served.record.volume_name, served.device]
-            stats = served.kind.stats(served.export)
-            for key, family in counters.items():
-                family.add_metric(labels, stats[key])
-            inflight.add_metric(labels, stats["inflight"])
-        yield from counters.values()
-        yield inflight
-        by_state = GaugeMetricFamily("curve_agent_devices", "devices by state", labels=["state"])
-        for state, count in states.items():
-            if state != pb.DEVICE_STATE_UNSPECIFIED:
-                name = pb.DeviceState.Name(state).removeprefix("DEVICE_STATE_").lower()
-                by_state.add_metric([name], count)
-        yield by_state
+            if served.export:
+                labels = [served.record.volume_name, served.device]
+                exported.append((labels, served.kind.stats(served.export)))
+        for key, spec in _OF_DEVICE.items():
+            yield spec.family((labels, stats[key]) for labels, stats in exported)
+        yield _BY_STATE.family(
+            ([pb.DeviceState.Name(state).removeprefix("DEVICE_STATE_").lower()], count)
+            for state, count in states.items()
+            if state != pb.DEVICE_STATE_UNSPECIFIED
+        )
 
 
 def register(registry: CollectorRegistry, devices: Devices) -> None:

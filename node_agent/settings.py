@@ -1,6 +1,6 @@
 """The agent's settings.
 
-Every key is a TOML key, CURVE_<KEY> and --<key>; docs/agent.md.
+Every key is a TOML key, CURVE_<KEY> and --<key>; docs/reference/settings.md.
 """
 
 from __future__ import annotations
@@ -20,29 +20,43 @@ _SOCKET_BYTES_MAX = 107
 class AgentSettings(ServiceSettings):
     """Of the one agent of a node."""
 
-    directory: Path = Field(description="directory of the agent: records of devices, links, socket")
-    socket: Path | None = Field(None, description="control socket; default: agent.sock in it")
-    metaservers: list[Address] = Field(description="gRPC addresses of all metaservers")
+    directory: Path = Field(
+        description="Directory for the agent's device records, device links and sockets."
+    )
+    socket: Path | None = Field(
+        None,
+        description="Path of the control socket, at most 107 bytes. Default: agent.sock in the "
+        "directory.",
+    )
+    metaservers: list[Address] = Field(description="gRPC addresses of all metaservers.")
     node_id: str = Field(
         default_factory=socket_module.gethostname,
         min_length=1,
         max_length=NODE_CHARACTERS_MAX,
-        description="name of the node, the same for ever; default: the host's name",
+        description="Name of this node, by default the host name. It must be unique and must "
+        "never change, because attachments carry it.",
     )
     device_type: Literal["auto", "fuse", "nbd"] = Field(
-        "auto", description="auto, fuse or nbd, where the request does not say"
+        "auto", description="Device type for requests that name none: auto, fuse or nbd."
     )
     stop_seconds: float = Field(
-        60, ge=0, description="how long an agent that is to end waits for devices that are open"
+        60,
+        ge=0,
+        description="How long a stopping agent waits for open devices to be closed. With "
+        "take_over_as it first waits as long for a successor.",
     )
     take_over_as: str = Field(
         "",
         pattern=r"^[A-Za-z0-9_.-]{0,128}$",
-        description="a name for this instance, such as its Pod's UID: it takes the devices over "
-        "from a running agent, and when it is stopped it waits for a successor",
+        description="A name for this instance, such as its Pod's UID (up to 128 letters, "
+        "digits, '_', '.' and '-'). The agent then takes the devices over from a "
+        "running agent. Without it, a second agent of a directory exits with an "
+        "error.",
     )
     ready_file: Path | None = Field(
-        None, description="file to create when the agent serves all devices, for a readiness probe"
+        None,
+        description="File that the agent creates once it serves all devices, for a readiness "
+        "probe.",
     )
 
     @model_validator(mode="after")

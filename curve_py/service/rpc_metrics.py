@@ -4,6 +4,18 @@ from __future__ import annotations
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
+from curve_py.service.metric_spec import MetricSpec
+
+_CALLS = MetricSpec(
+    "curve_rpc_calls",
+    "counter",
+    "gRPC calls served. The outcome is `ok` or the kind of the error.",
+    ("method", "outcome"),
+)
+_SECONDS = MetricSpec(
+    "curve_rpc_seconds", "histogram", "Time to answer a unary gRPC call.", ("method",)
+)
+METRICS = (_CALLS, _SECONDS)
 _BUCKETS = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0)
 
 
@@ -11,15 +23,9 @@ class RpcMetrics:
     """Counts what the guard tells it."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
-        self._calls = Counter(
-            "curve_rpc_calls", "gRPC calls served", ["method", "outcome"], registry=registry
-        )
+        self._calls = Counter(_CALLS.name, _CALLS.help, _CALLS.labels, registry=registry)
         self._seconds = Histogram(
-            "curve_rpc_seconds",
-            "time to answer a unary gRPC call",
-            ["method"],
-            buckets=_BUCKETS,
-            registry=registry,
+            _SECONDS.name, _SECONDS.help, _SECONDS.labels, buckets=_BUCKETS, registry=registry
         )
 
     def answered(self, method: str, outcome: str, seconds: float | None) -> None:

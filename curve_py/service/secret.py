@@ -1,6 +1,6 @@
 """The cluster's secret: 32 random bytes, kept as 64 hexadecimal digits in a file of mode 0600.
 
-Whoever holds it may do everything (DESIGN.md section 9). May block (disk).
+Whoever holds it may do everything. May block (disk).
 """
 
 from __future__ import annotations

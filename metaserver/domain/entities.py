@@ -1,4 +1,4 @@
-"""What the metaserver remembers: frozen records (DESIGN.md section 3).
+"""What the metaserver remembers: frozen records.
 
 Must not know: protobuf, gRPC, time. Invariant: records are never changed, only replaced, so that a
 shallow copy of a table is a consistent view (snapshots). Their encoding is

@@ -5,12 +5,33 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
-from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from curve_py.service.metric_spec import declare
 from metaserver.domain.ports import RaftNode
 from metaserver.service.replicator import Replicator
+
+_GAUGES = declare(
+    "curve_metaserver",
+    "gauge",
+    serving="1 while this metaserver serves as the leader.",
+    term="Current Raft term.",
+    commit_index="Index of the last committed log entry.",
+    applied_index="Index of the last applied log entry.",
+    snapshot_index="Log index of the latest snapshot.",
+    wal_bytes="Bytes of the WAL in use.",
+    voters="Metaservers that vote, as far as this one knows.",
+    learners="Metaservers that are catching up and do not vote yet.",
+    volumes="Volumes in the cluster.",
+    volume_bytes="Sum of the sizes of all volumes.",
+    attachments="Attachments of all volumes.",
+    deletions_pending="Deleted volumes whose data has not been removed everywhere yet.",
+    fences_pending="Volumes whose latest fence has not reached every copyset yet.",
+    moves="Replicas that are moving to another chunkserver.",
+    chunkservers="Registered chunkservers.",
+)
+METRICS = tuple(_GAUGES.values())
 
 
 class _Metaserver(Collector):
@@ -22,24 +43,24 @@ class _Metaserver(Collector):
         view = self._node.status()
         state = self._replicator.state
         values = {
-            "serving": (self._replicator.is_serving, "1 while this node serves as leader"),
-            "term": (view.term, "raft term"),
-            "commit_index": (view.commit_index, "log index committed"),
-            "applied_index": (self._replicator.applied_index, "log index applied"),
-            "snapshot_index": (self._replicator.snapshot_index, "log index of the snapshot"),
-            "wal_bytes": (view.wal_bytes, "bytes of log kept"),
-            "voters": (len(view.voters), "metaservers that vote, as this node knows"),
-            "learners": (len(view.learners), "metaservers that are being filled"),
-            "volumes": (len(state.volumes), "volumes"),
-            "volume_bytes": (state.volume_bytes, "sum of the volumes' sizes"),
-            "attachments": (state.attachment_count, "attachments"),
-            "deletions_pending": (len(state.deletions), "volumes being deleted"),
-            "fences_pending": (len(state.unfenced_volumes()), "volumes being fenced"),
-            "moves": (len(state.moves), "replicas on their way to another chunkserver"),
-            "chunkservers": (len(state.chunkservers), "chunkservers registered"),
+            "serving": self._replicator.is_serving,
+            "term": view.term,
+            "commit_index": view.commit_index,
+            "applied_index": self._replicator.applied_index,
+            "snapshot_index": self._replicator.snapshot_index,
+            "wal_bytes": view.wal_bytes,
+            "voters": len(view.voters),
+            "learners": len(view.learners),
+            "volumes": len(state.volumes),
+            "volume_bytes": state.volume_bytes,
+            "attachments": state.attachment_count,
+            "deletions_pending": len(state.deletions),
+            "fences_pending": len(state.unfenced_volumes()),
+            "moves": len(state.moves),
+            "chunkservers": len(state.chunkservers),
         }
-        for name, (value, about) in values.items():
-            yield GaugeMetricFamily(f"curve_metaserver_{name}", about, value=float(value))
+        for key, value in values.items():
+            yield _GAUGES[key].single(value)
 
 
 def make_registry(replicator: Replicator, node: RaftNode) -> CollectorRegistry:

@@ -17,62 +17,75 @@ from metaserver.service.recovery import RecoverySettings
 class MemberSettings(BaseModel):
     """One metaserver of the cluster; a table [[members]] in the file."""
 
-    node_id: Uuid
-    peer_address: Address
-    grpc_address: Address
-    leaving: bool = Field(False, description="is to be a member no more")
+    node_id: Uuid = Field(description="UUID of that metaserver.")
+    peer_address: Address = Field(description="Where the other metaservers reach it.")
+    grpc_address: Address = Field(description="Where clients and chunkservers reach it.")
+    leaving: bool = Field(False, description="Removes this metaserver from the cluster.")
 
 
 class MetaserverSettings(ServiceSettings):
     """Of one process."""
 
-    data_dir: Path = Field(description="directory of the log and the snapshots")
-    node_id: Uuid = Field(description="UUID of this metaserver, one of the members")
-    members: list[MemberSettings] = Field(
-        description="all metaservers that there should be, this one included"
+    data_dir: Path = Field(
+        description="Directory for the WAL and the snapshots. It must hold nothing else."
     )
-    grpc_listen: Address = Field(description="HOST:PORT of the gRPC port")
-    peer_listen: Address = Field(description="HOST:PORT for the other metaservers")
+    node_id: Uuid = Field(description="UUID of this metaserver. It must be one of the members.")
+    members: list[MemberSettings] = Field(
+        description="The 1, 3 or 5 metaservers that the cluster should have, this one included. "
+        "The list must be the same on all of them."
+    )
+    grpc_listen: Address = Field(description="HOST:PORT for clients and chunkservers.")
+    peer_listen: Address = Field(description="HOST:PORT for the other metaservers.")
     grpc_advertise: OptionalAddress = Field(
-        "", description="gRPC address that others use; by default the member's grpc_address"
+        "",
+        description="gRPC address that this metaserver reports as its own. Default: its "
+        "grpc_address in members.",
     )
     bootstrap: bool = Field(
-        False, description="form the cluster now, in an empty directory: once, never again"
+        False,
+        description="Form a new cluster. Give it to each founding metaserver at its first start "
+        "only, with an empty data_dir.",
     )
     join: bool = Field(
         False,
-        description="become a member of a cluster that is there, with an empty directory and a new"
-        " node_id: once",
+        description="Join an existing cluster. Give it at the first start only, with an empty "
+        "data_dir and a new node_id.",
     )
     rescue: bool = Field(
         False,
-        description="begin again as the member that this was, with an empty directory, when most"
-        " have lost their disks: once, see docs/guides/recovery.md",
+        description="Start again under the old node_id with an empty data_dir, after most "
+        "metaservers have lost their disks. Read docs/guides/recovery.md first.",
     )
-    cluster_id: Uuid = Field(b"", description="UUID of the cluster; by default a new one")
-    cluster_name: str = Field("curve", description="name of the cluster, for people")
-    wal_bytes: SizeBytes = Field(256 * 1024 * 1024, description="size of the log on disk")
+    cluster_id: Uuid = Field(
+        b"", description="UUID of the cluster. Only the bootstrap reads it. Default: a new one."
+    )
+    cluster_name: str = Field("curve", description="Display name of the cluster.")
+    wal_bytes: SizeBytes = Field(256 * 1024 * 1024, description="Size of the WAL on disk.")
 
     gone_after_seconds: float = Field(
         600.0,
         gt=0,
-        description="silence after which a chunkserver's replicas are rebuilt elsewhere",
+        description="After a chunkserver has missed its heartbeats for this long, its replicas "
+        "are rebuilt elsewhere.",
     )
     sync_bytes_per_second: SizeBytes = Field(
         64 * 1024 * 1024,
-        description="how much each chunkserver takes in for replicas being filled; 0: no limit",
+        description="Backfill rate that each chunkserver may receive. 0: no limit.",
     )
     syncs_per_store: int = Field(
-        4, ge=1, le=64, description="replicas being filled on, and from, one chunkserver at once"
+        4, ge=1, le=64, description="Concurrent backfills to, and from, one chunkserver."
     )
-    moves_max: int = Field(64, ge=1, le=4096, description="replicas on their way at once, in all")
+    moves_max: int = Field(
+        64, ge=1, le=4096, description="Concurrent replica moves in the whole cluster."
+    )
     fill_patience_seconds: float = Field(
         300.0,
         gt=0,
-        description="how long a replica may get nothing more before it is filled elsewhere",
+        description="A backfill that makes no progress for this long is given up, and another "
+        "target is chosen.",
     )
     full_percent: int = Field(
-        85, ge=10, le=99, description="share of a store above which copysets move away from it"
+        85, ge=10, le=99, description="Replicas move away from a store that is fuller than this."
     )
 
     @property

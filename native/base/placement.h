@@ -1,4 +1,4 @@
-// Volume offset -> chunk -> region -> copyset (DESIGN.md section 4). Format: clients, chunkservers
+// Volume offset -> chunk -> region -> copyset (see ARCHITECTURE.md). Format: clients, chunkservers
 // and Python agree on it bit for bit. Pure functions, any thread.
 #pragma once
 

@@ -1,4 +1,4 @@
-// The names of things: identifiers, sizes and limits that every part shares (DESIGN.md section 3).
+// The names of things: identifiers, sizes and limits that every part shares.
 // Invariant: constants here are part of the formats in docs/formats/; changing one changes a format
 // version. Plain values, any thread.
 #pragma once

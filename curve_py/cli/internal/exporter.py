@@ -22,7 +22,7 @@ from typing import Annotated, Any
 
 import typer
 from prometheus_client import CollectorRegistry
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.client.directory import ClusterDirectory
@@ -36,6 +36,7 @@ from curve_py.errors import (
 from curve_py.local.exports import START_SECONDS, Export, Exports, short_path
 from curve_py.local.processes import Processes
 from curve_py.proto import meta_pb2 as pb
+from curve_py.service.export_metrics import export_metrics
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.lifecycle import run_service
 from curve_py.service.structured_log import set_up_logging
@@ -271,21 +272,8 @@ class Exporter:
     def metrics(self) -> Iterator[Metric]:
         """What the NBD server and the native clients count."""
         node = self._cluster.node()
-        nbd = node.nbd_stats(self._server)
-        yield GaugeMetricFamily("curve_nbd_connections", "Connections", nbd["connections"])
-        for key in ("requests", "errors", "read_bytes", "written_bytes"):
-            yield CounterMetricFamily(f"curve_nbd_{key}", f"NBD {key}", nbd[key])
-        families: dict[str, Metric] = {}
-        for name, volume in list(self._volumes.items()):
-            for key, value in node.stats(volume.handle).items():
-                kind = GaugeMetricFamily if key in ("inflight", "longest_ns") else None
-                family = families.get(key)
-                if family is None:
-                    made = kind or CounterMetricFamily
-                    family = made(f"curve_client_{key}", f"Client {key}", labels=["volume"])
-                    families[key] = family
-                family.add_metric([name], value)  # type: ignore[attr-defined]
-        yield from families.values()
+        volumes = {name: node.stats(volume.handle) for name, volume in list(self._volumes.items())}
+        return export_metrics(node.nbd_stats(self._server), volumes)
 
 
 def _check_waited_for(is_gone: IsGone) -> None:

@@ -1,126 +1,170 @@
+# tools/gen-docs turns the comment above each value into a row of docs/reference/chart.md.
+# The Pods have requests but no memory limits; that page says why.
+
 image:
+  # The image of all Curve containers.
   repository: curve
-  tag: ""            # the chart's appVersion
+  # Empty: the chart's appVersion. The image must be of the chart's version.
+  tag: ""
+  # `Always`, `IfNotPresent` or `Never`.
   pullPolicy: IfNotPresent
-# Secrets for private registries, used by every Pod: [{ name: my-registry }].
+# Secrets for private registries, used by every Pod: `[{name: my-registry}]`.
 imagePullSecrets: []
 
-# The Secret that all services share. Its key "secret" holds 64 hexadecimal digits. If it is missing
-# at the first installation, it is created; it is never changed, and an uninstall leaves it.
+# The Secret that all services share. Its key `secret` holds 64 hexadecimal digits. It is never
+# changed, and an uninstall leaves it.
 existingSecret: curve-secret
-createSecret: true   # false: wait for the Secret, which another tool creates
+# Create that Secret if it is missing at the first installation. With `false`, Curve waits until
+# another tool has created it.
+createSecret: true
 
-# Servers without a storageClassName keep their data below this directory of their node.
+# Servers without a `storageClassName` keep their data below this directory of their node.
 # Empty: their claims get the cluster's default StorageClass.
 hostDirectory: /var/lib/curve
 
-# Whether replicas may share a node, which is only for trying Curve out. "auto" allows it, with a
+# Whether replicas may share a node, which is only for trying Curve out. `auto` allows it, with a
 # warning, if the cluster has fewer nodes than replicas at the first installation.
 allowSharedNodes: auto
 
-# Where chunkservers and nodes are. With as many zones as a pool has replicas each zone has one of
-# them. One zone: all nodes, or those of its nodeSelector. Several: each needs a nodeSelector, such
-# that no node is in two zones. `replicas` is the number of its chunkservers (`chunkserver.replicas`
-# if not said; 0: only users).
-#   zones:
-#     - { name: a, nodeSelector: { topology.kubernetes.io/zone: eu-1a }, replicas: 4 }
-#     - { name: b, nodeSelector: { topology.kubernetes.io/zone: eu-1b }, replicas: 4 }
-#     - { name: c, nodeSelector: { topology.kubernetes.io/zone: eu-1c }, replicas: 4 }
+# The failure zones, such as `[{name: a, nodeSelector: {rack: r1}, replicas: 4}, ...]`. With at least
+# as many zones as replicas, the replicas of a copyset are in different zones. If there are several
+# zones, each needs a `nodeSelector`, and no node may match two. `replicas` is the zone's number of
+# chunkservers: `chunkserver.replicas` by default, and 0 for a zone that only uses volumes.
 zones:
   - name: default
 
-# Requests, so that no pod is the first to be killed when a node is short of memory. No limits on
-# memory: at a limit the kernel ends the process, or lets it wait for its own I/O (docs/guides/kubernetes.md).
-
 metaserver:
-  replicas: 3        # 1, 3 or 5; later only more, each new one with `joined`
-  bootstrap: false   # Accepted, and without effect: the cluster forms by itself, once.
-  # A metaserver that has lost its disk, or comes later than the first installation, joins the others:
-  # its number, and how often it did so. { "1": 1 }; docs/guides/kubernetes.md has the steps.
+  # 1, 3 or 5. It can only be raised later, with an entry in `joined` for each new metaserver.
+  replicas: 3
+  # Accepted for compatibility and ignored: the cluster forms by itself, once.
+  bootstrap: false
+  # For a metaserver that has lost its disk or is added later: its ordinal, and how many times it
+  # has joined, such as `{"1": 1}`. The steps are in docs/guides/kubernetes.md.
   joined: {}
-  # True only while most metaservers are without their disks and begin again from one that has its own;
-  # the CSI driver's controller is stopped meanwhile.
+  # Set it only while most metaservers have lost their disks and are restored from one that has
+  # not. It stops the CSI controller.
   rescue: false
+  # Size of each metaserver's WAL.
   walBytes: 256MiB
+  # Size of each metaserver's claim.
   storage: 4Gi
-  storageClassName: ""   # empty: hostDirectory
+  # Class of the claims. Empty: use `hostDirectory`.
+  storageClassName: ""
+  # Priority class of the metaservers.
   priorityClassName: system-cluster-critical
+  # Resources of each metaserver.
   resources:
     requests: { cpu: 250m, memory: 256Mi }
+  # Nodes that may run metaservers.
   nodeSelector: {}
+  # Tolerations of the metaservers.
   tolerations: []
 
-# One pod, one store, one disk.
 chunkserver:
-  replicas: 3            # in each zone that does not say it
-  # True where nodes with chunkservers have volumes attached too: it runs as root with IPC_LOCK and
-  # SYS_RESOURCE and nothing else, so that it never waits for memory that its own clients are to free.
+  # Chunkservers in each zone that has no `replicas` of its own. Each Pod has one store on one disk.
+  replicas: 3
+  # Set it if nodes with chunkservers also use volumes. The chunkserver then runs as root with only
+  # IPC_LOCK and SYS_RESOURCE, so that it never waits for memory that its own clients must free.
   besideClients: false
-  storage: 100Gi         # of each claim; it does not limit a host directory
-  storageClassName: ""   # a class of local volumes; empty: hostDirectory
-  # Or Block: the device is the store's data, its log is on `logStorage`. The user 7100 (all but
-  # besideClients) may then open it only with containerd's device_ownership_from_security_context.
+  # Size of each chunkserver's claim. It does not limit a host directory.
+  storage: 100Gi
+  # A class of local volumes. Empty: use `hostDirectory`.
+  storageClassName: ""
+  # With `Block`, the claim is a raw device for the data, and a second claim holds the WAL. Unless
+  # `besideClients` is set, this needs `device_ownership_from_security_context` in the runtime.
   volumeMode: Filesystem
-  logStorage: 16Gi       # with Block
-  # With Filesystem, the size of a store; its log takes a tenth more. Empty: 80GiB, and in a host
+  # With `Block`, the size of the WAL's claim.
+  logStorage: 16Gi
+  # With `Filesystem`, the size of a store; its WAL takes a tenth more. Empty: 80GiB, and in a host
   # directory at most half of the free space.
   dataBytes: ""
+  # Priority class of the chunkservers.
   priorityClassName: system-cluster-critical
+  # Resources of each chunkserver.
   resources:
     requests: { cpu: 500m, memory: 512Mi }
+  # Nodes that may run chunkservers.
   nodeSelector: {}
+  # Tolerations of the chunkservers.
   tolerations: []
 
 pool:
+  # Create the pool `default` after an install or upgrade, unless it exists.
   create: true
+  # Copysets of that pool, a power of two. It cannot change later.
   copysets: 64
+  # Replicas of each copyset. It cannot change later.
   replicas: 3
 
-# The operator, and the Job that creates the pool.
 operator:
+  # Resources of the operator, and of the Job that creates the pool.
   resources:
     requests: { cpu: 20m, memory: 128Mi }
+  # Nodes that may run these two.
   nodeSelector: {}
-  tolerations: []        # empty: those of the metaservers
+  # Their tolerations. Empty: those of the metaservers.
+  tolerations: []
 
 csi:
+  # Name of the CSI driver, and so the provisioner of the StorageClasses.
   driverName: csi.curve.storage
+  # Pods of the CSI controller.
   controllerReplicas: 2
+  # Nodes that may run the controller.
   controllerNodeSelector: {}
+  # Tolerations of the controller.
   controllerTolerations: []
+  # The kubelet's root directory on the nodes.
   kubeletDir: /var/lib/kubelet
+  # The node agent's directory on the nodes.
   agentDir: /var/lib/curve-agent
-  # The agent as a DaemonSet. False where nodes run curve-agent by themselves
-  # (deploy/systemd/curve-agent.service); docs/guides/kubernetes.md says how a cluster in use changes over.
+  # Run the node agent as a DaemonSet. Set `false` if the nodes run it under systemd;
+  # docs/guides/kubernetes.md says how a cluster in use changes over.
   agentInPod: true
+  # Volumes that one node may have at once. 0: no limit.
   volumesMax: 128
-  agentMetricsPort: 0  # on each node; 0: none. curve_agent_devices{state="lost"} is worth an alarm
-  healthPort: 9808     # on each node, whose network the driver has: other CSI drivers like it too
-  # A node that no longer fits loses its agent at once, and with it all devices: drain it before.
+  # Port on each node for the agent's metrics. 0: none.
+  agentMetricsPort: 0
+  # Port on each node for the node plugin's liveness probe. Change it if another CSI driver uses it.
+  healthPort: 9808
+  # Nodes that may use volumes. Drain a node before it stops matching: it loses its agent at once,
+  # and with it all devices.
   nodeSelector: {}
+  # Tolerations of the agent and the node plugin.
   tolerations:
     - operator: Exists
+  # Resources of the agent.
   agentResources:
     requests: { cpu: 100m, memory: 256Mi }
+  # Resources of the node plugin.
   driverResources:
     requests: { cpu: 50m, memory: 128Mi }
+  # Resources of the controller.
   controllerResources:
     requests: { cpu: 50m, memory: 128Mi }
+  # Resources of each sidecar.
   sidecarResources:
     requests: { cpu: 10m, memory: 32Mi }
   sidecars:
+    # Image of external-provisioner.
     provisioner: registry.k8s.io/sig-storage/csi-provisioner:v5.3.0
+    # Image of external-attacher.
     attacher: registry.k8s.io/sig-storage/csi-attacher:v4.10.0
+    # Image of external-resizer.
     resizer: registry.k8s.io/sig-storage/csi-resizer:v1.14.0
+    # Image of node-driver-registrar.
     registrar: registry.k8s.io/sig-storage/csi-node-driver-registrar:v2.15.0
+    # Image of livenessprobe.
     livenessProbe: registry.k8s.io/sig-storage/livenessprobe:v2.17.0
 
-# The runtimes' default profiles forbid io_uring. The chart's files/seccomp-io-uring.json permits it and
-# what else the services need, and refuses everything else: put it below /var/lib/kubelet/seccomp/curve
-# on each node, and name it here.
 seccomp:
-  localhostProfile: "" # curve/seccomp-io-uring.json; empty: Unconfined
+  # The runtimes' default profiles forbid io_uring, so with no profile here the servers run
+  # Unconfined. To confine them, copy the chart's `files/seccomp-io-uring.json` to
+  # `/var/lib/kubelet/seccomp/curve/` on each node, and set `curve/seccomp-io-uring.json`.
+  localhostProfile: ""
 
+# The StorageClasses to create. Each has `name`, `default`, `fsType`, `reclaimPolicy` and
+# `parameters` (docs/reference/csi.md#storageclass-parameters).
 storageClasses:
   - name: curve
     default: false

@@ -1,0 +1,1 @@
+"""One module for each reference page. Its `blocks()` returns the generated texts by name."""

@@ -1,0 +1,97 @@
+"""The commands of `curve` with their arguments and options, from the Typer tree."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterator
+from enum import Enum
+from typing import Any
+
+import typer.main
+
+from curve_py.cli.tree import app
+
+from doctools.markdown import code, described, prose, table
+
+# The page explains these options once; each command only shows them in its synopsis.
+_SHARED = ("--dir", "--metaservers", "--secret", "--json")
+
+
+def blocks() -> dict[str, str]:
+    commands = dict(_commands(typer.main.get_command(app), "curve"))
+    rows = [
+        (f"[`{name}`](#{name.replace(' ', '-')})", _paragraphs(name, command)[0])
+        for name, command in commands.items()
+    ]
+    texts = {"commands": table(("command", "purpose"), rows)}
+    for name, command in commands.items():
+        texts[name.replace(" ", "/")] = _section(name, command)
+    return texts
+
+
+def _commands(group: Any, name: str) -> Iterator[tuple[str, Any]]:
+    for verb in group.list_commands(None):
+        command = group.get_command(None, verb)
+        if command.hidden:
+            continue
+        if hasattr(command, "list_commands"):
+            yield from _commands(command, f"{name} {verb}")
+        else:
+            yield f"{name} {verb}", command
+
+
+def _paragraphs(name: str, command: Any) -> list[str]:
+    return described(command.help, code(name), "Give its function a docstring.").split("\n\n")
+
+
+def _section(name: str, command: Any) -> str:
+    parameters = [parameter for parameter in command.params if not parameter.hidden]
+    words = [name, *(_usage(parameter).replace(" ", "\0") for parameter in parameters)]
+    synopsis = textwrap.fill(
+        " ".join(words), 110, subsequent_indent="    ", break_on_hyphens=False
+    ).replace("\0", " ")
+    parts = [f"### {name}", f"```\n{synopsis}\n```"]
+    parts += [
+        textwrap.fill(text, 120, break_on_hyphens=False) for text in _paragraphs(name, command)
+    ]
+    rows = [
+        (code(_spelling(parameter)), _default(parameter), prose(parameter.help))
+        for parameter in parameters
+        if parameter.help and not _is_shared(parameter)
+    ]
+    if rows:
+        parts.append(table(("argument or option", "default", "meaning"), rows))
+    return "\n\n".join(parts)
+
+
+def _is_shared(parameter: Any) -> bool:
+    """`curve bench run` has a --json of its own, which takes a file."""
+    return parameter.opts[0] in _SHARED and (parameter.opts[0] != "--json" or parameter.is_flag)
+
+
+def _spelling(parameter: Any) -> str:
+    if parameter.param_type_name == "argument":
+        return str(parameter.metavar or parameter.name.upper() + "..." * (parameter.nargs < 0))
+    flags = "|".join([*parameter.opts, *parameter.secondary_opts])
+    if parameter.is_flag:
+        return flags
+    if isinstance(parameter.default, Enum):
+        return f"{flags} {'|'.join(choice.value for choice in type(parameter.default))}"
+    is_number = parameter.bare_type in ("int", "float")
+    return f"{flags} {parameter.metavar or ('N' if is_number else parameter.name.upper())}"
+
+
+def _usage(parameter: Any) -> str:
+    text = _spelling(parameter) if parameter.required else f"[{_spelling(parameter)}]"
+    return text + "..." * parameter.multiple
+
+
+def _default(parameter: Any) -> str:
+    value = parameter.default
+    if parameter.required:
+        return "required"
+    if value is True:
+        return code(parameter.opts[0])
+    if isinstance(value, float):
+        value = f"{value:g}"
+    return code(value.value if isinstance(value, Enum) else value) if value else ""

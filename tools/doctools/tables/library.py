@@ -1,0 +1,98 @@
+"""The public calls, records and errors of `curve_py.client`, from signatures and docstrings."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+from enum import Enum
+from typing import Any
+
+from curve_py import client, errors
+
+from doctools.markdown import code, codes, described, prose, table
+
+# Exports and the node agent use these to drive the native client. Applications do not.
+_PLUMBING = frozenset(
+    {
+        *("attach", "client", "forget", "give_up", "handle", "node"),
+        *("remember", "secret", "settle", "submit", "take_map"),
+    }
+)
+
+
+def blocks() -> dict[str, str]:
+    return {
+        "library/cluster": _calls(client.Cluster, client.AsyncCluster),
+        "library/volumes": _calls(client.Volumes, client.AsyncVolumes),
+        "library/volume": _calls(client.Volume, client.AsyncVolume),
+        "library/records": _records(),
+        "library/errors": _errors(),
+    }
+
+
+def _members(kind: type) -> dict[str, Any]:
+    return {
+        name: member
+        for name, member in inspect.getmembers(kind)
+        if not name.startswith("_")
+        and name not in _PLUMBING
+        and (callable(member) or isinstance(member, property))
+    }
+
+
+def _calls(blocking: type, asynchronous: type) -> str:
+    """One table for both classes. The blocking class supplies the text where it has the call."""
+    plain, awaited = _members(blocking), _members(asynchronous)
+    rows = []
+    for name, member in sorted((awaited | plain).items()):
+        where = "both" if name in plain and name in awaited else ""
+        where = where or ("blocking" if name in plain else "asyncio")
+        summary = (inspect.getdoc(member) or "").partition("\n\n")[0]
+        rows.append((code(_signature(name, member)), where, prose(summary)))
+    return table(("call", "client", "meaning"), rows)
+
+
+def _signature(name: str, member: Any) -> str:
+    if isinstance(member, property):
+        return name
+    signature = inspect.signature(member)
+    parameters = [
+        parameter.replace(annotation=parameter.empty, default=_shown(parameter.default))
+        for parameter in signature.parameters.values()
+        if parameter.name != "self"
+    ]
+    result = str(signature.return_annotation).replace("builtins.", "")
+    return f"{name}{inspect.Signature(parameters)}" + ("" if result == "None" else f" -> {result}")
+
+
+class _Name(str):
+    """Prints without quotes."""
+
+    def __repr__(self) -> str:
+        return str(self)
+
+
+def _shown(default: object) -> object:
+    """The default of a parameter as a program writes it, and never as an address in memory."""
+    if isinstance(default, Enum):
+        return _Name(f"{type(default).__name__}.{default.name}")
+    return _Name("...") if " at 0x" in repr(default) else default
+
+
+def _records() -> str:
+    kinds = [getattr(client, name) for name in client.__all__]
+    rows = [
+        (code(kind.__name__), codes(field.name for field in dataclasses.fields(kind)))
+        for kind in kinds
+        if isinstance(kind, type) and dataclasses.is_dataclass(kind)
+    ]
+    return table(("record", "fields"), rows)
+
+
+def _errors() -> str:
+    rows = []
+    for kind in errors.ErrorKind:
+        error = type(errors.error_of_kind(kind, ""))
+        meaning = described(error.__doc__, error.__name__, "Give the class a docstring.")
+        rows.append((code(error.__name__), code(kind.value), meaning))
+    return table(("exception", "kind", "meaning"), rows)

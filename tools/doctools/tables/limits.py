@@ -1,0 +1,36 @@
+"""The fixed limits, from the constants that enforce them."""
+
+from __future__ import annotations
+
+from curve_py import types
+from curve_py.sizes import format_size
+from metaserver.domain import limits, publications
+
+from doctools.markdown import table
+
+
+def blocks() -> dict[str, str]:
+    block, chunk = format_size(types.BLOCK_BYTES), format_size(types.CHUNK_BYTES)
+    rows = (
+        ("Size of a volume", f"at most {format_size(types.VOLUME_BYTES_MAX)}; it can only grow"),
+        ("Sector (checksum unit; a volume's size is a multiple)", format_size(types.SECTOR_BYTES)),
+        ("Block (allocation and discard unit)", block),
+        ("Chunk", chunk),
+        (
+            "Region (consecutive bytes in one copyset, without striping)",
+            format_size(types.REGION_CHUNKS * types.CHUNK_BYTES),
+        ),
+        ("Stripe unit", f"a power of two from {block} to {chunk}"),
+        ("Stripe count", f"1 to {types.STRIPE_COUNT_MAX:,}"),
+        ("Replicas of a copyset", f"1 to {types.REPLICAS_MAX}"),
+        ("Copysets of a pool", f"a power of two, at most {types.COPYSETS_MAX:,}"),
+        ("Name of a volume or pool", f"at most {types.NAME_CHARACTERS_MAX} characters"),
+        ("Name of a node", f"at most {types.NODE_CHARACTERS_MAX} characters"),
+        (
+            "Labels of a volume",
+            f"at most {limits.LABELS_MAX}, with {limits.LABELS_CHARACTERS_MAX:,} characters in all",
+        ),
+        ("Nodes that one volume is published to", f"at most {publications.PUBLICATIONS_MAX:,}"),
+        ("Nodes of a cluster", f"at most {publications.NODES_MAX:,}"),
+    )
+    return {"limits": table(("quantity", "limit"), rows)}

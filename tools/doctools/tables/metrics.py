@@ -1,0 +1,38 @@
+"""The Prometheus metrics of each process, from the declarations that its collector uses."""
+
+from __future__ import annotations
+
+from chunkserver import metrics as chunkserver
+from csi_driver import upkeep
+from curve_py.service import export_metrics, rpc_metrics
+from metaserver.entrypoints import metrics as metaserver
+from node_agent import metrics as agent
+
+from doctools.markdown import code, codes, prose, table
+
+_METRICS = {
+    "metaserver": metaserver.METRICS,
+    "chunkserver": chunkserver.METRICS,
+    "agent": agent.METRICS,
+    "csi": upkeep.METRICS,
+    "export": export_metrics.METRICS,
+    "rpc": rpc_metrics.METRICS,
+}
+
+
+def blocks() -> dict[str, str]:
+    return {
+        f"metrics/{process}": table(
+            ("metric", "type", "labels", "meaning"),
+            (
+                (
+                    code(spec.name + "_total" * (spec.kind == "counter")),
+                    spec.kind,
+                    codes(spec.labels),
+                    prose(spec.help),
+                )
+                for spec in specs
+            ),
+        )
+        for process, specs in _METRICS.items()
+    }

@@ -1,0 +1,99 @@
+"""The settings of each service, from the pydantic models that parse them."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Container
+from pathlib import Path
+from typing import Any, Literal, get_args, get_origin, get_type_hints
+
+from pydantic import BaseModel
+from pydantic.fields import FieldInfo
+
+from chunkserver.settings import ChunkserverSettings
+from csi_driver.settings import CsiSettings
+from curve_py.config import Address, OptionalAddress, ServiceSettings, SizeBytes, Uuid
+from curve_py.sizes import format_size
+from curve_py.types import ENV_PREFIX
+from metaserver.entrypoints.settings import MemberSettings, MetaserverSettings
+from node_agent.settings import AgentSettings
+
+from doctools.markdown import code, codes, described, table
+
+_TYPE_NAMES: tuple[tuple[object, str], ...] = (
+    (Address, "address"),
+    (OptionalAddress, "address"),
+    (list[Address], "list of addresses"),
+    (list[MemberSettings], "list of tables"),
+    (SizeBytes, "size"),
+    (Uuid, "UUID"),
+    (Path, "path"),
+    (Path | None, "path"),
+    (bool, "boolean"),
+    (int, "integer"),
+    (float, "number"),
+    (str, "text"),
+)
+_BOUNDS = {
+    "ge": "at least {}",
+    "gt": "above {}",
+    "le": "at most {}",
+    "max_length": "at most {} characters",
+}
+
+
+def blocks() -> dict[str, str]:
+    shared = ServiceSettings.model_fields
+    return {
+        "settings/shared": _table(ServiceSettings, ()),
+        "settings/metaserver": _table(MetaserverSettings, shared),
+        "settings/members": _table(MemberSettings, ()),
+        "settings/chunkserver": _table(ChunkserverSettings, shared),
+        "settings/agent": _table(AgentSettings, shared),
+        "settings/csi": _table(CsiSettings, shared),
+    }
+
+
+def _table(model: type[BaseModel], left_out: Container[str]) -> str:
+    hints = get_type_hints(model, include_extras=True)
+    has_variables = issubclass(model, ServiceSettings)
+    rows = []
+    for key, field in model.model_fields.items():
+        if key in left_out:
+            continue
+        remedy = "Give its Field a description."
+        meaning = described(field.description, f"{model.__name__}.{key}", remedy)
+        variable = [code(ENV_PREFIX + key.upper())] if has_variables else []
+        kind, default = _type(hints[key], field), _default(hints[key], field)
+        rows.append((code(key), kind, default, meaning, *variable))
+    return table(("key", "type", "default", "meaning", *["variable"] * has_variables), rows)
+
+
+def _type(hint: Any, field: FieldInfo) -> str:
+    if get_origin(hint) is Literal:
+        return codes(get_args(hint))
+    if get_origin(hint) is dict:
+        return "table"
+    name = next((name for known, name in _TYPE_NAMES if known == hint), code(hint))
+    bounds = [
+        words.format(getattr(constraint, attribute))
+        for attribute, words in _BOUNDS.items()
+        for constraint in field.metadata
+        if hasattr(constraint, attribute)
+    ]
+    return ", ".join([name, *bounds])
+
+
+def _default(hint: Any, field: FieldInfo) -> str:
+    value = field.default
+    if field.is_required():
+        return "required"
+    if field.default_factory is not None:
+        return "the host name" if field.default_factory is socket.gethostname else ""
+    if isinstance(value, bool):
+        return code(str(value).lower())
+    if value in (None, "", b""):
+        return ""
+    if hint == SizeBytes and value:
+        return code(format_size(value).replace(" ", ""))
+    return code(f"{value:g}" if isinstance(value, float) else value)
