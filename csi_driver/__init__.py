@@ -1,1 +1,1 @@
-"""The CSI driver: identity, controller and node services for Kubernetes (docs/csi.md)."""
+"""The CSI driver: identity, controller and node services for Kubernetes (docs/reference/csi.md)."""

@@ -93,5 +93,5 @@ def _refusal(option: str, file_system: str) -> CsiError:
     return invalid(
         f"mkfsOptions: '{option}' is not accepted for {file_system}. The driver takes only options "
         "that keep the file system journaled, able to grow, and wholly on the volume: "
-        f"{', '.join(_ACCEPTED[file_system])}, with the values listed in docs/csi.md."
+        f"{', '.join(_ACCEPTED[file_system])}, with the values listed in docs/reference/csi.md."
     )

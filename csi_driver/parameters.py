@@ -1,7 +1,8 @@
 """What a StorageClass may say, and what the node needs of it.
 
-Owns: the keys, their meaning and their normal form (docs/csi.md). Keys of Kubernetes itself
-(csi.storage.k8s.io/...) are kept as labels and mean nothing here. Pure functions, any thread.
+Owns: the keys, their meaning and their normal form (docs/reference/csi.md). Keys of Kubernetes
+itself (csi.storage.k8s.io/...) are kept as labels and mean nothing here. Pure functions, any
+thread.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""The node agent: volumes of this node as block devices (docs/agent.md)."""
+"""The node agent: volumes of this node as block devices (docs/reference/agent.md)."""

@@ -22,7 +22,9 @@ DirOption = Annotated[
 AnyDirOption = Annotated[
     Path | None, typer.Option("--dir", metavar="D", help=_DIR_HELP, show_default=False)
 ]
-JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON object (docs/cli.md).")]
+JsonOption = Annotated[
+    bool, typer.Option("--json", help="Print one JSON object (docs/reference/cli.md).")
+]
 SharedOption = Annotated[
     bool, typer.Option("--shared", help="Attach beside other shared attachments.")
 ]

@@ -1,8 +1,8 @@
 """Everything that the command prints, through one object: for people, or JSON with --json.
 
 Invariants: with --json standard output is exactly one JSON object; errors for people go to standard
-error as one sentence and a remedy. Field names are documented in docs/cli.md. Rich is loaded only
-for tables and bars: it takes long.
+error as one sentence and a remedy. Field names are documented in docs/reference/cli.md. Rich is
+loaded only for tables and bars: it takes long.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The node agent's control interface, for whoever wants volumes as devices (docs/agent.md).
+"""The node agent's control interface, which makes volumes devices (docs/reference/agent.md).
 
 Owns: the calls, and their errors as CurveErrors. AgentClient blocks and may be used by any thread;
 AsyncAgentClient belongs to one asyncio loop.

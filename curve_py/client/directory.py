@@ -1,8 +1,8 @@
 """The directory of a cluster on this machine: what `curve up` made and where it is.
 
-Owns: the layout of the directory and its description, cluster.json (docs/cli.md). Invariant: the
-description is replaced atomically and never loses an identity. Must not start or stop
-anything. May block (disk).
+Owns: the layout of the directory and its description, cluster.json (docs/reference/cli.md).
+Invariant: the description is replaced atomically and never loses an identity. Must not start or
+stop anything. May block (disk).
 """
 
 from __future__ import annotations

@@ -446,7 +446,8 @@ class MetaState:
             raise RefusedError(
                 Reason.CONFLICT,
                 f"Volume '{volume.name}' had too many attachments since {old.holder} attached it.",
-                "Replace the worker of that node's agent, which keeps the device (docs/agent.md)."
+                "Replace the worker of that node's agent, which keeps the device "
+                "(docs/reference/agent.md)."
                 if old.node_id
                 else f"{freeing(volume, old)}; then attach it again.",
             )

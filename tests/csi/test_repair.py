@@ -139,7 +139,7 @@ def test_a_device_that_nobody_will_unstage_goes(node: CsiNode) -> None:
 
 
 def test_a_repair_by_hand_is_left_alone(node: CsiNode) -> None:
-    """As docs/csi.md says it: end the pod, attach, repair, detach, start the pod."""
+    """As docs/reference/csi.md says it: end the pod, attach, repair, detach, start the pod."""
     volume = node.create("by-hand", MOUNT)
     node.use(volume, MOUNT)
     number = node.devices()[0].volume_id

@@ -1,4 +1,4 @@
-"""Inside a guest with Linux 6.11 or later: what docs/agent.md says of nbd's limits is true.
+"""Inside a guest with Linux 6.11 or later: nbd's limits in docs/reference/agent.md hold.
 
 Agents die with requests in flight and during a resize, a new agent takes both types of device from
 a running one, and the pool fills up. The last step leaves nbd unusable until the guest is gone.

@@ -23,7 +23,9 @@ _ALIKE = 0.05  # however little the runs differ, or if there was only one
 
 
 def run(
-    first: Annotated[Path, typer.Argument(metavar="A.json", help="Of curve bench run --json.")],
+    first: Annotated[
+        Path, typer.Argument(metavar="A.json", help="A report of `curve bench run --json`.")
+    ],
     second: Annotated[Path, typer.Argument(metavar="B.json")],
     html: Annotated[
         Path | None, typer.Option("--html", metavar="FILE", help="Both with plots, in one file.")

@@ -71,11 +71,10 @@ class Run:
 @ended_in_order()
 def run(
     runs: Annotated[int, typer.Option(min=1, help="Runs, each with a new cluster.")] = 3,
-    data: Annotated[
-        str, typer.Option(help="What the clients have written before, as 2GiB.")
-    ] = "2GiB",
+    data: Annotated[str, typer.Option(help="Data to write before the kill, like 2GiB.")] = "2GiB",
     seconds: Annotated[
-        float, typer.Option(min=1, callback=finite_seconds, help="Measured before the kill.")
+        float,
+        typer.Option(min=1, callback=finite_seconds, help="Seconds to measure before the kill."),
     ] = 10.0,
     check: Annotated[
         bool, typer.Option("--check", help="Exit with 1 when a median misses its limit.")

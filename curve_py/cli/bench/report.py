@@ -1,6 +1,6 @@
 """The figures of a benchmark: medians, spread, limits; as JSON and as tables. Pure.
 
-Field names are documented in docs/benchmarks.md and stay: later versions add some.
+Field names are documented in docs/reference/benchmarks.md and stay: later versions add some.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Suites: fio job files that say beside each job what is to be kept. Pure but for reading files.
 
 A suite is a job file that plain fio runs; in comments that begin with "#:" it has what fio has no
-word for (docs/benchmarks.md): titles, sizes, and limits like `must mean_us/floor <= 1.7`. Options
-whose value is a CURVE_* variable belong to the system that is measured and are replaced by it. A
-list (NAME.list) names suites and scenarios. They are installed with the package.
+word for (docs/reference/benchmarks.md): titles, sizes, and limits like `must mean_us/floor <= 1.7`.
+Options whose value is a CURVE_* variable belong to the system that is measured and are replaced by
+it. A list (NAME.list) names suites and scenarios. They are installed with the package.
 """
 
 from __future__ import annotations

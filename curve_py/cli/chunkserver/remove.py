@@ -18,7 +18,7 @@ from curve_py.local.cluster import LocalCluster
 def run(
     chunkserver: Annotated[str, typer.Argument(metavar="ID", help=HELP)],
     lost: Annotated[
-        bool, typer.Option("--lost", help="Its data is gone for good: also one that is not empty.")
+        bool, typer.Option("--lost", help="Its data is gone: remove it even if it holds replicas.")
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -48,11 +48,11 @@ def run(
     ] = False,
     json: JsonOption = False,
 ) -> None:
-    """Start a cluster on this machine, or what is missing of it.
+    """Start a cluster on this machine, or those of its services that are not running.
 
-    Run again after a crash or a reboot it starts the services that do not run, with their data.
-    Exports are not made again by itself, since one may take a volume away from somebody who has it
-    by now: it says which there were, and how to make them.
+    After a crash or a reboot, the services start again with their data. Exports are not restored,
+    because an export could take a volume from its present user. The command lists them, each with
+    the command that restores it.
     """
     output = Output(json)
     check_meant(dir)

@@ -12,7 +12,7 @@ from curve_py.types import copyset_id
 
 
 def copyset_fields(copyset: CopysetInfo) -> dict[str, Any]:
-    """As in docs/cli.md."""
+    """As in docs/reference/cli.md."""
     return {**asdict(copyset), "lag_entries": copyset.lag_entries}
 
 

@@ -23,14 +23,18 @@ def run(
         list[str] | None, typer.Argument(help="As in `curve copyset list`; none: all of them.")
     ] = None,
     accept_loss: Annotated[
-        bool, typer.Option("--accept-loss", help="Go on with what is left. There is no way back.")
+        bool,
+        typer.Option(
+            "--accept-loss", help="Continue with the remaining replicas. This cannot be undone."
+        ),
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """List copysets whose majority is gone for good, or let them go on with what is left.
+    """List copysets that have lost their majority for good, or force them to continue.
 
-    Writes that only the lost chunkservers had are gone then. Exit code 3 when some are left over.
+    Writes that only the lost replicas had are then gone. The exit code is 3 if such copysets
+    remain.
     """
     output = Output(json)
     wanted = [parse_copyset(copyset) for copyset in copysets or ()]

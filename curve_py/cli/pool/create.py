@@ -23,17 +23,21 @@ class DomainChoice(StrEnum):
 
 
 def run(
-    name: Annotated[str, typer.Argument(help="Volumes are in `default` unless told.")] = "default",
-    replicas: Annotated[int, typer.Option(help="Of each copyset.")] = 3,
-    copysets: Annotated[int, typer.Option(help="A power of two; for good.")] = 64,
+    name: Annotated[str, typer.Argument(help="Name of the pool.")] = "default",
+    replicas: Annotated[int, typer.Option(help="Replicas of each copyset.")] = 3,
+    copysets: Annotated[
+        int, typer.Option(help="Number of copysets: a power of two, fixed for ever.")
+    ] = 64,
     failure_domain: Annotated[
         DomainChoice,
-        typer.Option(help="What no two replicas of a copyset share; by default the widest there."),
+        typer.Option(
+            help="What replicas of a copyset must not share; by default the widest possible."
+        ),
     ] = DomainChoice.WIDEST,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Make a pool on the chunkservers that are up. They have to be there before."""
+    """Create a pool on the chunkservers that are up. Start them all first."""
     domain = "" if failure_domain is DomainChoice.WIDEST else str(failure_domain)
     with Cluster.connect(dir) as cluster:
         pool = cluster.create_pool(

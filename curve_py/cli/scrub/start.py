@@ -29,9 +29,9 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Read stores through now: what is damaged is repaired, replicas are compared.
+    """Scrub stores now: read all data, repair corruption and compare replicas.
 
-    Exit code 1 when a store could not be told.
+    The exit code is 1 if a store could not be reached.
     """
     bytes_per_second = parse_size(rate) if rate else 0
     directory = ClusterDirectory(dir)

@@ -59,7 +59,7 @@ def _time(at_ms: int) -> str:
 
 
 def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
-    """How scrub goes on each store: progress, last whole pass, what was found and repaired."""
+    """Show each store's scrub: progress, last complete pass, findings and repairs."""
     with Cluster.connect(dir) as cluster:
         report = cluster.scrub()
         known = [] if json else cluster.chunkservers()

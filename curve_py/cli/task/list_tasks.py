@@ -32,7 +32,7 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """List replicas on their way, and what was decided and why."""
+    """List the replicas that are moving, and the scheduler's decisions with their reasons."""
     output = Output(json)
     names = Names(ClusterDirectory(dir))
     with Cluster.connect(dir) as cluster:

@@ -41,7 +41,8 @@ def run(
     read_only: ReadOnlyOption = False,
     shared: SharedOption = False,
     steal: Annotated[
-        bool, typer.Option("--steal", help="Take it from whoever has it attached, who is fenced.")
+        bool,
+        typer.Option("--steal", help="Fence the volume's present user and take the volume over."),
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

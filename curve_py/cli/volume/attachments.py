@@ -12,7 +12,7 @@ from curve_py.proto import agent_pb2 as pb
 
 
 def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
-    """List who has which volume attached, and the devices of this machine."""
+    """List the attachments of all volumes, and the devices of this machine."""
     with Cluster.connect(dir) as cluster:
         volumes = [v for v in cluster.volumes().list() if v.attachments]
     agent = LocalAgent(ClusterDirectory(dir))

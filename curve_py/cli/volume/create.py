@@ -20,13 +20,13 @@ def run(
         str, typer.Option(metavar="S", help="Bytes in a row on one copyset, like 64KiB.")
     ] = "16MiB",
     stripe_count: Annotated[
-        int, typer.Option(help="How many copysets, so leaders, share each 16 GiB.")
+        int, typer.Option(help="Number of copysets (and leaders) that share each 16 GiB.")
     ] = 1,
     pool: Annotated[str, typer.Option(help="See: curve pool list")] = "default",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Make a thin volume."""
+    """Create a thin volume."""
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().create(
             name,

@@ -16,7 +16,7 @@ from curve_py.local.exports import Exports
 def run(
     name: str,
     force: Annotated[
-        bool, typer.Option("--force", help="Also while it is attached somewhere.")
+        bool, typer.Option("--force", help="Delete it even while it is attached.")
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -20,14 +20,14 @@ from curve_py.proto import meta_pb2 as pb
 def run(
     name: str,
     force: Annotated[
-        bool, typer.Option("--force", help="Also while it is open: its users get errors.")
+        bool,
+        typer.Option("--force", help="Detach it even while it is open. Its users get I/O errors."),
     ] = False,
     attachment: Annotated[
         int,
         typer.Option(
             metavar="ID",
-            help="Instead end this one, wherever it is (curve volume attachments): whoever still "
-            "uses it gets errors.",
+            help="End this attachment instead, on any machine (see `curve volume attachments`).",
         ),
     ] = 0,
     dir: AnyDirOption = None,  # noqa: A002

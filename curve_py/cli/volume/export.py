@@ -43,16 +43,16 @@ def run(
         typer.Option("--refuse", help="Fail if the volume is attached, instead of taking it over."),
     ] = False,
     steal: Annotated[
-        bool, typer.Option("--steal", help="Also from a device of this machine, which is fenced.")
+        bool, typer.Option("--steal", help="Take it over even from a device of this machine.")
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Export a volume over NBD, from a process of its own.
 
-    An exclusive export (the default) takes the volume over from whoever has it attached, but from
-    a device of this machine only with --steal. Volumes that are exported at one address share one
-    process; clients choose by the name of the volume.
+    An exclusive export (the default) fences the volume's present user. If that is a device of this
+    machine, it needs --steal. Volumes at one address share a process, and clients choose among them
+    by name.
     """
     if read_only and shared:
         raise InvalidError("--read-only and --shared exclude each other.", "Give one of them.")

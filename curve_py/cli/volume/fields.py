@@ -10,17 +10,17 @@ from curve_py.proto import agent_pb2 as pb
 
 
 def volume_fields(volume: VolumeInfo) -> dict[str, Any]:
-    """As in docs/cli.md."""
+    """As in docs/reference/cli.md."""
     return asdict(volume)
 
 
 def attachment_fields(attachment: AttachmentInfo) -> dict[str, Any]:
-    """As in docs/cli.md."""
+    """As in docs/reference/cli.md."""
     return asdict(attachment)
 
 
 def device_fields(device: pb.Device) -> dict[str, Any]:
-    """As in docs/cli.md."""
+    """As in docs/reference/cli.md."""
     return {
         "volume_id": device.volume_id,
         "volume": device.volume_name,

@@ -12,7 +12,7 @@ from curve_py.sizes import format_size
 
 
 def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
-    """List volumes, who has them attached, and where they are exported from this machine."""
+    """List volumes with their attachments and this machine's exports."""
     with Cluster.connect(dir) as cluster:
         volumes = list(cluster.volumes().list())
     exports = Exports(ClusterDirectory(dir)).list()

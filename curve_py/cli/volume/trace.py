@@ -39,9 +39,9 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Show where the writes of a volume spend their time, whoever writes them, for some seconds.
+    """Measure where the writes of a volume spend their time, for all its clients.
 
-    Costs nothing before and after. One volume at a time on each chunkserver.
+    Tracing costs nothing while it is off. A chunkserver traces one volume at a time.
     """
     output = Output(json)
     with Cluster.connect(dir) as cluster:

@@ -22,10 +22,10 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Take a volume away from Kubernetes nodes that it is published to.
+    """Take a volume away from the Kubernetes nodes that it is published to.
 
-    Kubernetes does this by itself. It is for a node that it has forgotten: whoever still uses the
-    volume there gets errors.
+    Kubernetes normally does this. Use it for a node that Kubernetes has forgotten. Programs that
+    still use the volume there get I/O errors.
     """
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().get(name)

@@ -14,7 +14,8 @@ from curve_py.cli.tree import app
 from doctools.markdown import code, described, prose, table
 
 # The page explains these options once; each command only shows them in its synopsis.
-_SHARED = ("--dir", "--metaservers", "--secret", "--json")
+# The value is part of the key: `curve up` and `curve bench run` reuse two of the names.
+_SHARED = ("--dir D", "--metaservers HOST:PORT,...", "--secret FILE", "--json")
 
 
 def blocks() -> dict[str, str]:
@@ -57,16 +58,11 @@ def _section(name: str, command: Any) -> str:
     rows = [
         (code(_spelling(parameter)), _default(parameter), prose(parameter.help))
         for parameter in parameters
-        if parameter.help and not _is_shared(parameter)
+        if parameter.help and _spelling(parameter) not in _SHARED
     ]
     if rows:
         parts.append(table(("argument or option", "default", "meaning"), rows))
     return "\n\n".join(parts)
-
-
-def _is_shared(parameter: Any) -> bool:
-    """`curve bench run` has a --json of its own, which takes a file."""
-    return parameter.opts[0] in _SHARED and (parameter.opts[0] != "--json" or parameter.is_flag)
 
 
 def _spelling(parameter: Any) -> str:
@@ -77,7 +73,7 @@ def _spelling(parameter: Any) -> str:
         return flags
     if isinstance(parameter.default, Enum):
         return f"{flags} {'|'.join(choice.value for choice in type(parameter.default))}"
-    is_number = parameter.bare_type in ("int", "float")
+    is_number = parameter.bare_type.strip("<>").startswith(("int", "float"))
     return f"{flags} {parameter.metavar or ('N' if is_number else parameter.name.upper())}"
 
 

@@ -2,7 +2,7 @@
 {{- if .Values.csi.agentInPod }}
 # The agent keeps volumes open and serves devices; it is apart from the driver, so that a driver's
 # update touches no I/O. A new Pod starts beside the old one and takes its devices over
-# (docs/agent.md). It is on nodes of all zones and of none: Kubernetes deletes it where a label that
+# (docs/reference/agent.md). It is on nodes of all zones and of none: Kubernetes deletes it where a label that
 # it asks for changes.
 apiVersion: apps/v1
 kind: DaemonSet
