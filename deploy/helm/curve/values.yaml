@@ -1,5 +1,5 @@
 # tools/gen-docs turns the comment above each value into a row of docs/reference/chart.md.
-# The Pods have requests but no memory limits; that page says why.
+# The Pods have requests but no memory limits: docs/guides/kubernetes.md#memory says why.
 
 image:
   # The image of all Curve containers.
@@ -39,7 +39,7 @@ metaserver:
   # Accepted for compatibility and ignored: the cluster forms by itself, once.
   bootstrap: false
   # For a metaserver that has lost its disk or is added later: its ordinal, and how many times it
-  # has joined, such as `{"1": 1}`. The steps are in docs/guides/kubernetes.md.
+  # has joined, such as `{"1": 1}`. See docs/guides/kubernetes.md#replacing-a-metaserver.
   joined: {}
   # Set it only while most metaservers have lost their disks and are restored from one that has
   # not. It stops the CSI controller.
