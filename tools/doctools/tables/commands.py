@@ -73,13 +73,13 @@ def _spelling(parameter: Any) -> str:
         return flags
     if isinstance(parameter.default, Enum):
         return f"{flags} {'|'.join(choice.value for choice in type(parameter.default))}"
-    is_number = parameter.bare_type.strip("<>").startswith(("int", "float"))
+    is_number = parameter.bare_type().strip("<>").startswith(("int", "float"))
     return f"{flags} {parameter.metavar or ('N' if is_number else parameter.name.upper())}"
 
 
 def _usage(parameter: Any) -> str:
     text = _spelling(parameter) if parameter.required else f"[{_spelling(parameter)}]"
-    return text + "..." * parameter.multiple
+    return f"{text}..." if parameter.multiple else text
 
 
 def _default(parameter: Any) -> str:
