@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import socket
+from collections.abc import Callable
 from typing import Any
 
 from chunkserver.ports import CopysetsDone, VolumePart
@@ -34,6 +35,7 @@ class AdminServicer(ChunkserverAdminServicer):
         self._data_address = data_address
         self._http_address = http_address
         self.topology_version = 0  # of the peers table set in this run
+        self.on_formed: Callable[[], None] = lambda: None  # called when copysets were formed
 
     async def SetPeers(self, request: pb.SetPeersRequest, _: Any) -> pb.SetPeersResponse:
         self._check(request.header, request.store_id)
@@ -69,6 +71,7 @@ class AdminServicer(ChunkserverAdminServicer):
                 for genesis in request.copysets
             ]
         )
+        self.on_formed()
         return pb.FormCopysetsResponse(copyset_ids=done.formed)
 
     async def FenceVolume(self, request: pb.FenceVolumeRequest, _: Any) -> pb.CopysetOutcome:

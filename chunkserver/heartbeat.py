@@ -4,6 +4,8 @@ Owns: which report the leader is known to hold. The next one has only what diffe
 replicas are the same from one second to the next); it is whole when the leader holds none, or
 another (docs/formats/control-plane.md), and from time to time, so that no mistake lasts. While
 nothing of replicas differs every second report is left out, if they come often enough.
+After a start, and after copysets are formed, reports go more often for a moment, so that the
+metaservers learn the outcome of the elections without waiting for a whole interval.
 A chunkserver serves without any metaserver: whatever fails here is logged once and tried again.
 Thread: the asyncio loop.
 """
@@ -40,6 +42,8 @@ _ENTER_SECONDS = 1.0
 # and so long after an election: after this time it is certain that it is served there, too.
 _TWICE_SECONDS = 15.0
 _WHOLE_SECONDS = 60.0
+_HURRY_SECONDS = 1.5  # covers a lease and a few rounds of elections
+_HURRIED_INTERVAL_SECONDS = 0.1
 # With longer intervals none is left out: metaservers take 5 s without any for an outage.
 _LEFT_OUT_SECONDS_MAX = 2.0
 
@@ -77,6 +81,13 @@ class Heartbeats:
         self._held: _Held | None = None
         self._may_leave_out = False  # the last one was taken
         self._whole_at = 0.0  # when the next whole one is due; monotonic seconds
+        self._hurry_until = 0.0  # monotonic seconds
+        self._woken = asyncio.Event()
+
+    def hurry(self) -> None:
+        """Elections are about to happen: reports go at a short interval for a moment."""
+        self._hurry_until = time.monotonic() + _HURRY_SECONDS
+        self._woken.set()
 
     async def enter(self, stop: asyncio.Event) -> None:
         """Registers before the store serves. As long as the metaservers hear it from another
@@ -127,7 +138,16 @@ class Heartbeats:
             except CurveError as error:
                 refused_at = 0.0
                 self._complain("no metaserver took the heartbeat", error)
-            await asyncio.sleep(self._interval_seconds)
+            await self._pause()
+
+    async def _pause(self) -> None:
+        seconds = self._interval_seconds
+        if time.monotonic() < self._hurry_until:
+            seconds = min(seconds, _HURRIED_INTERVAL_SECONDS)
+        self._woken.clear()
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._woken.wait()
 
     def _complain(self, what: str, error: CurveError) -> None:
         if error.message != self._complaint:

@@ -141,11 +141,13 @@ async def serve(
             settings.heartbeat_interval_ms / 1000,
             len(settings.metaservers),
         )
+        servicer.on_formed = heartbeats.hurry
         await heartbeats.enter(stop)
         if stop.is_set():
             return
         store.start()
         await server.start()
+        heartbeats.hurry()
         beating = asyncio.create_task(heartbeats.run())
         beating.add_done_callback(lambda _: stop.set())
         _log.info(

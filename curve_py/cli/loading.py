@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import importlib
 import signal
 import threading
@@ -13,7 +14,10 @@ def load(name: str) -> Any:
     if threading.current_thread() is not threading.main_thread():
         return importlib.import_module(name)
     before = signal.signal(signal.SIGINT, signal.SIG_DFL)
+    gc.disable()  # an import leaves little garbage, and looking for it takes a fifth of the time
     try:
         return importlib.import_module(name)
     finally:
+        gc.freeze()
+        gc.enable()
         signal.signal(signal.SIGINT, before)

@@ -36,6 +36,7 @@ from curve_py.errors import (
 from curve_py.files import write_durably
 from curve_py.local.ports import free_addresses
 from curve_py.local.processes import AGENT, Processes, console_script
+from curve_py.local.running import listens
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
 from curve_py.service.secret import create_secret, load_secret
@@ -51,7 +52,7 @@ SYNC_BYTES_PER_SECOND = 40 * 1024**2  # of each chunkserver: here all of them sh
 STORE_BYTES = 4 * 1024**3  # of each chunkserver of a new cluster
 STORE_BYTES_MIN = 64 * 1024**2
 STEP_SECONDS = 120.0
-_POLL_SECONDS = 0.1
+_POLL_SECONDS = 0.05
 _WITHOUT_SECONDS = 20.0  # for copysets to find leaders without a chunkserver that has ended
 _STORE_FILES = ("wal", "data", "identity.json")
 _DATA_FILES = re.compile(
@@ -294,17 +295,19 @@ class LocalCluster:
         progress("metaservers elect a leader", 0, 1)
         metaservers = {metaserver.name for metaserver in description.metaservers}
         for _ in self._until("The metaservers have not elected a leader"):
-            try:
-                info: pb.ClusterInfo = client.call(
-                    "GetClusterInfo", pb.GetClusterInfoRequest(), _CALL_SECONDS
-                )
-            except UnavailableError:
-                if 2 * len(metaservers & self.ended().keys()) >= len(metaservers):
-                    self.check_running()
-                continue
-            if info.cluster_id:
-                progress("metaservers elect a leader", 1, 1)
-                return info
+            # gRPC backs off for up to a second after refused connections, so no call is made
+            # while all metaservers are still starting.
+            if any(listens(metaserver.grpc_address) for metaserver in description.metaservers):
+                with contextlib.suppress(UnavailableError):
+                    info: pb.ClusterInfo = client.call(
+                        "GetClusterInfo", pb.GetClusterInfoRequest(), _CALL_SECONDS
+                    )
+                    if info.cluster_id:
+                        progress("metaservers elect a leader", 1, 1)
+                        return info
+                    continue
+            if 2 * len(metaservers & self.ended().keys()) >= len(metaservers):
+                self.check_running()
         raise AssertionError
 
     def _wait_metaservers(

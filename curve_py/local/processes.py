@@ -29,7 +29,7 @@ from curve_py.types import ENV_PREFIX
 AGENT = "agent"  # the node agent
 STOP_SECONDS = 20.0
 AGENT_SECONDS = 90.0  # its devices may be in use, and are synced then
-_POLL_SECONDS = 0.05
+_POLL_SECONDS = 0.02
 _LAST_THREAD_SECONDS = 5.0
 _SENTENCES_MAX = 6
 _PROGRAM = re.compile(r"^curve[ -][a-z]+: ")  # what services print before a sentence

@@ -27,7 +27,7 @@ def check_running(directory: ClusterDirectory) -> None:
         return
     processes = Processes(directory)
     count = sum(
-        processes.pid(server.name) is not None or _listens(server.grpc_address)
+        processes.pid(server.name) is not None or listens(server.grpc_address)
         for server in metaservers
     )
     if not count:
@@ -41,8 +41,8 @@ def check_running(directory: ClusterDirectory) -> None:
         )
 
 
-def _listens(address: str) -> bool:
-    """Its process may be none that this directory knows of: of a container, say."""
+def listens(address: str) -> bool:
+    """Whether a process accepts connections there, even one that this directory does not know."""
     try:
         with socket.create_connection(split_address(address), _CONNECT_SECONDS):
             return True
