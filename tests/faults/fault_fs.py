@@ -9,6 +9,9 @@ power cut: every operation fails from now on, and each 4 KiB page that is not st
 or torn at 512 bytes, as SEED says; {"heal": true} ends all. The answer says how many pages were
 dirty, lost and torn, or how many operations have been refused so far.
 
+{"hold_sync": true} prepares a power cut that is certain to lose data: the next sync of a file with
+at least two pages that can be torn waits for the cut. The answer's "held" counts such syncs.
+
 Invariant: the files of DIRECTORY hold what a reader sees; `durable` holds, for each page that is
 not stable, what a power cut may bring back.
 """
@@ -35,12 +38,14 @@ class Disk:
     """The faults, and what a power cut may take back. Any thread."""
 
     def __init__(self) -> None:
-        self.lock = threading.RLock()
+        self.lock = threading.Condition()
         self.durable: dict[tuple[str, int], bytes] = {}
         self.failing: set[str] = set()
         self.delay_seconds = 0.0
         self.powered = True
         self.refused = 0
+        self.holding = False
+        self.held = 0  # syncs that are waiting now
 
     def enter(self, operation: str) -> None:
         """Waits, or raises, as the faults say."""
@@ -52,6 +57,7 @@ class Disk:
 
     def write(self, path: str, handle: int, data: bytes, offset: int, stable: bool) -> int:
         with self.lock:
+            self._check_powered()
             pages = range(offset // PAGE, (offset + len(data) + PAGE - 1) // PAGE)
             if not stable:
                 before = os.pread(handle, len(pages) * PAGE, pages[0] * PAGE)
@@ -68,42 +74,73 @@ class Disk:
 
     def sync(self, path: str) -> None:
         with self.lock:
+            if self.holding and len(self._tearable(path)) >= 2:
+                self.held += 1
+                self.lock.wait_for(lambda: not self.holding)
+                self.held -= 1
+            self._check_powered()
             for key in [key for key in self.durable if key[0] == path]:
                 del self.durable[key]
 
-    def cut(self, root: str, seed: int) -> dict[str, int]:
+    def _check_powered(self) -> None:
+        """An operation that began before a power cut must not succeed after it."""
+        if not self.powered:
+            raise FuseOSError(errno.EIO)
+
+    def _changes(self, path: str, page: int) -> dict[int, bytes]:
+        """The stable content of the page's changed parts, by offset in the file."""
+        with open(path, "rb") as file:
+            now = os.pread(file.fileno(), PAGE, page * PAGE)
+        old = self.durable[path, page].ljust(len(now), b"\0")[: len(now)]
+        return {
+            page * PAGE + at: old[at : at + PART]
+            for at in range(0, len(now), PART)
+            if old[at : at + PART] != now[at : at + PART]
+        }
+
+    def _tearable(self, path: str | None = None) -> list[tuple[str, int]]:
+        """The pages with two or more changed parts, of one file or of all."""
+        return [k for k in self.durable if path in (None, k[0]) and len(self._changes(*k)) >= 2]
+
+    def cut(self, seed: int) -> dict[str, int]:
+        """If two pages can be torn, at least one is lost and one is torn."""
         choice, counts = random.Random(seed), {"dirty": 0, "lost": 0, "torn": 0}
         with self.lock:
             self.powered = False
-            for (path, page), old in self.durable.items():
+            self._release()
+            tearable = self._tearable()
+            choice.shuffle(tearable)
+            certain = dict(zip(tearable, ("lost", "torn"), strict=False))
+            for path, page in self.durable:
                 counts["dirty"] += 1
-                what = choice.choice(("kept", "lost", "torn"))
-                if what == "kept":
+                what = certain.get((path, page)) or choice.choice(("kept", "lost", "torn"))
+                changes = list(self._changes(path, page).items())
+                if what == "kept" or len(changes) < (2 if what == "torn" else 1):
                     continue
                 counts[what] += 1
-                with open(root + path, "r+b") as file:
-                    file.seek(page * PAGE)
-                    now = file.read(PAGE)
-                    old = old.ljust(len(now), b"\0")[: len(now)]
-                    parts = range(0, len(now), PART)
-                    lost = [what == "lost" or choice.random() < 0.5 for _ in parts]
-                    torn = b"".join(
-                        (old if gone else now)[at : at + PART]
-                        for at, gone in zip(parts, lost, strict=True)
-                    )
-                    file.seek(page * PAGE)
-                    file.write(torn)
+                if what == "torn":
+                    changes = choice.sample(changes, choice.randrange(1, len(changes)))
+                with open(path, "r+b") as file:
+                    for offset, old in changes:
+                        os.pwrite(file.fileno(), old, offset)
             self.durable.clear()
         return counts
 
-    def command(self, root: str, order: dict[str, Any]) -> dict[str, int]:
+    def _release(self) -> None:
+        with self.lock:
+            self.holding = False
+            self.lock.notify_all()
+
+    def command(self, order: dict[str, Any]) -> dict[str, int]:
         if "cut" in order:
-            return self.cut(root, order["cut"])
+            return self.cut(order["cut"])
         if order.get("heal"):
             self.failing, self.delay_seconds, self.powered = set(), 0.0, True
+            self._release()
+        self.holding = order.get("hold_sync", self.holding)
         self.failing = set(order.get("fail", self.failing))
         self.delay_seconds = order.get("delay_ms", self.delay_seconds * 1000) / 1000
-        return {"dirty": len(self.durable), "refused": self.refused}
+        return {"dirty": len(self.durable), "refused": self.refused, "held": self.held}
 
 
 class FaultFs(Operations):
@@ -144,11 +181,11 @@ class FaultFs(Operations):
     def write(self, path: str, data: bytes, offset: int, fh: Any) -> int:
         self.disk.enter("write")
         stable = bool(fh.flags & os.O_DSYNC)
-        return self.disk.write(path, fh.fh, data, offset, stable)
+        return self.disk.write(self.root + path, fh.fh, data, offset, stable)
 
     def fsync(self, path: str, datasync: int, fh: Any) -> int:
         self.disk.enter("sync")
-        self.disk.sync(path)
+        self.disk.sync(self.root + path)
         return 0
 
     def fsyncdir(self, path: str, datasync: int, fh: Any) -> int:
@@ -185,21 +222,21 @@ class FaultFs(Operations):
         return {name: getattr(found, name) for name in names}
 
 
-def serve_control(path: str, root: str, disk: Disk) -> None:
+def serve_control(path: str, disk: Disk) -> None:
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(path)
         listener.listen()
         while True:
             connection, _ = listener.accept()
             with connection, connection.makefile("rwb") as file:
-                answer = disk.command(root, json.loads(file.readline()))
+                answer = disk.command(json.loads(file.readline()))
                 file.write(json.dumps(answer).encode() + b"\n")
 
 
 def main() -> None:
     root, mount, control = sys.argv[1:]
     disk = Disk()
-    threading.Thread(target=serve_control, args=(control, root, disk), daemon=True).start()
+    threading.Thread(target=serve_control, args=(control, disk), daemon=True).start()
     Path(mount).mkdir(exist_ok=True)
     FUSE(FaultFs(root, disk), mount, foreground=True, raw_fi=True, nothreads=False)
 

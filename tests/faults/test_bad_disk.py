@@ -80,6 +80,13 @@ class Bad:
                     self.servers.kill(name)
         return sums
 
+    def hold_syncs(self, names: list[str]) -> None:
+        """Returns when each of these disks has unsynced pages, which stay so until the cut."""
+        disks = [self.disks[name] for name in names]
+        for disk in disks:
+            disk.order(hold_sync=True)
+        eventually(lambda: all(disk.order()["held"] for disk in disks), "each disk holds a sync")
+
     def heal(self) -> None:
         for disk in self.disks.values():
             disk.order(heal=True)
@@ -140,6 +147,8 @@ def test_what_was_not_synced_is_lost_and_nothing_else(bad: Bad) -> None:
     with checked_load(servers, "cuts") as loads:
         for seed in range(POWER_CUTS):
             more(loads, 150)
+            if seed == 0:  # the other cuts come at any moment
+                bad.hold_syncs([bad.name])
             counts = bad.cut([bad.name], seed)
             lost, torn = lost + counts["lost"], torn + counts["torn"]
             more(loads, 20)
@@ -148,8 +157,8 @@ def test_what_was_not_synced_is_lost_and_nothing_else(bad: Bad) -> None:
         more(loads, 100)
     servers.restart()
     servers.caught_up()
-    if lost == 0 or torn == 0:
-        pytest.skip("the cuts lost or tore nothing this time, so nothing was shown")
+    assert lost > 0
+    assert torn > 0
 
 
 def test_power_cut_of_all_disks_at_once(bad: Bad) -> None:
@@ -158,11 +167,12 @@ def test_power_cut_of_all_disks_at_once(bad: Bad) -> None:
     with checked_load(bad.servers, "all") as loads:
         for seed in range(ALL_CUTS):
             more(loads, 200)
+            if seed == 0:  # the other cuts come at any moment
+                bad.hold_syncs(list(bad.disks))
             lost += bad.cut(list(bad.disks), seed)["lost"]
             bad.whole_again()
             more(loads, 20)
-    if lost == 0:
-        pytest.skip("the cuts lost nothing this time, so nothing was shown")
+    assert lost >= len(bad.disks)
 
 
 @pytest.mark.parametrize("operation", ["write", "sync"])
