@@ -24,6 +24,11 @@ def cluster() -> Iterator[RunningCluster]:
         yield running
 
 
+def node_directory() -> Path:
+    """Not below pytest's own directory, because the path of a socket must be short."""
+    return Path(tempfile.mkdtemp(prefix="curve-node-"))
+
+
 @pytest.fixture
 def make_node(request: pytest.FixtureRequest) -> Iterator[Callable[..., CsiNode]]:
     """Nodes that do not run yet; whatever is left of them is taken away at the end."""
@@ -31,11 +36,9 @@ def make_node(request: pytest.FixtureRequest) -> Iterator[Callable[..., CsiNode]
 
     def make(node_id: str, prefix: tuple[str, ...] = (), cluster: Path | None = None) -> CsiNode:
         """`cluster`: the directory of another cluster than that of all tests."""
-        # Sockets have short paths.
-        directory = Path(tempfile.mkdtemp(prefix="curve-node-"))
         if cluster is None:
             cluster = request.getfixturevalue("cluster").directory
-        made.append(CsiNode(directory, cluster, node_id, prefix))
+        made.append(CsiNode(node_directory(), cluster, node_id, prefix))
         return made[-1]
 
     yield make
@@ -43,9 +46,31 @@ def make_node(request: pytest.FixtureRequest) -> Iterator[Callable[..., CsiNode]
         node.remove()
 
 
+@pytest.fixture(scope="module")
+def idle_nodes() -> Iterator[list[CsiNode]]:
+    """Holds the running node that one test of a file leaves to the next."""
+    idle: list[CsiNode] = []
+    yield idle
+    for node in idle:
+        node.remove()
+
+
 @pytest.fixture
-def node(make_node: Callable[..., CsiNode]) -> CsiNode:
-    """One that runs. At the end nothing may be left of its volumes."""
-    made = make_node("node-1")
-    made.start()
-    return made
+def node(cluster: RunningCluster, idle_nodes: list[CsiNode]) -> Iterator[CsiNode]:
+    """A running node without devices or mounts. Starting one costs more than most tests, so the
+    next test of the file reuses it if this test leaves it in that state.
+    """
+    if not idle_nodes:
+        idle_nodes.append(CsiNode(node_directory(), cluster.directory, "node-1"))
+    (node,) = idle_nodes
+    is_reusable = False
+    try:
+        if not node.is_running:
+            node.start()
+        yield node
+        is_reusable = node.is_running and not (node.devices() or node.mounts() or node.loops())
+    finally:
+        if is_reusable:
+            node.clear()
+        else:
+            idle_nodes.pop().remove()

@@ -115,6 +115,11 @@ class CsiNode:
     def agent_socket(self) -> Path:
         return self.directory / "agent" / "agent.sock"
 
+    @property
+    def is_running(self) -> bool:
+        """Both the agent and the driver."""
+        return [process.poll() for process in self._processes.values()] == [None, None]
+
     def start(self) -> None:
         self.start_agent()
         self.start_driver()
@@ -387,6 +392,21 @@ class CsiNode:
     def devices(self) -> list[Any]:
         with AgentClient(self.agent_socket) as agent:
             return list(agent.list().devices)
+
+    def clear(self) -> None:
+        """Deletes the files and log lines of a test. Nothing may be mounted."""
+        for entry in self.directory.iterdir():
+            if entry.suffix == ".log":
+                os.truncate(entry, 0)
+            elif entry.name == "agent" or entry.stem == "csi" or entry.suffix == ".toml":
+                continue
+            elif entry.is_dir() and not entry.is_symlink():
+                shutil.rmtree(entry)
+            else:
+                entry.unlink()
+        self.staging.mkdir()
+        self.pods.mkdir()
+        self.uuids.clear()
 
     def stop(self) -> None:
         """In order: the driver, then the agent with its devices."""
