@@ -12,7 +12,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from curve_py.client import Cluster
+from curve_py.client import ChunkserverInfo, Cluster
+from curve_py.client.directory import ClusterDirectory
 
 
 class RunningCluster:
@@ -64,6 +65,12 @@ class RunningCluster:
 
     def connect(self) -> Cluster:
         return Cluster.connect(self.directory)
+
+    def chunkserver(self, cluster: Cluster, name: str) -> ChunkserverInfo:
+        """Starts no command, so it is cheap enough to call in a polling loop."""
+        described = ClusterDirectory(self.directory).load().chunkservers
+        address = next(c.data_address for c in described if c.name == name)
+        return next(c for c in cluster.chunkservers() if c.data_address == address)
 
 
 def processes_of(directory: Path) -> list[int]:

@@ -206,6 +206,7 @@ def test_an_agent_is_killed_again_and_again_and_no_request_fails(node: Node, vol
     assert node.agent.detach(volume_name=volume)
 
 
+@pytest.mark.long
 def test_an_agent_is_killed_while_devices_come_and_go(cluster: RunningCluster, node: Node) -> None:
     """Whatever it was doing, the next one finds it: nothing is left behind or stands still."""
     names = [f"agent-{uuid.uuid4().hex[:8]}" for _ in range(3)]

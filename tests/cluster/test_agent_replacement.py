@@ -168,6 +168,7 @@ def test_a_new_version_that_cannot_serve_gives_the_devices_back(
     workload.check_all()
 
 
+@pytest.mark.long
 def test_pods_are_killed_and_deleted(node: PodNode, workload: Workload) -> None:
     keeper = node.keeper("keeper-1")
     agent = node.agent("agent-1").wait_ready()

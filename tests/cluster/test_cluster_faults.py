@@ -129,6 +129,7 @@ def test_io_goes_on_without_any_metaserver(cluster) -> None:  # type: ignore[no-
             writer.stop_and_check()
 
 
+@pytest.mark.long
 def test_the_second_exclusive_open_fences_the_first_for_good(cluster) -> None:  # type: ignore[no-untyped-def]
     """R12. The first one's watcher is stopped, so that only the chunkservers can refuse it."""
     with cluster.connect() as one, cluster.connect() as two:

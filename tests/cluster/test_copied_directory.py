@@ -79,6 +79,7 @@ def test_a_copy_of_a_running_cluster_runs_beside_it(original):
     assert len(original.curve("volume", "show", "exported")["exports"]) == 1
 
 
+@pytest.mark.long
 def test_a_directory_of_version_0_1_is_copied_and_then_moved_while_it_runs(original):
     original.curve("down")
     (original.directory / "place.json").unlink()  # the only file that version 0.1 did not write

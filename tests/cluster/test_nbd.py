@@ -78,6 +78,7 @@ def test_several_volumes_at_one_address_share_a_process(cluster, uri: str) -> No
     assert cluster.run("volume", "unexport", "second").returncode == 1
 
 
+@pytest.mark.long
 def test_exports_that_begin_together_at_a_new_address(cluster, tmp_path: Path) -> None:  # type: ignore[no-untyped-def]
     """One process serves all of them, and is known, so that nobody counts them as ended."""
     names = [f"together-{number}" for number in range(4)]
@@ -166,6 +167,7 @@ def test_an_export_that_fails_leaves_no_process(cluster, tmp_path: Path) -> None
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.long
 def test_an_export_that_was_interrupted_takes_nothing(cluster, tmp_path: Path) -> None:  # type: ignore[no-untyped-def]
     cluster.curve("volume", "create", "wanted", "64MiB")
     before = exporters(cluster)
@@ -194,6 +196,7 @@ def test_an_export_that_was_interrupted_takes_nothing(cluster, tmp_path: Path) -
     cluster.curve("volume", "delete", "wanted")
 
 
+@pytest.mark.long
 def test_unexport_ends_what_would_never_end(cluster, tmp_path: Path) -> None:  # type: ignore[no-untyped-def]
     cluster.curve("volume", "create", "stuck", "64MiB")
     nbd = f"unix:{tmp_path}/stuck.sock"

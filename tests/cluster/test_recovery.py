@@ -22,7 +22,7 @@ import pytest
 from running_cluster import RunningCluster
 
 from curve_py.cli.bench.load import Ledger, Reader, Writer
-from curve_py.client import AttachMode, ChunkserverInfo, Cluster, Volume
+from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import FencedError
 from curve_py.placement import CHUNK_BYTES, copyset_index
@@ -41,10 +41,6 @@ class Four(RunningCluster):
 
     store_size = "768MiB"
     command_seconds = BOUND_SECONDS
-
-    def chunkserver(self, cluster: Cluster, name: str) -> ChunkserverInfo:
-        services = {s["name"]: s["address"] for s in self.curve("status")["services"]}
-        return next(c for c in cluster.chunkservers() if c.data_address == services[name])
 
 
 @pytest.fixture(scope="module")
@@ -179,6 +175,7 @@ def test_a_drained_chunkserver_is_empty_and_is_filled_when_it_is_undrained(four:
         eventually(lambda: is_even(cluster), "filled again", cluster)
 
 
+@pytest.mark.long
 def test_a_chunkserver_that_is_added_is_filled_and_one_that_is_gone_is_removed(four: Four) -> None:
     with Cluster.connect(four.directory) as cluster, checked_load(cluster, "added"):
         assert four.up("--chunkservers", "5")["started"] == ["chunkserver-5"]
@@ -219,6 +216,9 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(four: Fou
                 lambda: [volume.write(offset, data) for offset, data in pieces(4)]
             )
             for name in lost:
+                eventually(
+                    lambda name=name: four.chunkserver(cluster, name).state != "up", "down", cluster
+                )
                 eventually(
                     lambda name=name: (
                         not four.run("chunkserver", "remove", name, "--lost").returncode

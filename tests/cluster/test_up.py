@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import shutil
 import signal
@@ -39,7 +38,7 @@ def wait_for(what: Callable[[], bool]) -> None:
     deadline = time.monotonic() + 60
     while not what():
         assert time.monotonic() < deadline
-        time.sleep(0.05)
+        time.sleep(0.1)
 
 
 def kill(cluster: RunningCluster, name: str) -> None:
@@ -109,6 +108,8 @@ def test_a_chunkserver_whose_disk_is_lost_is_replaced(own: RunningCluster) -> No
     failed = own.run("up", "--chunkservers", "4", json=False)
     assert failed.returncode == 1
     assert "chunkserver-2 has ended" in failed.stderr
+    with own.connect() as cluster:
+        wait_for(lambda: own.chunkserver(cluster, "chunkserver-2").state != "up")
     wait_for(lambda: own.run("chunkserver", "remove", "chunkserver-2", "--lost").returncode == 0)
     assert own.curve("up")["started"] == []
     sizes = [c["capacity_bytes"] for c in own.curve("chunkserver", "list")["chunkservers"]]
@@ -116,6 +117,7 @@ def test_a_chunkserver_whose_disk_is_lost_is_replaced(own: RunningCluster) -> No
     assert len(set(sizes) - {0}) == 1  # the new store is as large as the others
 
 
+@pytest.mark.long
 def test_removing_a_store_leaves_the_new_one_at_its_address(own: RunningCluster) -> None:
     """docs/guides/recovery.md, "Replacing a disk"."""
 
@@ -123,7 +125,12 @@ def test_removing_a_store_leaves_the_new_one_at_its_address(own: RunningCluster)
         return {c["store_id"]: c["name"] for c in own.curve("chunkserver", "list")["chunkservers"]}
 
     def is_whole() -> bool:
-        return bool(json.loads(own.run("status").stdout)["copysets_degraded"] == 0)
+        with own.connect() as cluster:
+            return cluster.status().copysets_degraded == 0
+
+    def is_down(store_id: str) -> bool:
+        with own.connect() as cluster:
+            return any(c.store_id == store_id and c.state != "up" for c in cluster.chunkservers())
 
     wait_for(is_whole)  # after the loss of the test before: a second one would be a majority
     before = stores()
@@ -138,6 +145,7 @@ def test_removing_a_store_leaves_the_new_one_at_its_address(own: RunningCluster)
             new.terminate()
     assert own.curve("up")["started"] == ["chunkserver-1"]
     pid = own.pids()["chunkserver-1"]
+    wait_for(lambda: is_down(old))
     wait_for(lambda: own.run("chunkserver", "remove", old, "--lost").returncode == 0)
     assert own.pids()["chunkserver-1"] == pid
     wait_for(is_whole)

@@ -24,7 +24,7 @@ from csi_driver.mounter.programs import CommandError
     ("kind", "sizes", "classic"),
     [
         ("ext4", [64 * MIB, 65 * GIB], True),
-        ("ext4", [512 * MIB, GIB, TIB], True),
+        pytest.param("ext4", [512 * MIB, GIB, TIB], True, marks=pytest.mark.long),
         ("ext4", [16 * MIB, 129 * MIB, 65 * GIB], False),
         ("xfs", [320 * MIB, 321 * MIB, 20 * GIB], False),
     ],

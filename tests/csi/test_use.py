@@ -212,6 +212,7 @@ def test_who_comes_second_is_told_so(node: CsiNode) -> None:
     node.delete(volume)
 
 
+@pytest.mark.long
 def test_a_driver_that_is_killed_while_it_stages(node: CsiNode) -> None:
     """At any moment, mkfs among them: staged again the volume is as it must be."""
     for number, wait in enumerate((0.02, 0.06, 0.12, 0.2, 0.3)):

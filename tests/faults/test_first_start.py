@@ -52,6 +52,7 @@ def kill_during_first_start(servers: Servers, delay_ms: int) -> None:
     )
 
 
+@pytest.mark.long
 def test_killed_in_their_first_start(tmp_path: Path) -> None:
     servers = Servers(tmp_path / "cluster")
     local = servers.local

@@ -166,6 +166,7 @@ def test_hosts_leave_nothing() -> None:
     eventually(lambda: links() == before, "the links are gone")
 
 
+@pytest.mark.long
 def test_a_target_that_its_peers_do_not_reach_is_given_up(tmp_path: Path) -> None:
     """It tells the metaservers that it is well, and is never filled: another one is.
 
@@ -269,6 +270,7 @@ def test_two_chunkservers_that_do_not_reach_each_other(net: Net) -> None:
         more(loads, 400)
 
 
+@pytest.mark.long
 def test_a_network_that_flaps(net: Net) -> None:
     choice = random.Random(11)
     with net.load("flaps") as loads:
@@ -297,6 +299,7 @@ def test_metaservers_that_are_cut_off(net: Net) -> None:
         cluster.volumes().delete("made-by-the-majority")
 
 
+@pytest.mark.long
 def test_a_metaserver_that_only_its_peers_reach(net: Net) -> None:
     """They follow it, until it finds that it is of no use: then volumes are attached again."""
     leader = net.servers.metaserver_leader()

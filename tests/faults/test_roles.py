@@ -28,6 +28,7 @@ def test_a_chunkserver(healthy: Servers, number: signal.Signals) -> None:
         healthy.caught_up()
 
 
+@pytest.mark.long
 def test_metaservers_are_not_needed_for_io(healthy: Servers) -> None:
     with checked_load(healthy, "no-metaservers") as loads:
         for metaserver in healthy.metaservers:

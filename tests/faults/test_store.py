@@ -127,6 +127,7 @@ def test_a_copy_of_a_store_is_not_served_beside_it(healthy: Servers) -> None:
     healthy.all_run()
 
 
+@pytest.mark.long
 def test_a_store_that_serves_is_not_lost_because_another_process_says_so(healthy: Servers) -> None:
     """A copy of its directory, damaged, at the same metaservers."""
     name = healthy.chunkservers[1].name

@@ -10,6 +10,8 @@ import os
 import signal
 from typing import Any
 
+import pytest
+
 from curve_py.proto import meta_pb2 as pb
 
 CALL_SECONDS = 60.0  # a bound only, for a machine that does other things as well
@@ -51,6 +53,7 @@ class Creators:
         await asyncio.gather(*self._tasks)
 
 
+@pytest.mark.long
 async def test_any_one_can_be_killed_under_a_stream_of_creates(servers: Any) -> None:
     await servers.make_pool()
     creators = Creators(servers, 4)
@@ -69,6 +72,7 @@ async def test_any_one_can_be_killed_under_a_stream_of_creates(servers: Any) -> 
     assert len(set(creators.ids.values())) == len(creators.ids)
 
 
+@pytest.mark.long
 async def test_all_can_be_killed_and_everything_is_there(servers: Any) -> None:
     await servers.make_pool()
     for _ in range(3):
@@ -88,6 +92,7 @@ async def test_all_can_be_killed_and_everything_is_there(servers: Any) -> None:
             await servers.client.call("DeleteVolume", pb.DeleteVolumeRequest(name=name))
 
 
+@pytest.mark.long
 async def test_a_stopped_leader_is_replaced_and_comes_back_as_a_follower(
     servers: Any,
 ) -> None:

@@ -9,6 +9,8 @@ import urllib.request
 import uuid
 from typing import Any
 
+import pytest
+
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 
@@ -69,6 +71,7 @@ async def create(servers: Any, name: str) -> None:
     await servers.client.call("CreateVolume", request, CALL_SECONDS)
 
 
+@pytest.mark.long
 async def test_each_can_lose_its_disk_one_after_the_other(servers: Any) -> None:
     await servers.make_pool()
     names = []
