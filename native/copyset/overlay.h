@@ -1,5 +1,5 @@
-// The overlay of one copyset: which committed sectors are still in the WAL, and where (DESIGN.md
-// section 6). An index, not a copy. Two generations: `active` takes what is applied now; `frozen`
+// The overlay of one copyset: which committed sectors are still in the WAL, and where.
+// An index, not a copy. Two generations: `active` takes what is applied now; `frozen`
 // is what the background step is moving to the chunk store. Invariant: a sector is looked up in
 // active, then frozen, then the chunk store; the first that has it is the newest. A block that is
 // zeroed as a whole has no entry of its own: discards are as large as volumes. One loop thread; no
