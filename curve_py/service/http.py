@@ -2,7 +2,6 @@
 /readyz for whoever waits for it before another one is stopped.
 
 Read-only and without secrets: it shows counters, no names and no data, and changes nothing.
-It uses Starlette directly, because importing FastAPI would add a third to every service's start.
 Thread: the asyncio loop.
 """
 
@@ -15,11 +14,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 import uvicorn
+from fastapi import FastAPI, Response
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
-from starlette.applications import Starlette
-from starlette.exceptions import HTTPException
-from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
 
 from curve_py.errors import ConfigError
 from curve_py.volume_map import split_address
@@ -67,15 +63,15 @@ class HttpPort:
         health: Callable[[], Health],
         readiness: Callable[[], Health] | None = None,
     ) -> None:
-        self.app = Starlette(exception_handlers={HTTPException: _refusal})
+        self.app = FastAPI(docs_url=None, redoc_url=None, openapi_url=None)
         self._registry = registry
         self._health = health
         self._readiness = readiness or health
         self._server: _Server | None = None
         self._task: asyncio.Task[None] | None = None
-        self.app.add_route("/metrics", self._metrics, methods=["GET"])
-        self.app.add_route("/healthz", self._healthz, methods=["GET"])
-        self.app.add_route("/readyz", self._readyz, methods=["GET"])
+        self.app.add_api_route("/metrics", self._metrics, methods=["GET"])
+        self.app.add_api_route("/healthz", self._healthz, methods=["GET"])
+        self.app.add_api_route("/readyz", self._readyz, methods=["GET"])
 
     async def start(self, address: str) -> str:
         """Returns the address that is listened on. Raises ConfigError."""
@@ -108,13 +104,13 @@ class HttpPort:
             with contextlib.suppress(asyncio.CancelledError):
                 await self._task
 
-    async def _metrics(self, _: Request) -> Response:
+    async def _metrics(self) -> Response:
         return Response(generate_latest(self._registry), media_type=CONTENT_TYPE_LATEST)
 
-    async def _healthz(self, _: Request) -> Response:
+    async def _healthz(self) -> Response:
         return _answer(self._health())
 
-    async def _readyz(self, _: Request) -> Response:
+    async def _readyz(self) -> Response:
         return _answer(self._readiness())
 
 
@@ -130,12 +126,6 @@ def _bound_socket(family: socket.AddressFamily, host: str, port: int) -> socket.
         listener.close()
         raise
     return listener
-
-
-async def _refusal(_: Request, error: Exception) -> Response:
-    """The answer to an unknown path or method."""
-    assert isinstance(error, HTTPException)
-    return JSONResponse({"detail": error.detail}, error.status_code, error.headers)
 
 
 def _answer(health: Health) -> Response:

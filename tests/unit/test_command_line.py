@@ -33,7 +33,7 @@ def test_every_verb_has_help(verb: list[str], capsys: pytest.CaptureFixture[str]
 def test_a_command_loads_only_what_it_needs() -> None:
     program = (
         "import sys; from curve_py.cli.main import main; main(['volume', 'list', '--dir', '/-']);"
-        "print(*(m for m in ('starlette', 'uvicorn', 'prometheus_client', 'pyroute2', 'rich',"
+        "print(*(m for m in ('fastapi', 'uvicorn', 'prometheus_client', 'pyroute2', 'rich',"
         " 'pydantic_settings', 'curve_py.cli.bench.run') if m in sys.modules))"
     )
     done = subprocess.run(
