@@ -1,4 +1,4 @@
-curve_library(copyset
+curve_library(copyset UNITY
   SOURCES overlay.cc server.cc server_status.cc session.cc waiting.cc space.cc room.cc silent_device.cc read.cc apply.cc external.cc background.cc background_copysets.cc background_pace.cc background_pages.cc log_window.cc
           sync_source.cc sync_target.cc sync_plan.cc sync_finish.cc repair.cc repair_answer.cc scrub.cc compare.cc volume_check.cc inspect.cc membership.cc trace.cc store_node.cc
   DEPS replica chunkstore wal wire raft io base)

@@ -15,8 +15,8 @@ namespace curve::copyset {
 
 namespace {
 
-constexpr uint64_t kAnswerNs = 5'000'000'000, kVerifyNs = 60'000'000'000;
-constexpr uint64_t kTickNs = 100'000'000;
+constexpr uint64_t kDigestNs = 5'000'000'000, kVerifyNs = 60'000'000'000;
+constexpr uint64_t kExpireNs = 100'000'000;
 constexpr uint64_t kAwayNs = 5'000'000'000;  // a peer that went lately is about to be back
 constexpr uint64_t kLatelyNs = 10'000'000'000;
 constexpr size_t kComparedMax = 64;
@@ -81,7 +81,7 @@ void Scrub::compare(Copyset& copyset, const ChunkKey& chunk, bool verify,
   comparison.id = ++next_id_;
   comparison.copyset = copyset.id;
   comparison.chunk = chunk;
-  comparison.deadline_ns = server_.loop.now_ns() + (verify ? kVerifyNs : kAnswerNs);
+  comparison.deadline_ns = server_.loop.now_ns() + (verify ? kVerifyNs : kDigestNs);
   comparison.done = std::move(done);
   const raft::Config& config = copyset.group->raft().config();
   for (uint8_t i = 0; i < config.count; ++i) {
@@ -275,7 +275,7 @@ void Scrub::peer_closed(const StoreId& peer) {
 }
 
 void Scrub::look_soon() {
-  if (!expire_timer_.armed()) server_.loop.arm(&expire_timer_, server_.loop.now_ns() + kTickNs);
+  if (!expire_timer_.armed()) server_.loop.arm(&expire_timer_, server_.loop.now_ns() + kExpireNs);
 }
 
 void Scrub::expire() {
@@ -294,7 +294,7 @@ void Scrub::expire() {
     compare(*it->second, each.chunk, false, [](Comparison&, Code) {});
   }
   if (!comparisons_.empty() && !stopped_)
-    server_.loop.arm(&expire_timer_, server_.loop.now_ns() + kTickNs);
+    server_.loop.arm(&expire_timer_, server_.loop.now_ns() + kExpireNs);
 }
 
 // Per block what most replicas hold; where no value has more than the others, our own.

@@ -16,7 +16,7 @@ constexpr uint8_t kAnnotationVersion = 1;
 // R8: so much of the store stays for what is set aside before anybody acknowledges.
 constexpr uint64_t kFreeShare = 8;
 // Of the WAL's capacity: so much stays for followers that lag, beside as much of the WAL itself.
-constexpr uint64_t kKeepShare = 4;
+constexpr uint64_t kKeepPlacedShare = 4;
 
 void encode(const ExternalBlocks& blocks, std::vector<std::byte>& out) {
   out.resize(4 + 4 * size_t{blocks.count});
@@ -348,7 +348,7 @@ uint64_t External::unmapped_blocks() const {
 void External::pass_begins() {
   const bool tight = std::exchange(room_wanted_, false) ||
                      server_.store->blocks_loose() < blocks_total_ / kFreeShare;
-  uint64_t kept = tight ? 0 : server_.wal->capacity_bytes() / kKeepShare;
+  uint64_t kept = tight ? 0 : server_.wal->capacity_bytes() / kKeepPlacedShare;
   std::map<CopysetId, Index> ends;
   for (auto claim = claims_.rbegin(); claim != claims_.rend(); ++claim) {
     if (!in_checkpoint(*claim)) {

@@ -42,7 +42,7 @@ constexpr uint64_t kBlobShareMax = 3, kBlobShares = 4;
 constexpr uint64_t kGroupBlobBytesMax = 512;  // everything of a copyset's blob but its fences
 constexpr uint64_t kOnTheirWayShares = 64;    // a fill leaves one of them to fences that come
 
-constexpr uint64_t kLookNs = 250'000'000;
+constexpr uint64_t kLookAtRoomNs = 250'000'000;
 constexpr uint32_t kStuckLooks = 2;
 constexpr uint64_t kHeardWithinNs = 1'000'000'000;  // followers apply, and answer a beat
 
@@ -168,7 +168,7 @@ StoreServer::State::Space StoreServer::State::majority_room(const Copyset& copys
 // are full.
 void StoreServer::State::look_at_room() {
   const uint64_t now = loop.now_ns();
-  if (now < room_looked_ns + kLookNs) return;
+  if (now < room_looked_ns + kLookAtRoomNs) return;
   room_looked_ns = now;
   leaders_elsewhere = static_cast<uint32_t>(std::max<size_t>(replica->host().peers().size(), 1));
   // A store that is idle need not go through all its logs.

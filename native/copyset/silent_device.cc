@@ -11,15 +11,15 @@
 namespace curve::copyset {
 namespace {
 
-constexpr uint64_t kLookNs = 50'000'000;
+constexpr uint64_t kLookAtDeviceNs = 50'000'000;
 // Disks stall for a quarter of a second and go on; to hand over takes some milliseconds.
-constexpr uint64_t kSilentNs = 400'000'000;
+constexpr uint64_t kDeviceSilentNs = 400'000'000;
 
 }  // namespace
 
 void StoreServer::State::look_at_device() {
   const uint64_t now = loop.now_ns();
-  if (now < device_looked_ns + kLookNs) return;
+  if (now < device_looked_ns + kLookAtDeviceNs) return;
   device_looked_ns = now;
   if (CURVE_MUTANT("liveness_silent_device_leads_on")) return;
   const uint64_t silent = device_silence_ns();
@@ -27,9 +27,9 @@ void StoreServer::State::look_at_device() {
   device_silent_ns = silent;
   // Where all devices are as slow as that, whoever leads next would wait as long.
   const bool hangs =
-      silent >= kSilentNs && (!usual_silence.known() || usual_silence.is_late(silent));
+      silent >= kDeviceSilentNs && (!usual_silence.known() || usual_silence.is_late(silent));
   const uint64_t append_ns = replica->append_is_late() ? replica->append_age_ns() : 0;
-  if (!hangs && append_ns < kSilentNs) return;
+  if (!hangs && append_ns < kDeviceSilentNs) return;
   uint64_t handed = 0;
   for (const auto& [id, group] : replica->groups())
     handed += group->is_leader() && group->raft().transfer_away(loop.now_ns());
