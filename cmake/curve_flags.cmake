@@ -28,6 +28,9 @@ foreach(language IN ITEMS C CXX)
 endforeach()
 
 add_compile_options(-fno-omit-frame-pointer)
+# Unity builds include sources by absolute path. Without this, assertions would contain that path,
+# and ccache could not share objects between checkouts.
+add_compile_options("-fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=")
 # Nobody replaces our functions at load time. Unless it is told so, gcc inlines none that is visible
 # outside of its file into position-independent code.
 add_compile_options(-fno-semantic-interposition)
