@@ -180,7 +180,9 @@ find_go() {
 _go_install() {
   local go
   go=$(find_go) || die "no Go to be had for $1"
-  GOTOOLCHAIN=local GOBIN=$CURVE_BUILD/go/bin "$go" install "$1"
+  # The tests run these programs briefly, so optimization and debug information only cost time.
+  GOTOOLCHAIN=local GOBIN=$CURVE_BUILD/go/bin \
+    "$go" install -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' "$1"
 }
 install_go_program() {
   local name=${1%@*}
