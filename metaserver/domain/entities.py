@@ -338,6 +338,12 @@ class RefusedError(Exception):
         self.refusal = Refusal(reason, message, remedy)
 
 
+def refuse_invalid(complaint: str | None, remedy: str = "") -> None:
+    """Raises RefusedError if a check of limits.py returned a complaint."""
+    if complaint:
+        raise RefusedError(Reason.INVALID, complaint, remedy)
+
+
 @dataclass(frozen=True, slots=True)
 class Attached:
     attachment: Attachment

@@ -1,6 +1,6 @@
 """What the commands about chunkservers' lives and about moves of replicas do to the state.
 
-Part of the state machine (state.py); must not know time, randomness, the network (R16).
+Part of the state machine (machine.py); must not know time, randomness, the network (R16).
 Invariants: a copyset has always as many replicas in its table as its pool has; at most one move per
 copyset; a target gets into the table of clients before it can lead, and a source leaves it only
 after it is out of the committed configuration; a removed chunkserver never comes back (R1),
@@ -10,7 +10,6 @@ and counts as holding something only if it was lost with it. Thread: the asyncio
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from curve_py.types import copyset_text, uuid_text
 from metaserver.domain import commands as cmd
@@ -28,9 +27,7 @@ from metaserver.domain.entities import (
     Result,
     WriteOff,
 )
-
-if TYPE_CHECKING:
-    from metaserver.domain.state import MetaState
+from metaserver.domain.state import MetaState
 
 # Ended moves that are remembered for people; as many again of those whose target was not filled,
 # which the scheduler does not choose again at once.

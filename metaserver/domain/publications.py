@@ -1,6 +1,6 @@
 """Which nodes may use a volume, and what is known of its content: the commands about both.
 
-Part of the state machine (state.py); must not know time, randomness, the network (R16). A
+Part of the state machine (machine.py); must not know time, randomness, the network (R16). A
 publication is the permission of one node to attach; it outlives the attachments that the node makes
 of it (restarts of its agent, unstage and stage again). Invariants: publications of different nodes
 go together only where none of them is for a single node; taking one away puts out every attachment
@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from curve_py.types import NODE_CHARACTERS_MAX
 from metaserver.domain import commands as cmd
@@ -31,9 +30,7 @@ from metaserver.domain.entities import (
     unpublishing,
 )
 from metaserver.domain.fencing import REVOKED_MAX, conflicting, raised
-
-if TYPE_CHECKING:
-    from metaserver.domain.state import MetaState
+from metaserver.domain.state import MetaState
 
 # As many as epochs may be revoked (fencing.py): all nodes may attach anew before the one does that
 # has the oldest attachment.

@@ -26,6 +26,7 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.service.native_events import NativeEvents
+from metaserver.domain import machine
 from metaserver.domain.codec import CodecError, encode_command
 from metaserver.domain.commands import Command
 from metaserver.domain.entities import Result
@@ -121,7 +122,8 @@ class Replicator:
         """Commits `command` and returns what came of it. Raises CurveError."""
         self.require_leader()
         if command.request_id and command.request_id in self.state.remembered:
-            return self.state.execute(command)  # changes nothing: it is answered from memory
+            # This changes nothing: the command is answered from memory.
+            return machine.execute(self.state, command)
         data = encode_command(command)
         if len(data) > COMMAND_BYTES_MAX:
             raise InvalidError(f"The request is too large: {len(data)} bytes as a command.")
@@ -232,7 +234,7 @@ class Replicator:
         result: Result | None = None
         if entry.command:
             try:
-                result = self.state.apply(entry.command)
+                result = machine.apply(self.state, entry.command)
             except CodecError as error:
                 raise CorruptError(
                     f"Log entry {entry.index} cannot be applied: {error}",

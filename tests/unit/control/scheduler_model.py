@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from metaserver.domain import commands as cmd
+from metaserver.domain import machine
 from metaserver.domain.board import Board
 from metaserver.domain.codec import encode_command
 from metaserver.domain.entities import (
@@ -84,7 +85,7 @@ class Model:
         self.sizes = dict.fromkeys(self.state.copysets, size)
 
     def run(self, command: cmd.Command) -> Any:
-        result = self.state.apply(encode_command(command))
+        result = machine.apply(self.state, encode_command(command))
         assert not isinstance(result, Refusal), result
         return result
 

@@ -14,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from metaserver.domain import commands as cmd
+from metaserver.domain import machine
 from metaserver.domain import state as state_module
 from metaserver.domain.codec import CodecError, decode_command, encode_command
 from metaserver.domain.entities import (
@@ -66,7 +67,7 @@ def attach(
 
 
 def run(state: MetaState, command: cmd.Command) -> Any:
-    return state.apply(encode_command(command))
+    return machine.apply(state, encode_command(command))
 
 
 def snapshot(state: MetaState) -> bytes:
@@ -393,13 +394,13 @@ def logs(draw: st.DrawFn) -> list[cmd.Command]:
 def test_the_same_log_gives_the_same_bytes(log: list[cmd.Command], cut: int) -> None:
     """From the start, and from a snapshot in the middle; and results are the same."""
     whole, data = MetaState(), [encode_command(command) for command in log]
-    results = [whole.apply(command) for command in data]
+    results = [machine.apply(whole, command) for command in data]
     first = MetaState()
     for command in data[:cut]:
-        first.apply(command)
+        machine.apply(first, command)
     second = restore([snapshot(first)])
     for command, result in zip(data[cut:], results[cut:], strict=True):
-        assert second.apply(command) == result
+        assert machine.apply(second, command) == result
     assert snapshot(second) == snapshot(whole)
     assert (
         second.volume_bytes
@@ -472,7 +473,7 @@ def test_bytes_that_are_no_command_are_refused(data: bytes) -> None:
 def test_an_unknown_command_is_refused_and_not_skipped(state: MetaState) -> None:
     data = encode_command(create("a", 1)).replace(b"CreateVolume", b"CreateVolumes")
     with pytest.raises(CodecError, match="CreateVolumes"):
-        state.apply(data)
+        machine.apply(state, data)
 
 
 # --- Placement ----------------------------------------------------------------------------------

@@ -14,6 +14,7 @@ from scheduler_model import cluster as model_cluster
 from curve_py.client import AsyncCluster, AttachMode, Cluster
 from curve_py.proto import meta_pb2 as pb
 from metaserver.domain import commands as cmd
+from metaserver.domain import machine
 from metaserver.domain.entities import Attached, Detached, Refusal
 
 
@@ -38,7 +39,7 @@ def test_what_it_has_made_ends(model: Model) -> None:
 def test_one_that_comes_late_fences_nobody(model: Model) -> None:
     user = model.run(cmd.AttachVolume(b"u" * 16, 1, "v", 0, AttachMode.EXCLUSIVE, "user", False))
     assert model.run(GIVE_UP) == Detached(0, was_attached=False)
-    assert isinstance(model.state.execute(ATTACH), Refusal)
+    assert isinstance(machine.execute(model.state, ATTACH), Refusal)
     volume = model.state.find_volume("v", 0)
     assert volume is not None
     assert volume.attachments == (user.attachment,)

@@ -28,7 +28,7 @@ from curve_py.errors import (
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service import meta_client
 from curve_py.types import volume_uuid
-from metaserver.domain import publications
+from metaserver.domain import machine, publications
 from metaserver.domain.commands import InitCluster
 from metaserver.domain.entities import Copyset
 from metaserver.domain.placement import place
@@ -314,7 +314,7 @@ async def test_nobody_is_told_to_give_up_a_metaserver_for_a_newer_snapshot(
     group: Any, tmp_path: Path, damaged: bool
 ) -> None:
     state = MetaState()
-    state.execute(InitCluster(CLUSTER, "c", 1))
+    machine.execute(state, InitCluster(CLUSTER, "c", 1))
     path = tmp_path / "state-7"
     if not damaged:
         data = b"".join(Capture(state).slices())

@@ -8,6 +8,7 @@ from typing import Any
 from scheduler_model import GIB, Model, cluster
 
 from metaserver.domain import commands as cmd
+from metaserver.domain import machine
 from metaserver.domain.entities import (
     Chunkserver,
     ChunkserverLife,
@@ -27,7 +28,7 @@ def a_move(model: Model) -> Move:
     )
     started = model.run(command)
     assert isinstance(started, Move)
-    assert model.state.execute(command) != started  # one at a time
+    assert machine.execute(model.state, command) != started  # one at a time
     return started
 
 
@@ -71,10 +72,11 @@ def test_before_the_pool_is_formed_only_a_copyset_that_is_may_change() -> None:
 
     def started(members: set[bytes], where: bytes, unformed: bool = True) -> Move | Refusal:
         copyset = next(c for c in model.state.copysets.values() if members == set(c.replicas))
-        result = model.state.execute(
+        result = machine.execute(
+            model.state,
             cmd.StartMove(
                 copyset.copyset_id, source, where, MoveReason.REPLACE, "", 0, 7, unformed=unformed
-            )
+            ),
         )
         assert isinstance(result, Move | Refusal)
         return result
@@ -151,7 +153,7 @@ def test_until_one_is_out_another_may_go() -> None:
 def test_a_chunkserver_is_removed_only_empty_and_for_good() -> None:
     model = cluster(4)
     store = bytes([4]) * 16
-    refused = model.state.execute(cmd.RemoveChunkserver(b"1" * 16, store))
+    refused = machine.execute(model.state, cmd.RemoveChunkserver(b"1" * 16, store))
     assert isinstance(refused, Refusal)
     assert "still holds replicas" in refused.message
     model.run(cmd.DrainChunkserver(b"2" * 16, store, True))
@@ -164,7 +166,7 @@ def test_a_chunkserver_is_removed_only_empty_and_for_good() -> None:
         cmd.RegisterChunkserver(store, "10.0.0.4:1", "a:1", "", "z", "s", GIB, 1),
         cmd.DrainChunkserver(b"4" * 16, store, False),
     ):
-        again = model.state.execute(command)
+        again = machine.execute(model.state, command)
         assert isinstance(again, Refusal)
         assert "was removed" in again.message
     assert model.state.chunkservers[store] == known
@@ -172,12 +174,12 @@ def test_a_chunkserver_is_removed_only_empty_and_for_good() -> None:
 
 def test_a_drain_that_cannot_succeed_is_refused() -> None:
     model = cluster(3)
-    refused = model.state.execute(cmd.DrainChunkserver(b"1" * 16, bytes([1]) * 16, True))
+    refused = machine.execute(model.state, cmd.DrainChunkserver(b"1" * 16, bytes([1]) * 16, True))
     assert isinstance(refused, Refusal)
     assert refused.message == (
         "Copysets have 3 replicas, and without this chunkserver only 2 are in service."
     )
-    unknown = model.state.execute(cmd.DrainChunkserver(b"2" * 16, b"?" * 16, True))
+    unknown = machine.execute(model.state, cmd.DrainChunkserver(b"2" * 16, b"?" * 16, True))
     assert isinstance(unknown, Refusal)
 
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from scheduler_model import GIB, LIMITS, Model, cluster, starts
 
 from metaserver.domain import commands as cmd
-from metaserver.domain import scheduler
+from metaserver.domain import machine, scheduler
 from metaserver.domain.board import Board
 from metaserver.domain.codec import encode_command
 from metaserver.domain.entities import (
@@ -472,8 +472,9 @@ def happen(model: Model, what: str, number: int, request: int) -> None:
         case "back":
             model.conditions[store] = StoreState.UP
         case "drain" | "undrain":
-            model.state.apply(  # may be refused
-                encode_command(cmd.DrainChunkserver(request_id, store, what == "drain"))
+            machine.apply(  # may be refused
+                model.state,
+                encode_command(cmd.DrainChunkserver(request_id, store, what == "drain")),
             )
         case "add":
             model.add("abcd"[number % 4], "xyz"[number % 3])

@@ -10,6 +10,7 @@ import pytest
 from recovery_model import Setup
 
 from metaserver.domain import commands as cmd
+from metaserver.domain import machine
 from metaserver.domain.entities import Done, Silence
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.snapshot import Capture, restore
@@ -66,11 +67,11 @@ def test_what_was_counted_before_counts_when_this_leader_hears_nothing_either() 
 def test_silences_are_a_part_of_the_state_until_the_store_is_heard_or_removed() -> None:
     state = MetaState()
     for store in STORES:
-        state.execute(cmd.RegisterChunkserver(store, "a:1", "a:1", "", "z", "s", 1, 1))
+        machine.execute(state, cmd.RegisterChunkserver(store, "a:1", "a:1", "", "z", "s", 1, 1))
     noted = tuple(Silence(store, 10_000) for store in (*STORES, b"x" * 16))
-    assert state.execute(cmd.NoteSilences(noted)) == Done(changed=True)
-    assert state.execute(cmd.NoteSilences(noted)) == Done(changed=False)
+    assert machine.execute(state, cmd.NoteSilences(noted)) == Done(changed=True)
+    assert machine.execute(state, cmd.NoteSilences(noted)) == Done(changed=False)
     assert list(restore(Capture(state).slices()).silences) == STORES
-    state.execute(cmd.NoteSilences((Silence(STORES[0], 0),)))
-    state.execute(cmd.RemoveChunkserver(b"r" * 16, STORES[1]))
+    machine.execute(state, cmd.NoteSilences((Silence(STORES[0], 0),)))
+    machine.execute(state, cmd.RemoveChunkserver(b"r" * 16, STORES[1]))
     assert list(state.silences) == STORES[2:]

@@ -6,6 +6,7 @@ import pytest
 from scheduler_model import GIB, Model, cluster, starts
 
 from metaserver.domain import commands as cmd
+from metaserver.domain import machine
 from metaserver.domain.entities import FailureDomain, Move, MoveReason, Refusal
 from metaserver.domain.recovery_plan import command_of
 
@@ -73,7 +74,8 @@ def test_only_who_is_removed_never_gets_its_genesis() -> None:
     target = next(s for s in model.state.chunkservers if s not in both.replicas)
 
     def started(without_removed: bool) -> object:
-        return model.state.execute(
+        return machine.execute(
+            model.state,
             cmd.StartMove(
                 both.copyset_id,
                 LOST[0],
@@ -84,7 +86,7 @@ def test_only_who_is_removed_never_gets_its_genesis() -> None:
                 7,
                 unformed=True,
                 without_removed=without_removed,
-            )
+            ),
         )
 
     assert isinstance(started(without_removed=True), Refusal)

@@ -1,0 +1,74 @@
+"""The metaserver's replicated state machine: it applies a command to the tables of state.py.
+
+Owns: which function handles each command, and the answer to a repeated request. Must not know:
+time, randomness, the network (R16). Invariants: a command that was answered is answered the same
+when it comes again with its request id; a refused command changes nothing but the memory of
+requests. Each command costs O(1) in the number of volumes. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from metaserver.domain import attachments, moves, publications, topology, volumes
+from metaserver.domain import commands as cmd
+from metaserver.domain.codec import decode_command
+from metaserver.domain.entities import Reason, Refusal, RefusedError, Result
+from metaserver.domain.state import MetaState, Remembered
+
+
+def apply(state: MetaState, data: bytes) -> Result:
+    """Raises CodecError for bytes that are no command: the caller must stop, not skip."""
+    return execute(state, decode_command(data))
+
+
+def execute(state: MetaState, command: cmd.Command) -> Result:
+    name = type(command).__name__
+    known = state.remembered.get(command.request_id) if command.request_id else None
+    if known is not None:
+        if known.command == name:
+            return known.result
+        return Refusal(
+            Reason.INVALID,
+            "This request id was used for another request.",
+            "Make a new id for each request.",
+        )
+    try:
+        result = _HANDLERS[type(command)](state, command)
+    except RefusedError as refused:
+        result = refused.refusal
+    if command.request_id:
+        state.remember(command.request_id, Remembered(name, result))
+    return result
+
+
+_HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
+    cmd.InitCluster: topology.init_cluster,
+    cmd.RegisterChunkserver: topology.register_chunkserver,
+    cmd.NoteSilences: moves.note_silences,
+    cmd.RaiseVersions: topology.raise_versions,
+    cmd.CreatePool: topology.create_pool,
+    cmd.ConfirmFormed: topology.confirm_formed,
+    cmd.CreateVolume: volumes.create_volume,
+    cmd.ResizeVolume: volumes.resize_volume,
+    cmd.DeleteVolume: volumes.delete_volume,
+    cmd.ConfirmDeleted: volumes.confirm_deleted,
+    cmd.AttachVolume: attachments.attach_volume,
+    cmd.ConfirmFenced: attachments.confirm_fenced,
+    cmd.DetachVolume: attachments.detach_volume,
+    cmd.RegisterNode: publications.register_node,
+    cmd.PublishVolume: publications.publish_volume,
+    cmd.UnpublishVolume: publications.unpublish_volume,
+    cmd.SetVolumeContent: publications.set_content,
+    cmd.DrainChunkserver: moves.drain_chunkserver,
+    cmd.RemoveChunkserver: moves.remove_chunkserver,
+    cmd.WriteOffMembers: moves.write_off_members,
+    cmd.EndWriteOff: moves.end_write_off,
+    cmd.StartMove: moves.start_move,
+    cmd.AdvanceMove: moves.advance_move,
+    cmd.CancelMove: moves.cancel_move,
+    cmd.EndMove: moves.end_move,
+    cmd.PreferLeader: moves.prefer_leader,
+    cmd.ConfirmPreferred: moves.confirm_preferred,
+}

@@ -1,0 +1,130 @@
+"""The commands that create, resize and delete volumes.
+
+Part of the state machine (machine.py); must not know time, randomness, the network (R16).
+Invariant: a volume id is never used twice. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from metaserver.domain import commands as cmd
+from metaserver.domain.entities import (
+    NO_EPOCHS,
+    Deleted,
+    Deletion,
+    Done,
+    Reason,
+    RefusedError,
+    Result,
+    Volume,
+    freeing,
+    refuse_invalid,
+)
+from metaserver.domain.limits import (
+    check_labels,
+    check_layout,
+    check_name,
+    check_size,
+    possible_size,
+)
+from metaserver.domain.state import MetaState
+
+
+def create_volume(state: MetaState, command: cmd.CreateVolume) -> Result:
+    refuse_invalid(check_name(command.name, "volume"))
+    refuse_invalid(check_size(command.size_bytes), possible_size(command.size_bytes))
+    refuse_invalid(
+        check_layout(command.stripe_unit_bytes, command.stripe_count, command.region_chunks)
+    )
+    refuse_invalid(check_labels(command.labels))
+    if state.find_volume(command.name, 0) is not None:
+        raise RefusedError(Reason.EXISTS, f"There is a volume '{command.name}' already.")
+    pool = state.pool_of_name(command.pool_name)
+    if pool is None:
+        raise RefusedError(
+            Reason.NOT_FOUND,
+            f"There is no pool '{command.pool_name}'.",
+            f"Make it once there are chunkservers: curve pool create {command.pool_name}",
+        )
+    volume_id = _take_volume_id(state, pool.pool_id)
+    volume = Volume(
+        volume_id=volume_id,
+        name=command.name,
+        pool_id=pool.pool_id,
+        size_bytes=command.size_bytes,
+        stripe_unit_bytes=command.stripe_unit_bytes,
+        stripe_count=command.stripe_count,
+        placement_id=volume_id,  # its own root ancestor
+        created_at_ms=command.at_ms,
+        version=state.next_version(),
+        next_epoch=1,
+        fence=NO_EPOCHS,
+        fence_seq=0,
+        fenced_seq=0,
+        attachments=(),
+        labels=command.labels,
+        content=command.content,
+        region_chunks=command.region_chunks,
+    )
+    state.put_volume(volume)
+    return volume
+
+
+def _take_volume_id(state: MetaState, pool_id: int) -> int:
+    ids = state.volume_ids.get(pool_id)
+    if ids is None:
+        state.counters.next_volume_id += 1
+        return state.counters.next_volume_id - 1
+    if not ids.left:
+        ids = replace(ids, next_id=state.counters.next_volume_id, left=ids.at_once)
+        state.counters.next_volume_id += ids.at_once
+    state.volume_ids[pool_id] = replace(ids, next_id=ids.next_id + 1, left=ids.left - 1)
+    return ids.next_id
+
+
+def resize_volume(state: MetaState, command: cmd.ResizeVolume) -> Result:
+    volume = state.need_volume(command.name, command.volume_id)
+    refuse_invalid(check_size(command.size_bytes), possible_size(command.size_bytes))
+    if command.size_bytes < volume.size_bytes:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{volume.name}' has {volume.size_bytes} bytes and cannot shrink to "
+            f"{command.size_bytes}: data beyond the new end would be lost.",
+            "Copy what you need into a smaller volume.",
+        )
+    if command.size_bytes > volume.size_bytes:
+        volume = replace(volume, size_bytes=command.size_bytes, version=state.next_version())
+        state.put_volume(volume)
+    return volume
+
+
+def delete_volume(state: MetaState, command: cmd.DeleteVolume) -> Result:
+    volume = state.need_volume(command.name, command.volume_id)
+    if (volume.attachments or volume.publications) and not command.force:
+        users = {a.holder for a in volume.attachments}
+        users |= {f"published to node {p.node_id}" for p in volume.publications}
+        holders = ", ".join(sorted(users))
+        # A device first: it may be mounted.
+        first = min(volume.attachments, key=lambda a: not a.node_id, default=None)
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{volume.name}' is attached ({holders}).",
+            f"{freeing(volume, first)}; --force deletes it all the same.",
+        )
+    state.drop_volume(volume)
+    # R12: the id is never used again and the copysets get a fence at infinity; remembered until
+    # all have it.
+    state.put_deletion(Deletion(volume.volume_id, volume.pool_id, volume.name))
+    state.next_version()
+    return Deleted(volume.volume_id)
+
+
+def confirm_deleted(state: MetaState, command: cmd.ConfirmDeleted) -> Result:
+    deletion = state.deletions.get(command.volume_id)
+    if deletion is None:
+        return Done(changed=False)
+    state.drop_deletion(deletion)
+    state.next_version()
+    state.changes.volumes.add(command.volume_id)
+    return Done(changed=True)
