@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 from running_cluster import RunningCluster, processes_of
 
-from curve_py.cli.bench.suites import MEASURES, Limit, check_figure, suite_directory
+from curve_py.bench.suites import MEASURES, Limit, check_figure, suite_directory
 
 BUILD = Path(os.environ.get("CURVE_BUILD", "build"))
 FIO = Path("build/fio/fio").absolute()

@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 from running_cluster import RunningCluster
 
-from curve_py.cli.bench.load import Ledger, Reader, Writer
+from curve_py.bench.load import Ledger, Reader, Writer
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import FencedError

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from history import NEVER, Operation, check
 
-from curve_py.cli.bench.failover import wait_caught_up
+from curve_py.bench.failover import wait_caught_up
 from curve_py.client import AttachMode, Cluster
 from curve_py.client.directory import ClusterDirectory, LocalChunkserver, LocalMetaserver
 from curve_py.local.cluster import LocalCluster, service_names

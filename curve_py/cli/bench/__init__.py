@@ -1,1 +1,1 @@
-"""Verbs that measure: how the system behaves under faults."""
+"""The verbs of `curve bench`: options and tables. curve_py.bench takes the measurements."""

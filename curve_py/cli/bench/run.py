@@ -15,13 +15,13 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.bench import scenarios
-from curve_py.cli.bench.ending import ended_in_order
-from curve_py.cli.bench.floor import Floor
-from curve_py.cli.bench.host import describe
-from curve_py.cli.bench.html import write_html
-from curve_py.cli.bench.measure import Bench, Settings, without_runs
-from curve_py.cli.bench.report import (
+from curve_py.bench import scenarios
+from curve_py.bench.ending import ended_in_order
+from curve_py.bench.floor import Floor
+from curve_py.bench.host import describe
+from curve_py.bench.html import write_html
+from curve_py.bench.measure import Bench, Settings, without_runs
+from curve_py.bench.report import (
     BUDGET_COLUMNS,
     LIMIT_COLUMNS,
     RESULT_COLUMNS,
@@ -34,8 +34,8 @@ from curve_py.cli.bench.report import (
     result_row,
     to_json,
 )
-from curve_py.cli.bench.space import CHUNKSERVERS, disk_bytes, store_bytes
-from curve_py.cli.bench.suites import (
+from curve_py.bench.space import CHUNKSERVERS, disk_bytes, store_bytes
+from curve_py.bench.suites import (
     MEASURES,
     SCENARIO,
     Suite,
@@ -46,8 +46,8 @@ from curve_py.cli.bench.suites import (
     suite_directory,
     suite_names,
 )
-from curve_py.cli.bench.systems import CurveSystem, OtherSystem, System, find_fio, find_program
-from curve_py.cli.bench.temporary import check_space, temporary_cluster
+from curve_py.bench.systems import CurveSystem, OtherSystem, System, find_fio, find_program
+from curve_py.bench.temporary import check_space, temporary_cluster
 from curve_py.cli.options import finite_seconds
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from curve_py.cli.bench.budget import OWN, classify, count, samples
-from curve_py.cli.bench.report import Result, Sample, budget_rows
+from curve_py.bench.budget import OWN, classify, count, samples
+from curve_py.bench.report import Result, Sample, budget_rows
 
 SCRIPT = """\
 curve-chunkserv   101.500000:

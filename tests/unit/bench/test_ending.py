@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.bench.ending import child_process, ended_in_order, run_program
+from curve_py.bench.ending import child_process, ended_in_order, run_program
 from curve_py.errors import ConfigError, CurveTimeoutError
 
 

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.bench import floor, host
-from curve_py.cli.bench.fio import job_file, parse
-from curve_py.cli.bench.host import Usage, Watch, _Snapshot
-from curve_py.cli.bench.measure import _cpu, _drained
-from curve_py.cli.bench.report import Result, Sample, disturbances, summarise
-from curve_py.cli.bench.suites import Job
-from curve_py.cli.bench.systems import parse_gauge
+from curve_py.bench import floor, host
+from curve_py.bench.fio import job_file, parse
+from curve_py.bench.host import Usage, Watch, _Snapshot
+from curve_py.bench.measure import _cpu, _drained
+from curve_py.bench.report import Result, Sample, disturbances, summarise
+from curve_py.bench.suites import Job
+from curve_py.bench.systems import parse_gauge
 from curve_py.errors import CurveError, InternalError, UnavailableError
 
 

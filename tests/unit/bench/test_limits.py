@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from curve_py.cli.bench import scenarios
-from curve_py.cli.bench.measure import Settings
-from curve_py.cli.bench.report import missed
-from curve_py.cli.bench.scenarios import SCENARIOS
-from curve_py.cli.bench.suites import Limit, check_figure
+from curve_py.bench import scenarios
+from curve_py.bench.measure import Settings
+from curve_py.bench.report import missed
+from curve_py.bench.scenarios import SCENARIOS
+from curve_py.bench.suites import Limit, check_figure
 from curve_py.cli.main import main
 from curve_py.cli.output import Output
 from curve_py.errors import UnsupportedError

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.bench import fio
+from curve_py.bench import fio
 from curve_py.errors import CurveError
 
 

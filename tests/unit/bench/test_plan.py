@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.bench import scenarios
-from curve_py.cli.bench.load import Latencies, series
-from curve_py.cli.bench.slow_follower import _percentile
-from curve_py.cli.bench.suites import SCENARIO, members, suite_directory
-from curve_py.cli.bench.systems import OtherSystem, find_program
+from curve_py.bench import scenarios
+from curve_py.bench.load import Latencies, series
+from curve_py.bench.slow_follower import _percentile
+from curve_py.bench.suites import SCENARIO, members, suite_directory
+from curve_py.bench.systems import OtherSystem, find_program
 from curve_py.errors import ConfigError, CurveError, InvalidError, NotFoundError, UnsupportedError
 
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.bench.compare import compare
-from curve_py.cli.bench.html import page, write_html
-from curve_py.cli.bench.report import (
+from curve_py.bench.compare import compare
+from curve_py.bench.html import page, write_html
+from curve_py.bench.report import (
     Report,
     Result,
     Sample,
@@ -23,8 +23,8 @@ from curve_py.cli.bench.report import (
     summarise,
     to_json,
 )
-from curve_py.cli.bench.suites import Limit
-from curve_py.cli.bench.svg import log_ticks, round_ticks, short
+from curve_py.bench.suites import Limit
+from curve_py.bench.svg import log_ticks, round_ticks, short
 from curve_py.errors import CurveError, InvalidError, NotFoundError
 
 

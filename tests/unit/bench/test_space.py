@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from curve_py.cli.bench import fio, scenarios
-from curve_py.cli.bench.measure import Bench, Settings
-from curve_py.cli.bench.space import disk_bytes, store_bytes
-from curve_py.cli.bench.suites import load_suite, parse_suite, suite_directory
+from curve_py.bench import fio, scenarios
+from curve_py.bench.measure import Bench, Settings
+from curve_py.bench.space import disk_bytes, store_bytes
+from curve_py.bench.suites import load_suite, parse_suite, suite_directory
 from curve_py.cli.main import main
 
 GIB = 1024**3

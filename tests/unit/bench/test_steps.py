@@ -11,10 +11,11 @@ from typing import Any
 
 import pytest
 
-from curve_py.cli.bench import fio, run, scenarios
-from curve_py.cli.bench.measure import Bench, Settings
-from curve_py.cli.bench.report import Result, Sample, load
-from curve_py.cli.bench.suites import load_suite, suite_directory
+from curve_py.bench import fio, scenarios
+from curve_py.bench.measure import Bench, Settings
+from curve_py.bench.report import Result, Sample, load
+from curve_py.bench.suites import load_suite, suite_directory
+from curve_py.cli.bench import run
 from curve_py.cli.main import main
 from curve_py.errors import CurveTimeoutError, NoSpaceError, UnavailableError, UnsupportedError
 

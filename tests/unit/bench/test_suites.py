@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from curve_py.cli.bench.suites import (
+from curve_py.bench.suites import (
     SCENARIO,
     Limit,
     add_limit,

@@ -12,14 +12,14 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from curve_py.cli.bench import fio
-from curve_py.cli.bench.budget import Recorder
-from curve_py.cli.bench.floor import Floor
-from curve_py.cli.bench.host import Usage, Watch
-from curve_py.cli.bench.report import Result, Sample, summarise
-from curve_py.cli.bench.space import share, volume_counts
-from curve_py.cli.bench.suites import ENGINE, FLOOR, STOLEN, Job, Limit, Suite
-from curve_py.cli.bench.systems import CurveSystem, System
+from curve_py.bench import fio
+from curve_py.bench.budget import Recorder
+from curve_py.bench.floor import Floor
+from curve_py.bench.host import Usage, Watch
+from curve_py.bench.report import Result, Sample, summarise
+from curve_py.bench.space import share, volume_counts
+from curve_py.bench.suites import ENGINE, FLOOR, STOLEN, Job, Limit, Suite
+from curve_py.bench.systems import CurveSystem, System
 from curve_py.errors import UnsupportedError
 
 _BEFORE_SECONDS = 1.0  # what the machine does beside

@@ -17,13 +17,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from curve_py.cli.bench import fio
-from curve_py.cli.bench.measure import Settings
-from curve_py.cli.bench.report import Sample
-from curve_py.cli.bench.suites import Job
-from curve_py.cli.bench.systems import CurveSystem
-from curve_py.cli.bench.temporary import temporary_cluster
-from curve_py.cli.output import Output
+from curve_py.bench import fio
+from curve_py.bench.measure import Settings
+from curve_py.bench.observer import Observer
+from curve_py.bench.report import Sample
+from curve_py.bench.suites import Job
+from curve_py.bench.systems import CurveSystem
+from curve_py.bench.temporary import temporary_cluster
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
 
@@ -37,17 +37,17 @@ _BOUND_SECONDS = 120.0
 _WRITES = Job("random", options={"rw": "randwrite", "bs": "4k", "iodepth": "64"})
 
 
-def run(output: Output, settings: Settings) -> list[Sample]:
+def run(observer: Observer, settings: Settings) -> list[Sample]:
     """Raises CurveError."""
     size = settings.volume_bytes or _MAPPED_BYTES
     seconds = settings.seconds or _WRITE_SECONDS
     with (
-        temporary_cluster(output, 1, size * 5 // 4, options=_SLOW_DRAINING) as local,
+        temporary_cluster(observer, 1, size * 5 // 4, options=_SLOW_DRAINING) as local,
         tempfile.TemporaryDirectory(prefix="curve-bench-work-") as work,
     ):
         system = CurveSystem(local)
         with system.volumes(1, size) as [name], system.reach([name], "") as reached:
-            output.note(f"restart: filling {size / _GIB:.0f} GiB")
+            observer.note(f"restart: filling {size / _GIB:.0f} GiB")
             fio.run(reached, fio.fill_job(), size, 0, Path(work))
             shared = replace(reached, volumes=[[*reached.volumes[0], "shared=1"]])
             samples = []

@@ -17,8 +17,8 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from curve_py.cli.bench.ending import child_process, run_program
-from curve_py.cli.bench.suites import Job
+from curve_py.bench.ending import child_process, run_program
+from curve_py.bench.suites import Job
 from curve_py.errors import CurveError, CurveTimeoutError, InternalError
 
 WINDOW_MS = 250  # of the figures over time

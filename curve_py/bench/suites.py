@@ -239,7 +239,7 @@ def _positive(text: str) -> float:
 
 def suite_directory() -> Path:
     """Those of the package."""
-    return Path(str(resources.files("curve_py.cli.bench"))) / "suites"
+    return Path(str(resources.files("curve_py.bench"))) / "suites"
 
 
 def suite_names(directory: Path) -> list[str]:

@@ -6,8 +6,8 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 
-from curve_py.cli.bench.ending import run_program
-from curve_py.cli.bench.suites import Job
+from curve_py.bench.ending import run_program
+from curve_py.bench.suites import Job
 from curve_py.errors import CurveError, InternalError
 
 FILES = 3

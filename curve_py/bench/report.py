@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-from curve_py.cli.bench.suites import ENGINE, FLOOR, STOLEN, Limit
+from curve_py.bench.suites import ENGINE, FLOOR, STOLEN, Limit
 from curve_py.errors import InvalidError, NotFoundError
 
 VERSION = 1

@@ -14,13 +14,13 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from curve_py.cli.bench.failover import Plan, wait_caught_up
-from curve_py.cli.bench.host import device_of
-from curve_py.cli.bench.load import Ledger, Writer, series
-from curve_py.cli.bench.measure import Settings
-from curve_py.cli.bench.report import Sample
-from curve_py.cli.bench.temporary import temporary_cluster
-from curve_py.cli.output import Output
+from curve_py.bench.failover import Plan, wait_caught_up
+from curve_py.bench.host import device_of
+from curve_py.bench.load import Ledger, Writer, series
+from curve_py.bench.measure import Settings
+from curve_py.bench.observer import Observer
+from curve_py.bench.report import Sample
+from curve_py.bench.temporary import temporary_cluster
 from curve_py.client import AttachMode, Cluster
 from curve_py.errors import CurveTimeoutError, UnavailableError, UnsupportedError
 from curve_py.local.cluster import LocalCluster
@@ -35,14 +35,14 @@ _STORE_BYTES = 2 * 1024**3
 _GROUPS = Path("/sys/fs/cgroup")
 
 
-def run(output: Output, settings: Settings) -> list[Sample]:
+def run(observer: Observer, settings: Settings) -> list[Sample]:
     """Raises UnsupportedError where control groups cannot be made."""
-    return [_once(output, settings.seconds or _SLOW_SECONDS) for _ in range(settings.runs or 1)]
+    return [_once(observer, settings.seconds or _SLOW_SECONDS) for _ in range(settings.runs or 1)]
 
 
-def _once(output: Output, seconds: float) -> Sample:
+def _once(observer: Observer, seconds: float) -> Sample:
     with (
-        temporary_cluster(output, 3, _STORE_BYTES) as local,
+        temporary_cluster(observer, 3, _STORE_BYTES) as local,
         Cluster.connect(local.directory.path) as cluster,
     ):
         created = cluster.volumes().create("slow", 64 * CHUNK_BYTES)

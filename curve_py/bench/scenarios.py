@@ -10,14 +10,14 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from curve_py.cli.bench import failover, restart, slow_follower
-from curve_py.cli.bench.host import Watch
-from curve_py.cli.bench.measure import Settings
-from curve_py.cli.bench.report import Result, Sample, summarise
-from curve_py.cli.bench.suites import SCENARIO, STOLEN, Limit
-from curve_py.cli.bench.systems import CurveSystem
-from curve_py.cli.bench.temporary import temporary_cluster
-from curve_py.cli.output import Output
+from curve_py.bench import failover, restart, slow_follower
+from curve_py.bench.host import Watch
+from curve_py.bench.measure import Settings
+from curve_py.bench.observer import Observer
+from curve_py.bench.report import Result, Sample, summarise
+from curve_py.bench.suites import SCENARIO, STOLEN, Limit
+from curve_py.bench.systems import CurveSystem
+from curve_py.bench.temporary import temporary_cluster
 from curve_py.errors import NotFoundError, UnsupportedError
 from curve_py.local.cluster import LocalCluster, service_names
 
@@ -32,14 +32,14 @@ _RUNS = 5
 class Scenario:
     name: str
     title: str
-    run: Callable[[Output, Settings], list[Sample]]
+    run: Callable[[Observer, Settings], list[Sample]]
     limits: Sequence[Limit]
     measures: Sequence[str]  # what a limit may be for
 
 
-def _idle(output: Output, settings: Settings) -> list[Sample]:
+def _idle(observer: Observer, settings: Settings) -> list[Sample]:
     """Processor time of the process that uses most, with nobody connected."""
-    with temporary_cluster(output, 3, 2 * _GIB, copysets=_IDLE_COPYSETS) as local:
+    with temporary_cluster(observer, 3, 2 * _GIB, copysets=_IDLE_COPYSETS) as local:
         time.sleep(_SETTLE_SECONDS)
         return [_idle_sample(local) for _ in range(settings.runs or 1)]
 
@@ -60,12 +60,12 @@ def _idle_sample(local: LocalCluster) -> Sample:
     return Sample({"most_cpu_percent": max(shares.values())} | measures)
 
 
-def _failover(name: str) -> Callable[[Output, Settings], list[Sample]]:
+def _failover(name: str) -> Callable[[Observer, Settings], list[Sample]]:
     scenario = next(one for one in failover.SCENARIOS if one.name == name)
 
-    def run(output: Output, settings: Settings) -> list[Sample]:
-        with temporary_cluster(output, 3, 2 * _GIB) as local:
-            runs = failover.Bench(local, output).measure(scenario, settings.runs or _RUNS)
+    def run(observer: Observer, settings: Settings) -> list[Sample]:
+        with temporary_cluster(observer, 3, 2 * _GIB) as local:
+            runs = failover.Bench(local, observer).measure(scenario, settings.runs or _RUNS)
         return [
             Sample(
                 {
@@ -150,21 +150,21 @@ def _find(step: str) -> Scenario:
     raise NotFoundError(f"There is no scenario {name}.", f"There are: {names}.")
 
 
-def measure(step: str, output: Output, settings: Settings) -> Result:
+def measure(step: str, observer: Observer, settings: Settings) -> Result:
     """Raises CurveError."""
     scenario = _find(step)
-    output.note(f"{scenario.title}")
+    observer.note(f"{scenario.title}")
     try:
-        runs = scenario.run(output, settings)
+        runs = scenario.run(observer, settings)
     except UnsupportedError as error:
-        output.note(f"{scenario.title}: not measured. {error}")
+        observer.note(f"{scenario.title}: not measured. {error}")
         runs = []
     return _result(scenario, runs, settings)
 
 
-def left_out(step: str, output: Output, settings: Settings) -> Result:
+def left_out(step: str, observer: Observer, settings: Settings) -> Result:
     """One that cannot be measured on the system that is measured."""
-    output.note(f"{_find(step).title}: not measured. It wants a cluster of its own.")
+    observer.note(f"{_find(step).title}: not measured. It wants a cluster of its own.")
     return without_runs(step, settings)
 
 

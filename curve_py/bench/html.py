@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from html import escape
 from pathlib import Path
 
-from curve_py.cli.bench.report import (
+from curve_py.bench.report import (
     LIMIT_COLUMNS,
     RESULT_COLUMNS,
     Report,
@@ -17,8 +17,8 @@ from curve_py.cli.bench.report import (
     median,
     result_row,
 )
-from curve_py.cli.bench.suites import ENGINE, FLOOR
-from curve_py.cli.bench.svg import Chart, Line, bar_chart, line_chart
+from curve_py.bench.suites import ENGINE, FLOOR
+from curve_py.bench.svg import Chart, Line, bar_chart, line_chart
 from curve_py.errors import CurveError
 
 _PERCENTILES = ("p50", "p90", "p99", "p999", "max")

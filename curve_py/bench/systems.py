@@ -17,8 +17,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
-from curve_py.cli.bench.ending import run_program
-from curve_py.cli.bench.fio import Fio
+from curve_py.bench.ending import run_program
+from curve_py.bench.fio import Fio
 from curve_py.client import AttachMode, Cluster
 from curve_py.errors import (
     ConfigError,

@@ -8,7 +8,7 @@ import shutil
 import tempfile
 from collections.abc import Iterator
 
-from curve_py.cli.output import Output
+from curve_py.bench.observer import Observer
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import NoSpaceError
 from curve_py.local.cluster import COPYSETS, LocalCluster
@@ -32,7 +32,7 @@ def check_space(wanted_bytes: int, what: str) -> None:
 
 @contextlib.contextmanager
 def temporary_cluster(
-    output: Output,
+    observer: Observer,
     chunkservers: int,
     store_bytes: int,
     *,
@@ -64,7 +64,7 @@ def temporary_cluster(
                 with open(local.directory.config_file(chunkserver.name), "a") as config:
                     config.writelines(f"{key} = {value}\n" for key, value in keys.items())
             local.start_missing(description)
-            with output.progress() as progress:
+            with observer.progress() as progress:
                 local.wait_ready(description, progress)
         yield local
     finally:

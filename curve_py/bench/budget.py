@@ -16,7 +16,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from curve_py.cli.bench.ending import child_process
+from curve_py.bench.ending import child_process
 from curve_py.errors import ConfigError, CurveError
 
 SAMPLES_PER_SECOND = 997  # of each processor

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from curve_py.cli.bench import floor
-from curve_py.cli.bench.suites import Suite
+from curve_py.bench import floor
+from curve_py.bench.suites import Suite
 from curve_py.types import log_bytes
 
 CHUNKSERVERS = 3
