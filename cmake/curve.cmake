@@ -11,6 +11,12 @@ function(_curve_link target visibility)
   endforeach()
 endfunction()
 
+function(_curve_unity target)
+  set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
+  # gcc takes the included sources for headers, where a file-private type would be a mistake.
+  target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+endfunction()
+
 # curve_library(name [UNITY] SOURCES a.cc ... DEPS base ...): static library curve_<name>; without
 # SOURCES a header library. UNITY compiles the sources as one file, so that their headers are parsed
 # once. Names that are private to a file must then be unique within the library.
@@ -20,9 +26,7 @@ function(curve_library name)
     add_library(curve_${name} STATIC ${ARG_SOURCES})
     target_compile_options(curve_${name} PRIVATE ${CURVE_WARNINGS})
     if(ARG_UNITY)
-      set_target_properties(curve_${name} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
-      # gcc takes the included sources for headers, where a file-private type would be a mistake.
-      target_compile_options(curve_${name} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+      _curve_unity(curve_${name})
     endif()
     set(visibility PUBLIC)
   else()
@@ -33,14 +37,34 @@ function(curve_library name)
   _curve_link(curve_${name} ${visibility} ${ARG_DEPS})
 endfunction()
 
-# curve_executable(name SOURCES ... DEPS ...): a program; it picks the io implementation (io_uring
-# or io_sim) in DEPS.
+# curve_executable(name [UNITY] SOURCES ... DEPS ...): a program; it picks the io implementation
+# (io_uring or io_sim) in DEPS.
 function(curve_executable name)
-  cmake_parse_arguments(ARG "" "" "SOURCES;DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "UNITY" "" "SOURCES;DEPS" ${ARGN})
   add_executable(${name} ${ARG_SOURCES})
+  if(ARG_UNITY)
+    _curve_unity(${name})
+  endif()
   target_include_directories(${name} PRIVATE "${CMAKE_SOURCE_DIR}")
   target_compile_options(${name} PRIVATE ${CURVE_WARNINGS})
   _curve_link(${name} PRIVATE ${ARG_DEPS} Threads::Threads)
+endfunction()
+
+function(_curve_test_program name)
+  curve_executable(${name} ${ARGN} DEPS GTest::gtest_main)
+  # Tests wait for disks and clocks: what counts is how long they take to compile.
+  target_compile_options(${name} PRIVATE -O0 $<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess>)
+endfunction()
+
+# Precompiles GoogleTest and the standard headers that most tests include. The compiler accepts a
+# precompiled header only under the flags that created it, so it belongs to an empty test program.
+function(_curve_add_test_headers)
+  set(empty "${CMAKE_BINARY_DIR}/test_headers.cc")
+  file(CONFIGURE OUTPUT "${empty}" CONTENT "")
+  _curve_test_program(test_headers SOURCES "${empty}")
+  target_precompile_headers(test_headers PRIVATE <gtest/gtest.h> <algorithm> <chrono> <deque>
+    <filesystem> <fstream> <functional> <map> <optional> <random> <set> <span> <thread>
+    <unordered_map>)
 endfunction()
 
 # curve_test(name SOURCES ... DEPS ... [TIMEOUT seconds]): a GoogleTest program, each of its tests
@@ -56,9 +80,11 @@ function(curve_test name)
   if(CURVE_SANITIZE)
     math(EXPR ARG_TIMEOUT "5 * ${ARG_TIMEOUT}")
   endif()
-  curve_executable(${name} SOURCES ${ARG_SOURCES} DEPS ${ARG_DEPS} GTest::gtest_main)
-  # Tests wait for disks and clocks: what counts is how long they take to compile.
-  target_compile_options(${name} PRIVATE -O0)
+  if(NOT TARGET test_headers)
+    _curve_add_test_headers()
+  endif()
+  _curve_test_program(${name} SOURCES ${ARG_SOURCES} DEPS ${ARG_DEPS})
+  target_precompile_headers(${name} REUSE_FROM test_headers)
   gtest_discover_tests(${name} TEST_PREFIX "${name}." DISCOVERY_MODE PRE_TEST
                        WORKING_DIRECTORY "${CMAKE_SOURCE_DIR}" PROPERTIES TIMEOUT ${ARG_TIMEOUT})
 endfunction()

@@ -13,7 +13,8 @@ if(NOT CMAKE_CXX_COMPILER_LAUNCHER)
     # Not hashing the build directory lets the package build reuse the objects of the developer
     # build.
     # Every checkout on a machine has the use of what one has compiled.
-    set(launcher "${CMAKE_COMMAND}" -E env CCACHE_NOHASHDIR=1
+    # ccache stores what is compiled with a precompiled header only under this sloppiness.
+    set(launcher env CCACHE_NOHASHDIR=1 CCACHE_SLOPPINESS=pch_defines,time_macros
                  "CCACHE_BASEDIR=${CMAKE_SOURCE_DIR}" "${CCACHE_PROGRAM}")
     set(CMAKE_C_COMPILER_LAUNCHER "${launcher}")
     set(CMAKE_CXX_COMPILER_LAUNCHER "${launcher}")
