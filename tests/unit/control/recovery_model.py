@@ -43,12 +43,13 @@ VOTERS = 3
 
 @dataclass
 class Group:
-    """A copyset's committed configuration."""
+    """A copyset's committed configuration and its leader."""
 
     voters: set[bytes]
     learners: set[bytes] = field(default_factory=set)
     preferred: bytes = b""
     leader: bytes = b""
+    term: int = 1
     index: int = 1
     filled: set[bytes] = field(default_factory=set)
     damaged: set[bytes] = field(default_factory=set)  # voters that make no majority (R3)
@@ -56,6 +57,12 @@ class Group:
 
     def __post_init__(self) -> None:
         self.past[self.index] = {*self.voters}
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        """As in Raft, each new leader has a new term. The metaservers order leaders by it."""
+        if name == "leader" and value and value != self.leader:
+            self.term += 1
+        super().__setattr__(name, value)
 
     def changed(self) -> None:
         self.index += 1
@@ -239,10 +246,15 @@ class World:
             self.wrong("leadership is to go to who has no vote")
             return False, store
         self.heirs.setdefault(copyset, []).append(to)
-        if to not in self.dead | self.apart and copyset in self.replicas[to]:
+        self.hand_over(copyset, to)
+        return True, None
+
+    def hand_over(self, copyset: int, to: bytes) -> None:
+        """Like a real leader, it hands over only to a voter that answers."""
+        group = self.groups[copyset]
+        if to in group.voters - self.dead - self.apart and copyset in self.replicas[to]:
             group.leader = to
             self.on_change("leads", copyset, to)
-        return True, None
 
     async def set_limits(self, address: str, store: bytes, rate: int, at_once: int) -> None:
         await self._reach(store)
@@ -343,7 +355,7 @@ class World:
         report.usage.used_bytes = GIB * len(self.replicas[store])
         for copyset in sorted(self.replicas[store]):
             group = self.groups[copyset]
-            replica = report.replicas.add(copyset_id=copyset, term=1, used_bytes=GIB)
+            replica = report.replicas.add(copyset_id=copyset, term=group.term, used_bytes=GIB)
             replica.damaged = store in group.damaged
             replica.role = pb.REPLICA_ROLE_FOLLOWER
             replica.leader_store_id = b"" if store in self.apart else group.leader
@@ -481,10 +493,10 @@ class Setup:
                     self.world.wrong("a voter is not in the table of clients")
             for store in self.world.stores:
                 if store not in self.world.dead | self.world.mute:
-                    self._hear(store)
+                    self.hear(store)
             await asyncio.sleep(0.005)
 
-    def _hear(self, store: bytes) -> None:
+    def hear(self, store: bytes) -> None:
         """What differs from what the leader holds, or all if it does not hold that."""
         health, report = self.healths[self.number], self.world.report(store)
         version = self.world.peers.get(store, 0)
@@ -496,9 +508,9 @@ class Setup:
         if health.record(store, 1, version, report, 1, "host", order) == order.number:
             self._held[store] = order.number, replicas
             for copyset, heir in health.hand_overs(store, self.state.copysets):
-                self.world.groups[copyset].leader = heir
+                self.world.hand_over(copyset, heir)
         else:
-            self._hear(store)
+            self.hear(store)
 
     async def until(self, condition: Any) -> None:
         async with asyncio.timeout(60):

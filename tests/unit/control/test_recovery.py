@@ -371,6 +371,36 @@ async def test_who_dies_when_the_target_votes_goes_and_not_the_one_in_order(
     await setup.until(lambda: not setup.held(source) and not setup.held(dead) and setup.settled())
 
 
+async def test_a_leader_that_returns_between_two_of_its_heartbeats_is_known(make: Any) -> None:
+    """Heartbeats carry only differences, and here nothing differs but the term."""
+    setup = await make()
+    copyset, group = next(iter(setup.world.groups.items()))
+    first = group.leader
+    for leader in (first, min(group.voters - {first}), first):
+        group.leader = leader
+        setup.hear(leader)
+        assert setup.healths[0].leader_of(copyset) == (group.term, leader)
+
+
+async def test_a_removed_replica_that_is_still_in_the_table_does_not_take_over(make: Any) -> None:
+    """The answer to its removal was lost, and it is the only member that takes orders."""
+    setup = await make()
+    health = setup.healths[0]
+    copyset, group = next(iter(setup.world.groups.items()))
+    leader, removed = group.leader, min(group.voters - {group.leader})
+    group.voters.remove(removed)
+    for store in setup.world.stores:
+        setup.hear(store)
+    for store in group.voters:
+        health.note_order(store, answered=False)
+    while not health.live().is_deaf(leader):
+        setup.clock += 1.0
+        for store in setup.world.stores:
+            setup.hear(store)
+    assert (copyset, removed) in health.hand_overs(leader, setup.state.copysets)
+    assert group.leader == leader
+
+
 @pytest.mark.parametrize("source_dead", [False, True])
 async def test_a_target_that_leads_already_can_still_be_given_up(
     make: Any, source_dead: bool
