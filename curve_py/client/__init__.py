@@ -11,7 +11,8 @@ survives any crash of a minority, and of all at once. I/O waits through failures
 An exclusive attachment that was taken over raises FencedError, for good.
 """
 
-from curve_py.client.async_cluster import AsyncCluster, AsyncVolume, AsyncVolumes
+from curve_py.client.async_cluster import AsyncCluster, AsyncVolumes
+from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.cluster import Cluster, Volumes
 from curve_py.client.records import (
     AttachmentInfo,

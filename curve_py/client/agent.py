@@ -58,6 +58,21 @@ def _attach_request(
     )
 
 
+class _Attempts:
+    """Decides whether a failed call is repeated, which it is while the agent is being replaced."""
+
+    def __init__(self, socket: Path, seconds: float) -> None:
+        self._socket = socket
+        self._deadline = time.monotonic() + min(seconds, REPLACED_SECONDS)
+
+    def pause_after(self, error: grpc.RpcError) -> float:
+        """Returns the pause before the next attempt, in seconds, or raises CurveError."""
+        failure = from_rpc_error(error, f"The node agent at {self._socket}")
+        if not isinstance(failure, UnavailableError) or time.monotonic() > self._deadline:
+            raise failure from None
+        return _PAUSE_SECONDS
+
+
 class AgentClient:
     """Blocking. A context manager."""
 
@@ -67,15 +82,13 @@ class AgentClient:
         self._stub = NodeAgentStub(self._channel)
 
     def _call(self, method: str, request: Any, seconds: float) -> Any:
-        patience = time.monotonic() + min(seconds, REPLACED_SECONDS)
+        attempts = _Attempts(self.socket, seconds)
         while True:
             try:
                 return getattr(self._stub, method)(request, timeout=seconds)
             except grpc.RpcError as error:
-                failure = from_rpc_error(error, f"The node agent at {self.socket}")
-            if not isinstance(failure, UnavailableError) or time.monotonic() > patience:
-                raise failure
-            time.sleep(_PAUSE_SECONDS)
+                pause_seconds = attempts.pause_after(error)
+            time.sleep(pause_seconds)
 
     def attach(
         self,
@@ -157,15 +170,13 @@ class AsyncAgentClient:
         self._stub = NodeAgentStub(self._channel)
 
     async def _call(self, method: str, request: Any, seconds: float) -> Any:
-        patience = time.monotonic() + min(seconds, REPLACED_SECONDS)
+        attempts = _Attempts(self.socket, seconds)
         while True:
             try:
                 return await getattr(self._stub, method)(request, timeout=seconds)
             except grpc.RpcError as error:
-                failure = from_rpc_error(error, f"The node agent at {self.socket}")
-            if not isinstance(failure, UnavailableError) or time.monotonic() > patience:
-                raise failure
-            await asyncio.sleep(_PAUSE_SECONDS)
+                pause_seconds = attempts.pause_after(error)
+            await asyncio.sleep(pause_seconds)
 
     async def attach(
         self,

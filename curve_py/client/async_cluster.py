@@ -1,57 +1,53 @@
-"""The same for asyncio: requests are submitted, completions come back by one descriptor.
+"""The asyncio client of a cluster: `AsyncCluster` and `AsyncVolumes`.
 
-Owns: a native node of its own whose completions this loop takes. All of one AsyncCluster is of one
-loop. A cancelled await leaves its request running, without the caller's memory.
+The methods are thin fronts for the operations that the blocking client runs too (calls.py). A
+cluster belongs to one event loop. It owns a native node, which reports completed I/O to that loop
+through one descriptor. After a cancelled await, the request runs on without the caller's buffer.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import AsyncIterator, Callable, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from curve_py.client.attachment import (
-    ATTACH_SECONDS,
-    DETACH_SECONDS,
-    Attached,
-    attach_request,
-    attached,
-    detach_request,
-    give_up_request,
+from curve_py.client import attachment, inspections, operations, tracing
+from curve_py.client.async_volume import AsyncVolume
+from curve_py.client.calls import run_async
+from curve_py.client.discovery import resolve
+from curve_py.client.inspections import CopysetCheck, ScrubReport
+from curve_py.client.native import Buffer, VolumeNode, start_node
+from curve_py.client.records import (
+    AttachMode,
+    ChunkserverInfo,
+    ClusterStatus,
+    CopysetInfo,
+    LostMajority,
+    PoolInfo,
+    TaskList,
+    VolumeInfo,
+    VolumeUsage,
+    attach_mode,
 )
-from curve_py.client.cluster import create_request, resolve
-from curve_py.client.native import (
-    FLUSH,
-    READ,
-    WRITE,
-    WRITE_ZEROES,
-    Buffer,
-    VolumeNode,
-    start_node,
-)
-from curve_py.client.records import AttachMode, VolumeInfo, attach_mode, volume_info
-from curve_py.errors import ClosedError, CurveError, FencedError, InvalidError, NotFoundError
+from curve_py.client.tracing import VolumeTrace
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.sizes import parse_size
 from curve_py.types import CHUNK_BYTES
 
 _COMPLETIONS_PER_TURN = 256
-_RETRY_SECONDS = 0.2
-_RETRY_SECONDS_MAX = 2.0
 
 
 class AsyncCluster:
-    """Made by `connect` inside a running loop; an async context manager."""
+    """`Cluster` for asyncio. Call `connect` in a running loop. It is an async context manager."""
 
     def __init__(self, metaservers: Sequence[str], secret: bytes) -> None:
+        self.metaservers = tuple(metaservers)
         self._secret = secret
         self.client = AsyncMetaClient(metaservers, secret)
         self._node: VolumeNode | None = None
-        # By ticket, also after the await was cancelled; and the volume's handle.
+        # The future and the volume handle of each request in flight, even of a cancelled one.
         self._running: dict[int, tuple[asyncio.Future[None], int]] = {}
         self._settling: list[tuple[set[int], asyncio.Future[None]]] = []
         self._open: set[AsyncVolume] = set()
@@ -65,14 +61,82 @@ class AsyncCluster:
         metaservers: Sequence[str] | None = None,
         secret: bytes | Path | str | None = None,
     ) -> AsyncCluster:
-        """As Cluster.connect."""
+        """Returns a client of a cluster. See `Cluster.connect`."""
         return cls(*resolve(dir, metaservers, secret))
 
     def volumes(self) -> AsyncVolumes:
+        """Returns the calls that create, manage and open volumes."""
         return AsyncVolumes(self)
 
+    async def status(self) -> ClusterStatus:
+        """Returns the state of the servers, pools and copysets."""
+        return await run_async(self.client, operations.status())
+
+    async def pools(self) -> list[PoolInfo]:
+        """Returns all pools."""
+        return await run_async(self.client, operations.pools())
+
+    async def create_pool(
+        self,
+        name: str = "default",
+        *,
+        replica_count: int = 3,
+        copyset_count: int = 64,
+        failure_domain: str = "",
+    ) -> PoolInfo:
+        """Creates a pool on the chunkservers that are up. See `Cluster.create_pool`."""
+        operation = operations.create_pool(name, replica_count, copyset_count, failure_domain)
+        return await run_async(self.client, operation)
+
+    async def chunkservers(self) -> list[ChunkserverInfo]:
+        """Returns the chunkservers with their state and space."""
+        return await run_async(self.client, operations.chunkservers())
+
+    async def drain_chunkserver(self, store_id: str) -> ChunkserverInfo:
+        """Starts to move all replicas off the chunkserver. See `Cluster.drain_chunkserver`."""
+        return await run_async(self.client, operations.drain_chunkserver(store_id, undrain=False))
+
+    async def undrain_chunkserver(self, store_id: str) -> ChunkserverInfo:
+        """Takes a draining or drained chunkserver back into service."""
+        return await run_async(self.client, operations.drain_chunkserver(store_id, undrain=True))
+
+    async def remove_chunkserver(self, store_id: str, *, lost: bool = False) -> ChunkserverInfo:
+        """Removes the chunkserver from the cluster for good. See `Cluster.remove_chunkserver`."""
+        return await run_async(self.client, operations.remove_chunkserver(store_id, lost))
+
+    async def tasks(self) -> TaskList:
+        """Returns the running and recent replica moves, and the scheduler's decisions."""
+        return await run_async(self.client, operations.tasks())
+
+    async def scrub(
+        self,
+        store_ids: Sequence[str] = (),
+        *,
+        start: bool = False,
+        bytes_per_second: int = 0,
+    ) -> ScrubReport:
+        """Returns the progress of scrub on the given stores, or on all. See `Cluster.scrub`."""
+        return await run_async(self.client, inspections.scrub(store_ids, start, bytes_per_second))
+
+    async def copysets(self, copyset_id: int = 0) -> list[CopysetInfo]:
+        """Returns all copysets, or only the one with the given id."""
+        return await run_async(self.client, operations.copysets(copyset_id))
+
+    async def recover_copysets(
+        self, copyset_ids: Sequence[int] = (), *, accept_loss: bool = False
+    ) -> list[LostMajority]:
+        """Returns the copysets that have lost their majority for good and have no leader yet. See
+        `Cluster.recover_copysets`.
+        """
+        return await run_async(self.client, operations.recover_copysets(copyset_ids, accept_loss))
+
+    @property
+    def secret(self) -> bytes:
+        """The cluster's secret."""
+        return self._secret
+
     def node(self) -> VolumeNode:
-        """The native node, started when first asked for."""
+        """Returns the native node. The first call starts its thread."""
         if self._node is None:
             self._node = start_node(self._secret)
             asyncio.get_running_loop().add_reader(self._node.fileno(), self._take_completions)
@@ -100,7 +164,7 @@ class AsyncCluster:
         memory: Buffer | None = None,
         no_unmap: bool = False,
     ) -> None:
-        """One operation of an open volume, by its native handle. Raises CurveError."""
+        """Runs one I/O request on the volume with this native handle. Raises CurveError."""
         ticket = self.node().submit(volume, operation, offset, size, memory, no_unmap)
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._running[ticket] = future, volume
@@ -111,7 +175,7 @@ class AsyncCluster:
                 self._node.disown(ticket)
 
     async def settle(self, volume: int) -> None:
-        """Waits for all that was begun before, also where nobody awaits it any more."""
+        """Waits for the volume's requests in flight, including those of cancelled awaits."""
         left = {ticket for ticket, (_, of) in self._running.items() if of == volume}
         if left:
             settled: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -127,19 +191,21 @@ class AsyncCluster:
                     settled.set_result(None)
 
     def remember(self, volume: AsyncVolume) -> None:
+        """Registers an open volume, so that `close` closes it."""
         self._open.add(volume)
 
     def forget(self, volume: AsyncVolume) -> None:
+        """Unregisters a volume that was closed."""
         self._open.discard(volume)
 
     def give_up(self, request: pb.AttachVolumeRequest) -> None:
-        """In the background: whoever asked for the volume was cancelled."""
-        task = asyncio.create_task(_detach(self.client, give_up_request(request)))
+        """Undoes an attach in the background, because its caller was cancelled."""
+        task = asyncio.create_task(run_async(self.client, attachment.give_up(request)))
         self._giving_up.add(task)
         task.add_done_callback(self._giving_up.discard)
 
     async def close(self) -> None:
-        """Closes the volumes that are open. Idempotent."""
+        """Closes the open volumes and the connection. The call is idempotent."""
         for volume in list(self._open):
             await volume.close()
         await asyncio.gather(*self._giving_up)
@@ -180,30 +246,48 @@ class AsyncVolumes:
         stripe_count: int = 1,
         pool: str = "",
     ) -> VolumeInfo:
-        request = create_request(name, size, stripe_unit_bytes, stripe_count, pool)
-        return volume_info(await self._client.call("CreateVolume", request))
+        """Creates a thin volume. See `Volumes.create`."""
+        operation = operations.create_volume(name, size, stripe_unit_bytes, stripe_count, pool)
+        return await run_async(self._client, operation)
 
     async def get(self, name: str) -> VolumeInfo:
-        return volume_info(await self._client.call("GetVolume", pb.GetVolumeRequest(name=name)))
+        """Returns the volume's size, layout and attachments."""
+        return await run_async(self._client, operations.get_volume(name))
 
     async def list(self, node_id: str = "") -> AsyncIterator[VolumeInfo]:
-        """In order of creation; only those that a node has attached, if one is given."""
-        after = 0
-        while True:
-            request = pb.ListVolumesRequest(after_volume_id=after, node_id=node_id)
-            page = await self._client.call("ListVolumes", request)
-            for message in page.volumes:
-                yield volume_info(message)
-            after = page.next_after_volume_id
-            if not after:
-                return
+        """Yields the volumes in the order of their creation. See `Volumes.list`."""
+        pages = operations.VolumePages(node_id)
+        while pages.has_more:
+            for volume in await run_async(self._client, pages.next_page()):
+                yield volume
+
+    async def usage(self, name: str) -> VolumeUsage:
+        """Asks the chunkservers how much space the volume takes."""
+        return await run_async(self._client, operations.volume_usage(name))
+
+    async def check(
+        self, name: str, progress: Callable[[int, int], None] = lambda done, total: None
+    ) -> tuple[CopysetCheck, ...]:
+        """Reads and compares all replicas of the volume, which may be in use meanwhile. See
+        `Volumes.check`.
+        """
+        return await run_async(self._client, inspections.check(name, progress))
+
+    async def check_attachable(self, name: str) -> None:
+        """Raises UnavailableError at once if too many chunkservers are down for `open`."""
+        await run_async(self._client, inspections.check_attachable(name))
+
+    async def trace(self, name: str, seconds: float) -> VolumeTrace:
+        """Measures for `seconds` where the writes of all clients spend their time."""
+        return await run_async(self._client, tracing.trace(name, seconds))
 
     async def resize(self, name: str, size: int | str) -> VolumeInfo:
-        request = pb.ResizeVolumeRequest(name=name, size_bytes=parse_size(size))
-        return volume_info(await self._client.call("ResizeVolume", request))
+        """Grows the volume. See `Volumes.resize`."""
+        return await run_async(self._client, operations.resize_volume(name, size))
 
     async def delete(self, name: str, *, force: bool = False) -> None:
-        await self._client.call("DeleteVolume", pb.DeleteVolumeRequest(name=name, force=force))
+        """Deletes the volume. See `Volumes.delete`."""
+        await run_async(self._client, operations.delete_volume(name, force))
 
     async def open(
         self,
@@ -213,9 +297,9 @@ class AsyncVolumes:
         refuse_when_attached: bool = False,
         holder: str | None = None,
     ) -> AsyncVolume:
-        """As Volumes.open."""
+        """Attaches the volume and returns it, ready for I/O. See `Volumes.open`."""
         mode = attach_mode(mode)
-        request = attach_request(name, mode, holder, refuse_when_attached)
+        request = attachment.attach_request(name, mode, holder, refuse_when_attached)
         return await self.attach(request, mode)
 
     async def attach(
@@ -224,218 +308,23 @@ class AsyncVolumes:
         mode: AttachMode,
         on_change: Callable[[], None] = lambda: None,
     ) -> AsyncVolume:
-        """`open` for those who ask for more; `on_change` is called after a new map, and after the
-        attachment was lost. The volume is called as the request calls it.
+        """Opens a volume with a request that the caller has built, as the node agent does.
+
+        `on_change` is called after each new map, and after the loss of the attachment. A request
+        that continues an attachment leaves it in place on failure, so that the caller can retry.
         """
-        self._cluster.node()  # as Volumes.open
+        self._cluster.node()  # first, so that a host that cannot do I/O fences no other user
         try:
-            answer = await self._client.call("AttachVolume", request, ATTACH_SECONDS)
+            attached = await run_async(self._client, attachment.attach(request))
         except asyncio.CancelledError:
             if not request.continues_attachment_id:
                 self._cluster.give_up(request)
             raise
-        attachment = attached(answer)
         try:
-            volume = AsyncVolume(self._cluster, request.name, mode, attachment, on_change)
+            volume = AsyncVolume(self._cluster, request.name, mode, attached, on_change)
         except Exception:
-            if not request.continues_attachment_id:  # else it is to be continued by another try
-                await _detach(self._client, detach_request(attachment))
+            if not request.continues_attachment_id:
+                await run_async(self._client, attachment.detach(attached))
             raise
         self._cluster.remember(volume)
         return volume
-
-
-class AsyncVolume:
-    """Made by AsyncVolumes.open; an async context manager. As Volume, with awaits."""
-
-    def __init__(
-        self,
-        cluster: AsyncCluster,
-        name: str,
-        mode: AttachMode,
-        attachment: Attached,
-        on_change: Callable[[], None] = lambda: None,
-    ) -> None:
-        self.name, self.mode, self.attachment = name, mode, attachment
-        self._cluster = cluster
-        self._on_change = on_change
-        self._lost = ""
-        self._closed = False
-        self._closing: asyncio.Task[None] | None = None
-        self._users = 0
-        self._idle = asyncio.Event()
-        self._idle.set()
-        self._handle = cluster.node().open_volume(attachment.encoded_map)
-        self._watching = asyncio.create_task(self._watch())
-
-    async def read(self, offset: int, size: int) -> bytes:
-        buffer = bytearray(size)
-        await self.readinto(offset, buffer)
-        return bytes(buffer)
-
-    async def readinto(self, offset: int, buffer: Buffer) -> int:
-        size = memoryview(buffer).nbytes
-        await self._submit(READ, offset, size, buffer)
-        return size
-
-    async def write(self, offset: int, buffer: Buffer) -> int:
-        """The buffer must not be changed before this has returned, or ended as cancelled."""
-        size = memoryview(buffer).nbytes
-        await self._submit(WRITE, offset, size, buffer)
-        return size
-
-    async def flush(self) -> None:
-        """Nothing that was begun before is under way any more, also of awaits that were cancelled;
-        what was answered is durable already.
-        """
-        await self._cluster.settle(self._handle)
-        await self._submit(FLUSH, 0, 0)
-
-    async def discard(self, offset: int, size: int) -> None:
-        await self.write_zeroes(offset, size)
-
-    async def write_zeroes(self, offset: int, size: int, *, keep_space: bool = False) -> None:
-        await self._submit(WRITE_ZEROES, offset, size, no_unmap=keep_space)
-
-    async def _submit(
-        self,
-        operation: int,
-        offset: int,
-        size: int,
-        memory: Buffer | None = None,
-        no_unmap: bool = False,
-    ) -> None:
-        if offset < 0 or size < 0:
-            raise InvalidError(f"Offset {offset} and size {size} cannot be negative.")
-        if size == 0 and operation != FLUSH:
-            return
-        self._check()
-        self._users += 1
-        self._idle.clear()
-        try:
-            await self._cluster.submit(self._handle, operation, offset, size, memory, no_unmap)
-        finally:
-            self._users -= 1
-            if not self._users:
-                self._idle.set()
-
-    def _check(self) -> None:
-        if self._closed:
-            raise ClosedError(f"Volume '{self.name}' is closed.")
-        if self._lost:
-            raise FencedError(self._lost)
-
-    @property
-    def size(self) -> int:
-        """Bytes, now."""
-        self._check()
-        return self._cluster.node().size_bytes(self._handle)
-
-    @property
-    def epoch(self) -> int:
-        return self.attachment.epoch
-
-    @property
-    def fenced(self) -> bool:
-        return bool(self._lost) or (not self._closed and self._cluster.node().fenced(self._handle))
-
-    @property
-    def lost_reason(self) -> str:
-        """Why the attachment was lost; "" while it is not."""
-        return self._lost
-
-    @property
-    def handle(self) -> int:
-        """In the native node, for exports."""
-        return self._handle
-
-    def stats(self) -> dict[str, int]:
-        """Counters of the native client."""
-        return self._cluster.node().stats(self._handle)
-
-    async def resize(self, size_bytes: int) -> None:
-        """Grows the volume; afterwards the new size is in force here."""
-        await self._cluster.client.call(
-            "ResizeVolume",
-            pb.ResizeVolumeRequest(volume_id=self.attachment.volume_id, size_bytes=size_bytes),
-        )
-        await self.refresh()
-
-    async def refresh(self) -> None:
-        """What the metaservers say of the volume now, its size for one, is in force afterwards."""
-        message = await self._cluster.client.call(
-            "GetVolumeMap",
-            pb.GetVolumeMapRequest(
-                volume_id=self.attachment.volume_id,
-                attachment_id=self.attachment.attachment_id,
-                epoch=self.attachment.epoch,
-            ),
-        )
-        self._check()
-        self._cluster.node().update_map(self._handle, message.encoded)
-
-    async def _watch(self) -> None:
-        """Follows the map until closed; see MapWatcher."""
-        known, pause = self.attachment.map_version, _RETRY_SECONDS
-        while True:
-            request = pb.WatchVolumeMapRequest(
-                volume_id=self.attachment.volume_id,
-                attachment_id=self.attachment.attachment_id,
-                epoch=self.attachment.epoch,
-                known_map_version=known,
-            )
-            try:
-                async for event in self._cluster.client.stream("WatchVolumeMap", request):
-                    if event.HasField("lost"):
-                        return self._lose(event.lost.reason)
-                    if event.map.map_version > known and not self._closed:
-                        self._cluster.node().update_map(self._handle, event.map.encoded)
-                        known = event.map.map_version
-                        self._on_change()
-                    pause = _RETRY_SECONDS
-            except (FencedError, NotFoundError) as error:
-                return self._lose(error.message)
-            except CurveError:
-                pass  # no metaserver serves now: the map that is there stays in use
-            await asyncio.sleep(pause)
-            pause = min(pause * 2, _RETRY_SECONDS_MAX)
-
-    def _lose(self, reason: str) -> None:
-        self._lost = reason or "Another attachment has taken over."
-        self._cluster.node().lose(self._handle)  # whoever waits for a chunkserver that is away
-        self._on_change()
-
-    async def close(self) -> None:
-        """Waits for what is in flight and detaches. Idempotent: whoever calls it, the volume is
-        detached when it returns. Goes on when the caller is cancelled.
-        """
-        self._closed = True
-        if self._closing is None:
-            self._closing = asyncio.create_task(self._close())
-        await asyncio.shield(self._closing)
-
-    async def _close(self) -> None:
-        await self._idle.wait()
-        self._watching.cancel()
-        await asyncio.gather(self._watching, return_exceptions=True)
-        await asyncio.to_thread(self._cluster.node().close_volume, self._handle)
-        if not self._lost:
-            await _detach(self._cluster.client, detach_request(self.attachment))
-        self._cluster.forget(self)
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
-        await self.close()
-
-
-async def _detach(client: AsyncMetaClient, request: pb.DetachVolumeRequest) -> None:
-    """As attachment.detach."""
-    with contextlib.suppress(CurveError):
-        await client.call("DetachVolume", request, DETACH_SECONDS)

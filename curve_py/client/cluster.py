@@ -1,29 +1,26 @@
-"""A cluster, and its volumes, for programs that block.
+"""The blocking client of a cluster: `Cluster` and `Volumes`.
 
-Owns: the connection to the metaservers and the native node with the open volumes (one thread,
-started with the first). Any thread.
+The methods are thin fronts for the operations that the asyncio client runs too (calls.py). A
+cluster owns the connection to the metaservers, and the native node whose one thread serves all of
+its open volumes. Any thread may use it.
 """
 
 from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from curve_py.client import inspections, tracing
-from curve_py.client.attachment import (
-    MapWatcher,
-    attach,
-    attach_request,
-    detach,
-)
-from curve_py.client.directory import ClusterDirectory
+from curve_py.client import attachment, inspections, operations, tracing
+from curve_py.client.calls import run
+from curve_py.client.discovery import resolve
 from curve_py.client.inspections import CopysetCheck, ScrubReport
+from curve_py.client.map_watch import MapWatcher
 from curve_py.client.native import VolumeNode, start_node
-from curve_py.client.origin import check_not_displaced
 from curve_py.client.records import (
     AttachMode,
     ChunkserverInfo,
@@ -35,55 +32,18 @@ from curve_py.client.records import (
     VolumeInfo,
     VolumeUsage,
     attach_mode,
-    chunkserver_info,
-    cluster_status,
-    copyset_info,
-    lost_majority,
-    pool_info,
-    store_id_bytes,
-    task_list,
-    volume_info,
-    volume_usage,
 )
 from curve_py.client.tracing import VolumeTrace
 from curve_py.client.volume import Volume
-from curve_py.errors import InvalidError
-from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient, check_not_forked
-from curve_py.service.secret import load_secret
-from curve_py.sizes import parse_size
 from curve_py.types import CHUNK_BYTES
-from curve_py.volume_map import split_address
-
-
-def resolve(
-    dir: Path | str | None,  # noqa: A002
-    metaservers: Sequence[str] | None,
-    secret: bytes | Path | str | None,
-) -> tuple[list[str], bytes]:
-    """Addresses and secret of a cluster. Raises CurveError."""
-    if metaservers is not None:
-        if secret is None:
-            raise InvalidError(
-                "The secret is needed together with the metaservers.",
-                "Pass the bytes or the path of the secret file.",
-            )
-        key = secret if isinstance(secret, bytes) else load_secret(Path(secret))
-        if isinstance(metaservers, str):
-            metaservers = metaservers.replace(" ", "").split(",")
-        for address in metaservers:
-            split_address(address)
-        return list(metaservers), key
-    directory = ClusterDirectory(dir)
-    check_not_displaced(directory)
-    addresses = [metaserver.grpc_address for metaserver in directory.load().metaservers]
-    if secret is None:
-        return addresses, load_secret(directory.secret_file)
-    return addresses, secret if isinstance(secret, bytes) else load_secret(Path(secret))
 
 
 class Cluster:
-    """Made by `connect`; a context manager. Closing it closes its open volumes."""
+    """A connection to a cluster. `connect` creates it, and it is a context manager.
+
+    Every method that asks the metaservers blocks and raises CurveError.
+    """
 
     def __init__(self, metaservers: Sequence[str], secret: bytes) -> None:
         self.metaservers = tuple(metaservers)
@@ -102,25 +62,25 @@ class Cluster:
         metaservers: Sequence[str] | None = None,
         secret: bytes | Path | str | None = None,
     ) -> Cluster:
-        """The cluster of a directory that `curve up` made (the default one if none is given), or
-        the one with these metaservers (HOST:PORT, also one text with commas between) and this
-        secret (32 bytes, or its file).
+        """Returns a client of the cluster in `dir`, which `curve up` created; without arguments,
+        that of the default directory. For any other cluster, pass `metaservers` (HOST:PORT, as a
+        list or separated by commas) and `secret` (32 bytes, or the path of the secret file).
 
-        Does not talk to anybody yet. Raises CurveError.
+        It contacts no server yet. Raises CurveError.
         """
         return cls(*resolve(dir, metaservers, secret))
 
     def volumes(self) -> Volumes:
+        """Returns the calls that create, manage and open volumes."""
         return Volumes(self)
 
     def status(self) -> ClusterStatus:
-        """Blocks. Raises CurveError."""
-        return cluster_status(self._client.call("GetClusterStatus", pb.GetClusterStatusRequest()))
+        """Returns the state of the servers, pools and copysets."""
+        return run(self._client, operations.status())
 
     def pools(self) -> list[PoolInfo]:
-        """Blocks. Raises CurveError."""
-        answer = self._client.call("ListPools", pb.ListPoolsRequest())
-        return [pool_info(message) for message in answer.pools]
+        """Returns all pools."""
+        return run(self._client, operations.pools())
 
     def create_pool(
         self,
@@ -130,48 +90,34 @@ class Cluster:
         copyset_count: int = 64,
         failure_domain: str = "",
     ) -> PoolInfo:
-        """On the chunkservers that are up. `failure_domain`, which no two replicas of a copyset
-        share: zone, server, chunkserver; "" is the widest that is possible. Blocks. Raises
-        CurveError.
+        """Creates a pool on the chunkservers that are up. No two replicas of a copyset share a
+        `failure_domain`, which is "zone", "server" or "chunkserver". The default is the widest one
+        that the cluster allows.
         """
-        _check_given(
-            {
-                "The number of replicas": replica_count,
-                "The number of copysets": copyset_count,
-            }
-        )
-        request = pb.CreatePoolRequest(
-            name=name,
-            copyset_count=copyset_count,
-            replica_count=replica_count,
-            failure_domain=failure_domain,
-        )
-        return pool_info(self._client.call("CreatePool", request))
+        operation = operations.create_pool(name, replica_count, copyset_count, failure_domain)
+        return run(self._client, operation)
 
     def chunkservers(self) -> list[ChunkserverInfo]:
-        answer = self._client.call("ListChunkservers", pb.ListChunkserversRequest())
-        return [chunkserver_info(message) for message in answer.chunkservers]
+        """Returns the chunkservers with their state and space."""
+        return run(self._client, operations.chunkservers())
 
     def drain_chunkserver(self, store_id: str) -> ChunkserverInfo:
-        """Begins to empty it; `tasks` says how far that is. Blocks. Raises CurveError."""
-        request = pb.DrainChunkserverRequest(store_id=store_id_bytes(store_id))
-        return chunkserver_info(self._client.call("DrainChunkserver", request))
+        """Starts to move all replicas off the chunkserver. `tasks` shows the progress."""
+        return run(self._client, operations.drain_chunkserver(store_id, undrain=False))
 
     def undrain_chunkserver(self, store_id: str) -> ChunkserverInfo:
-        """Takes it back into service. Blocks. Raises CurveError."""
-        request = pb.DrainChunkserverRequest(store_id=store_id_bytes(store_id), undrain=True)
-        return chunkserver_info(self._client.call("DrainChunkserver", request))
+        """Takes a draining or drained chunkserver back into service."""
+        return run(self._client, operations.drain_chunkserver(store_id, undrain=True))
 
     def remove_chunkserver(self, store_id: str, *, lost: bool = False) -> ChunkserverInfo:
-        """Takes an empty one out of the cluster for good, or one whose data is `lost`. Blocks.
-        Raises CurveError.
+        """Removes the chunkserver from the cluster for good. It must be empty, unless `lost`
+        declares that its data is gone.
         """
-        request = pb.RemoveChunkserverRequest(store_id=store_id_bytes(store_id), lost=lost)
-        return chunkserver_info(self._client.call("RemoveChunkserver", request))
+        return run(self._client, operations.remove_chunkserver(store_id, lost))
 
     def tasks(self) -> TaskList:
-        """Replicas on their way, and what the scheduler decided. Blocks. Raises CurveError."""
-        return task_list(self._client.call("ListTasks", pb.ListTasksRequest()))
+        """Returns the running and recent replica moves, and the scheduler's decisions."""
+        return run(self._client, operations.tasks())
 
     def scrub(
         self,
@@ -180,38 +126,36 @@ class Cluster:
         start: bool = False,
         bytes_per_second: int = 0,
     ) -> ScrubReport:
-        """How scrub goes on these stores, or on all; with `start` a pass begins there, at that rate
-        (0: as before). Blocks. Raises CurveError.
+        """Returns the progress of scrub on the given stores, or on all. With `start`, a scrub
+        begins there at `bytes_per_second`; 0 keeps the previous rate.
         """
-        return inspections.scrub(self._client, store_ids, start, bytes_per_second)
+        return run(self._client, inspections.scrub(store_ids, start, bytes_per_second))
 
     def copysets(self, copyset_id: int = 0) -> list[CopysetInfo]:
-        """All copysets, or one. Blocks. Raises CurveError."""
-        request = pb.ListCopysetsRequest(copyset_id=copyset_id)
-        answer = self._client.call("ListCopysets", request)
-        return [copyset_info(message) for message in answer.copysets]
+        """Returns all copysets, or only the one with the given id."""
+        return run(self._client, operations.copysets(copyset_id))
 
     def recover_copysets(
         self, copyset_ids: Sequence[int] = (), *, accept_loss: bool = False
     ) -> list[LostMajority]:
-        """Those, of these or of all, whose majority is gone for good, and that nobody leads yet.
-        With `accept_loss` they begin to go on with what is left. Blocks. Raises CurveError.
+        """Returns the copysets that have lost their majority for good and have no leader yet.
+        `copyset_ids` limits the search. With `accept_loss`, they continue with their remaining
+        replicas, which may lose acknowledged writes.
         """
-        request = pb.RecoverCopysetsRequest(copyset_ids=copyset_ids, accept_loss=accept_loss)
-        answer = self._client.call("RecoverCopysets", request)
-        return [lost_majority(message) for message in answer.copysets]
+        return run(self._client, operations.recover_copysets(copyset_ids, accept_loss))
 
     @property
     def client(self) -> MetaClient:
-        """Calls of curve.v1.MetaService, for what has no method here."""
+        """The client of curve.v1.MetaService, for RPCs that have no method here."""
         return self._client
 
     @property
     def secret(self) -> bytes:
+        """The cluster's secret."""
         return self._secret
 
     def node(self) -> VolumeNode:
-        """The native node, started when first asked for."""
+        """Returns the native node. The first call starts its thread."""
         check_not_forked(self._pid)
         with self._lock:
             if self._node is None:
@@ -219,16 +163,16 @@ class Cluster:
             return self._node
 
     def remember(self, volume: Volume) -> None:
-        """`close` closes it too."""
+        """Registers an open volume, so that `close` closes it."""
         with self._lock:
             self._open = [v for v in self._open if not v.closed] + [volume]
 
     def close(self) -> None:
-        """Closes the volumes that are open. Idempotent; after an interruption, another call ends
-        it.
+        """Closes the open volumes and the connection. The call is idempotent. If it is interrupted,
+        another call finishes the work.
         """
         if self._pid != os.getpid():
-            return  # it is the parent's
+            return  # a forked child must not close its parent's cluster
         with self._lock:
             volumes = self._open
         for volume in volumes:
@@ -251,27 +195,6 @@ class Cluster:
         self.close()
 
 
-def _check_given(numbers: Mapping[str, int]) -> None:
-    """Raises InvalidError for what is not above 0: on the wire 0 means that nothing was said."""
-    for what, number in numbers.items():
-        if number < 1:
-            raise InvalidError(f"{what} is 1 or more, not {number}.")
-
-
-def create_request(
-    name: str, size: int | str, stripe_unit_bytes: int, stripe_count: int, pool: str
-) -> pb.CreateVolumeRequest:
-    """Raises InvalidError."""
-    _check_given({"The stripe count": stripe_count, "The stripe unit": stripe_unit_bytes})
-    return pb.CreateVolumeRequest(
-        name=name,
-        pool_name=pool,
-        size_bytes=parse_size(size),
-        stripe_unit_bytes=stripe_unit_bytes,
-        stripe_count=stripe_count,
-    )
-
-
 class Volumes:
     """The volumes of a cluster. Every method blocks and raises CurveError."""
 
@@ -288,55 +211,53 @@ class Volumes:
         stripe_count: int = 1,
         pool: str = "",
     ) -> VolumeInfo:
-        """A thin volume; `size` in bytes, or like "10GiB"; `pool` by default `default`."""
-        request = create_request(name, size, stripe_unit_bytes, stripe_count, pool)
-        return volume_info(self._client.call("CreateVolume", request))
+        """Creates a thin volume. `size` is a number of bytes or a text such as "10GiB". An empty
+        `pool` means the pool `default`.
+        """
+        operation = operations.create_volume(name, size, stripe_unit_bytes, stripe_count, pool)
+        return run(self._client, operation)
 
     def get(self, name: str) -> VolumeInfo:
-        return volume_info(self._client.call("GetVolume", pb.GetVolumeRequest(name=name)))
+        """Returns the volume's size, layout and attachments."""
+        return run(self._client, operations.get_volume(name))
 
-    def list(self) -> Iterator[VolumeInfo]:
-        """In order of creation."""
-        after = 0
-        while True:
-            page = self._client.call("ListVolumes", pb.ListVolumesRequest(after_volume_id=after))
-            yield from (volume_info(message) for message in page.volumes)
-            after = page.next_after_volume_id
-            if not after:
-                return
+    def list(self, node_id: str = "") -> Iterator[VolumeInfo]:
+        """Yields the volumes in the order of their creation. With `node_id`, it yields only the
+        volumes that this node has attached.
+        """
+        pages = operations.VolumePages(node_id)
+        while pages.has_more:
+            yield from run(self._client, pages.next_page())
 
     def usage(self, name: str) -> VolumeUsage:
-        """Space that it takes; asks its chunkservers."""
-        return volume_usage(
-            self._client.call("GetVolumeUsage", pb.GetVolumeUsageRequest(name=name))
-        )
+        """Asks the chunkservers how much space the volume takes."""
+        return run(self._client, operations.volume_usage(name))
 
     def check(
         self, name: str, progress: Callable[[int, int], None] = lambda done, total: None
     ) -> tuple[CopysetCheck, ...]:
-        """Reads every replica of every chunk and compares them, also while the volume is in use.
-        Blocks for as long as that takes; `progress` hears how many copysets are done, of how many.
+        """Reads and compares all replicas of the volume, which may be in use meanwhile. The call
+        has no time limit. It calls `progress` with the number of finished copysets and their total.
         """
-        return tuple(inspections.check(self._client, name, progress))
+        return run(self._client, inspections.check(name, progress))
 
     def check_attachable(self, name: str) -> None:
-        """Raises UnavailableError, at once, where `open` would wait in vain: too many chunkservers
-        are down.
-        """
-        inspections.check_attachable(self._client, name)
+        """Raises UnavailableError at once if too many chunkservers are down for `open`."""
+        run(self._client, inspections.check_attachable(name))
 
     def trace(self, name: str, seconds: float) -> VolumeTrace:
-        """Where the writes of the next `seconds` spend their time, whoever writes them."""
-        return tracing.trace(self._client, name, seconds)
+        """Measures for `seconds` where the writes of all clients spend their time."""
+        return run(self._client, tracing.trace(name, seconds))
 
     def resize(self, name: str, size: int | str) -> VolumeInfo:
-        """Larger only; open volumes see it at once."""
-        request = pb.ResizeVolumeRequest(name=name, size_bytes=parse_size(size))
-        return volume_info(self._client.call("ResizeVolume", request))
+        """Grows the volume. It cannot shrink. Open volumes follow the new size by themselves."""
+        return run(self._client, operations.resize_volume(name, size))
 
     def delete(self, name: str, *, force: bool = False) -> None:
-        """With `force` also while it is attached: the attachments are fenced for ever."""
-        self._client.call("DeleteVolume", pb.DeleteVolumeRequest(name=name, force=force))
+        """Deletes the volume. An attached volume is deleted only with `force`, which fences its
+        attachments.
+        """
+        run(self._client, operations.delete_volume(name, force))
 
     def open(
         self,
@@ -346,46 +267,30 @@ class Volumes:
         refuse_when_attached: bool = False,
         holder: str | None = None,
     ) -> Volume:
-        """Attaches the volume (R12).
-
-        Attachments that do not go together with this one are fenced, or, with
-        `refuse_when_attached`, are the reason for a ConflictError.
+        """Attaches the volume and returns it, ready for I/O. Conflicting attachments are fenced;
+        with `refuse_when_attached`, they cause a ConflictError instead. `holder` is the name under
+        which commands show this attachment.
         """
         cluster, client = self._cluster, self._client
         mode = attach_mode(mode)
-        node = cluster.node()  # nobody is fenced for a volume that cannot be used here
-        request = attach_request(name, mode, holder, refuse_when_attached)
-        attachment = attach(client, request)
-        opened: list[Volume] = []
+        node = cluster.node()  # first, so that a host that cannot do I/O fences no other user
+        request = attachment.attach_request(name, mode, holder, refuse_when_attached)
+        attached = attachment.attach_blocking(client, request)
+
+        def detach() -> None:
+            run(client, attachment.detach(attached))
 
         def resize(size_bytes: int) -> None:
-            request = pb.ResizeVolumeRequest(volume_id=attachment.volume_id, size_bytes=size_bytes)
-            client.call("ResizeVolume", request)
-            message = client.call(
-                "GetVolumeMap",
-                pb.GetVolumeMapRequest(
-                    volume_id=attachment.volume_id,
-                    attachment_id=attachment.attachment_id,
-                    epoch=attachment.epoch,
-                ),
-            )
-            opened[0].take_map(message.encoded)
+            volume.take_map(run(client, attachment.resize(attached, size_bytes)))
 
+        def refresh() -> None:
+            volume.take_map(run(client, attachment.fetch_map(attached)))
+
+        watch = partial(MapWatcher, cluster.metaservers, cluster.secret, attached)
         try:
-            volume = Volume(
-                node,
-                name,
-                mode,
-                attachment,
-                lambda on_map, on_lost: MapWatcher(
-                    cluster.metaservers, cluster.secret, attachment, on_map, on_lost
-                ),
-                lambda: detach(client, attachment),
-                resize,
-            )
+            volume = Volume(node, name, mode, attached, watch, detach, resize, refresh)
         except BaseException:
-            detach(client, attachment)
+            detach()
             raise
-        opened.append(volume)
         cluster.remember(volume)
         return volume

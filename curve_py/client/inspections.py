@@ -1,6 +1,7 @@
-"""What chunkservers are asked by way of the metaservers: scrub, and the check of a volume.
+"""Inspections of stored data: scrub, and the comparison of a volume's replicas.
 
-Records, and the calls behind `Cluster.scrub` and `Volumes.check`. Blocks; any thread.
+This module has their records and operations (calls.py). The metaservers pass the requests on to the
+chunkservers, so the client needs no connection to those.
 """
 
 from __future__ import annotations
@@ -8,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
+from curve_py.client.calls import Operation, Rpc
 from curve_py.client.records import store_id_bytes
 from curve_py.errors import UnavailableError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
-from curve_py.service.meta_client import MetaClient
 from curve_py.types import uuid_text
 
 _LOOK_SECONDS = 2.0
@@ -78,15 +79,13 @@ class CopysetCheck:
     error: str  # not empty: why it was not compared to its end
 
 
-def scrub(
-    client: MetaClient, store_ids: Sequence[str], start: bool, bytes_per_second: int
-) -> ScrubReport:
+def scrub(store_ids: Sequence[str], start: bool, bytes_per_second: int) -> Operation[ScrubReport]:
     request = pb.ScrubStoresRequest(
         store_ids=[store_id_bytes(store_id) for store_id in store_ids],
         start=start,
         bytes_per_second=bytes_per_second,
     )
-    answer = client.call("ScrubStores", request)
+    answer = yield Rpc("ScrubStores", request)
     return ScrubReport(
         tuple(_scrub_info(status) for status in answer.stores),
         unreachable_stores(answer.unreachable),
@@ -107,26 +106,25 @@ def _missing(copyset: pb.Copyset) -> list[str]:
     return down if down and not is_led and 2 * len(down) >= len(copyset.replicas) else []
 
 
-def _copysets_of(client: MetaClient, name: str) -> Sequence[pb.Copyset]:
-    """Those of the volume's pool."""
-    volume = client.call("GetVolume", pb.GetVolumeRequest(name=name))
-    answer = client.call("ListCopysets", pb.ListCopysetsRequest(pool_id=volume.pool_id))
+def _copysets_of(name: str) -> Operation[Sequence[pb.Copyset]]:
+    """Returns the copysets of the volume's pool."""
+    volume = yield Rpc("GetVolume", pb.GetVolumeRequest(name=name))
+    answer = yield Rpc("ListCopysets", pb.ListCopysetsRequest(pool_id=volume.pool_id))
     return sorted(answer.copysets, key=lambda copyset: copyset.id)
 
 
-def check_attachable(client: MetaClient, name: str) -> None:
-    """Raises UnavailableError when too many chunkservers are down: an attach waits for a majority
-    of every copyset of the pool (R12), for a minute. Where no metaserver answers soon nothing is
-    known, and the attach itself waits for one.
+def check_attachable(name: str) -> Operation[None]:
+    """Raises UnavailableError if a copyset of the pool has no majority, for which an attach would
+    wait a minute (R12). If no metaserver answers soon, the check passes, and the attach waits.
     """
     request = pb.ListChunkserversRequest()
     try:
-        chunkservers = client.call("ListChunkservers", request, _LOOK_SECONDS).chunkservers
+        answer = yield Rpc("ListChunkservers", request, _LOOK_SECONDS)
     except UnavailableError:
         return
-    if not any(chunkserver.state in _STATES_DOWN for chunkserver in chunkservers):
+    if not any(chunkserver.state in _STATES_DOWN for chunkserver in answer.chunkservers):
         return
-    copysets = _copysets_of(client, name)
+    copysets = yield from _copysets_of(name)
     missing = [down for copyset in copysets if (down := _missing(copyset))]
     if missing:
         addresses = ", ".join(sorted(set().union(*missing)))
@@ -137,25 +135,23 @@ def check_attachable(client: MetaClient, name: str) -> None:
         )
 
 
-def check(
-    client: MetaClient, name: str, progress: Callable[[int, int], None]
-) -> list[CopysetCheck]:
-    """One copyset after the other."""
-    copysets = _copysets_of(client, name)
+def check(name: str, progress: Callable[[int, int], None]) -> Operation[tuple[CopysetCheck, ...]]:
+    """Compares the replicas of one copyset after the other."""
+    copysets = yield from _copysets_of(name)
     checks = []
     for copyset in copysets:
-        checks.append(_check_copyset(client, name, copyset.id))
+        checks.append((yield from _check_copyset(name, copyset.id)))
         progress(len(checks), len(copysets))
-    return checks
+    return tuple(checks)
 
 
-def _check_copyset(client: MetaClient, name: str, copyset_id: int) -> CopysetCheck:
-    listed = client.call("ListCopysets", pb.ListCopysetsRequest(copyset_id=copyset_id))
+def _check_copyset(name: str, copyset_id: int) -> Operation[CopysetCheck]:
+    listed = yield Rpc("ListCopysets", pb.ListCopysetsRequest(copyset_id=copyset_id))
     if missing := [address for copyset in listed.copysets for address in _missing(copyset)]:
         error = f"It has no majority while these chunkservers are down: {', '.join(missing)}."
         return CopysetCheck(copyset_id, 0, 0, (), error)
     request = pb.CheckCopysetRequest(name=name, copyset_id=copyset_id)
-    answer = client.call("CheckCopyset", request)
+    answer = yield Rpc("CheckCopyset", request)
     return CopysetCheck(
         copyset_id,
         answer.chunks,

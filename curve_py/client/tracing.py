@@ -1,8 +1,8 @@
 """Where a volume's writes spend their time, stage by stage, as its chunkservers and clients saw it.
 
-Records, and the call behind `Volumes.trace`. Blocks; any thread. The stages are those of
-native/copyset/store_server.h (TraceStage): client, network, queue, commit and answer one after the
-other make the total; log and follower go on side by side within commit.
+This module has the records and the operation (calls.py) behind `Volumes.trace`. The stages are
+those of the native enum TraceStage. Client, network, queue, commit and answer follow each other and
+add up to the total. Log and follower run side by side within commit.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from curve_py.client.calls import Operation, Rpc
 from curve_py.client.inspections import UnreachableStore, unreachable_stores
 from curve_py.errors import InvalidError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
-from curve_py.service.meta_client import MetaClient
 from curve_py.types import TRACE_MS_MAX, uuid_text
 
 STAGES = ("client", "network", "queue", "log", "follower", "commit", "answer", "total")
@@ -71,13 +71,13 @@ class VolumeTrace:
     unreachable: tuple[UnreachableStore, ...]
 
 
-def trace(client: MetaClient, name: str, seconds: float) -> VolumeTrace:
-    """Takes that long. Raises CurveError."""
+def trace(name: str, seconds: float) -> Operation[VolumeTrace]:
+    """The metaserver answers after `seconds`."""
     milliseconds = round(seconds * 1000)
     if not 0 < milliseconds <= TRACE_MS_MAX:
         raise InvalidError(f"A trace takes more than 0 and at most {TRACE_MS_MAX // 1000} seconds.")
     request = pb.TraceVolumeRequest(name=name, duration_ms=milliseconds)
-    answer = client.call("TraceVolume", request)
+    answer = yield Rpc("TraceVolume", request)
     stages = {name: StageTimes() for name in STAGES}
     for store in answer.stores:
         for stage in store.stages:

@@ -1,11 +1,11 @@
-"""An open volume: blocking reads and writes.
+"""An open volume for blocking programs.
 
-Owns: one attachment, its watcher and its handle in the native node. All I/O is done by the native
-client with the GIL released. Offsets and sizes are multiples of 512 bytes; anything larger than a
-chunk is split by the native client. Any thread may use a volume, several at once; close waits for
-what other threads have in flight. On the main thread signal handlers run while a call waits: one
-may close the volume, and one that raises (Ctrl-C) ends the call, but not its request, which goes on
-without the caller's buffer.
+It owns one attachment, the thread that follows its map, and its handle in the native node, which
+does all I/O with the GIL released. volume_base.py has the parts that it shares with `AsyncVolume`.
+
+Several threads may use a volume at once. On the main thread, signal handlers run while a call
+waits. A handler may close the volume. A handler that raises (Ctrl-C) ends the call, but the request
+runs on without the caller's buffer.
 """
 
 from __future__ import annotations
@@ -17,15 +17,20 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Self
 
-from curve_py.client.attachment import Attached, MapWatcher
+from curve_py.client.attachment import Attached
+from curve_py.client.map_watch import MapWatcher, OnLost, OnMap
 from curve_py.client.native import FLUSH, READ, WRITE, WRITE_ZEROES, Buffer, VolumeNode
 from curve_py.client.records import AttachMode
-from curve_py.errors import ClosedError, FencedError, InvalidError
+from curve_py.client.volume_base import VolumeBase
+from curve_py.errors import ClosedError
 from curve_py.service.meta_client import check_not_forked
 
 
-class Volume:
-    """Made by Volumes.open; a context manager."""
+class Volume(VolumeBase):
+    """An open volume. `Volumes.open` creates it, and it is a context manager.
+
+    Offsets and sizes are multiples of 512 bytes. The I/O methods block and raise CurveError.
+    """
 
     def __init__(
         self,
@@ -33,65 +38,61 @@ class Volume:
         name: str,
         mode: AttachMode,
         attachment: Attached,
-        watch: Callable[[Callable[[bytes], None], Callable[[str], None]], MapWatcher],
+        watch: Callable[[OnMap, OnLost], MapWatcher],
         detach: Callable[[], None],
         resize: Callable[[int], None],
+        refresh: Callable[[], None] = lambda: None,
     ) -> None:
-        self.name, self.mode = name, mode
-        self._node, self._attachment = node, attachment
-        self._detach, self._resize = detach, resize
-        self._lost = ""
+        super().__init__(node, name, mode, attachment)
+        self._detach, self._resize, self._refresh = detach, resize, refresh
         self._pid = os.getpid()
-        self._closed = False  # takes nothing any more
-        self._detached = False
-        # A signal handler may do what the same thread is doing.
+        # The locks are reentrant, because a signal handler may interrupt the thread that has them.
         self._lock = threading.RLock()
         self._closing = threading.RLock()
         self._users: dict[int, int] = {}  # calls in the native node, by thread
         self._idle = threading.Condition(self._lock)
-        self._handle = node.open_volume(attachment.encoded_map)
         try:
-            self._watcher = watch(self._take_map, self._take_loss)
-        except BaseException:  # no thread for it, for one
+            self._watcher = watch(self.take_map, self._take_loss)
+        except BaseException:  # for example, no thread can be started
             node.close_volume(self._handle)
             raise
 
     # --- I/O ------------------------------------------------------------------------------------
 
     def read(self, offset: int, size: int) -> bytes:
-        """`size` bytes from `offset`. Blocks. Raises CurveError."""
+        """Returns `size` bytes from `offset`."""
         buffer = bytearray(size)
         self.readinto(offset, buffer)
         return bytes(buffer)
 
     def readinto(self, offset: int, buffer: Buffer) -> int:
-        """Fills the writable buffer from `offset`, without a copy; returns its size. Blocks."""
+        """Fills a writable buffer from `offset`, without a copy, and returns its size."""
         size = memoryview(buffer).nbytes
         self._transfer(READ, offset, size, buffer)
         return size
 
     def write(self, offset: int, buffer: Buffer) -> int:
-        """Writes the buffer at `offset`, without a copy; returns its size.
+        """Writes the buffer at `offset`, without a copy, and returns its size.
 
-        When it returns, the data is durable on a majority of the replicas. Blocks.
+        When the call returns, the data is durable on a majority of the replicas.
         """
         size = memoryview(buffer).nbytes
         self._transfer(WRITE, offset, size, buffer)
         return size
 
     def flush(self) -> None:
-        """No write that a signal has interrupted is under way any more; all that were answered are
-        durable (they are already). Blocks.
+        """Waits for writes that were interrupted or cancelled. A write that has returned is already
+        durable.
         """
         self._transfer(FLUSH, 0, 0)
 
     def discard(self, offset: int, size: int) -> None:
-        """The range reads as zeros afterwards; whole 64 KiB blocks give their space back."""
-        # The native discard may leave what is not a whole sector as it was, as devices do.
+        """Zeroes the range, and frees the space of each whole 64 KiB block in it."""
+        # Like a device, the native discard may leave a partial sector unchanged.
         self.write_zeroes(offset, size)
 
     def write_zeroes(self, offset: int, size: int, *, keep_space: bool = False) -> None:
-        """As discard; with `keep_space` the blocks stay allocated."""
+        """Zeroes the range like `discard`. With `keep_space`, the blocks stay allocated."""
         self._transfer(WRITE_ZEROES, offset, size, no_unmap=keep_space)
 
     def _transfer(
@@ -102,9 +103,7 @@ class Volume:
         memory: Buffer | None = None,
         no_unmap: bool = False,
     ) -> None:
-        if offset < 0 or size < 0:
-            raise InvalidError(f"Offset {offset} and size {size} cannot be negative.")
-        if size == 0 and operation != FLUSH:
+        if not self._needs_io(operation, offset, size):
             return
         self._enter()
         try:
@@ -115,10 +114,7 @@ class Volume:
     def _enter(self) -> None:
         check_not_forked(self._pid)
         with self._lock:
-            if self._closed:
-                raise ClosedError(f"Volume '{self.name}' is closed.")
-            if self._lost:
-                raise FencedError(self._lost)
+            self._check_usable()
             self._count_in()
 
     def _count_in(self) -> None:
@@ -135,11 +131,11 @@ class Volume:
                 del self._users[thread]
                 self._idle.notify_all()
 
-    # --- What it is -----------------------------------------------------------------------------
+    # --- Properties -----------------------------------------------------------------------------
 
     @property
     def size(self) -> int:
-        """Bytes, now: it follows a resize by whomever."""
+        """The current size in bytes. It follows a resize by any client."""
         self._enter()
         try:
             return self._node.size_bytes(self._handle)
@@ -150,48 +146,31 @@ class Volume:
         return self.size
 
     def resize(self, size_bytes: int) -> None:
-        """Grows the volume; afterwards the new size is in force here. Raises CurveError."""
+        """Grows the volume. This client can use the new size when the call returns."""
         self._resize(size_bytes)
 
-    @property
-    def attachment_id(self) -> int:
-        return self._attachment.attachment_id
-
-    @property
-    def epoch(self) -> int:
-        """Of the attachment (R12)."""
-        return self._attachment.epoch
+    def refresh(self) -> None:
+        """Fetches the volume's current size and map now, instead of waiting for the update."""
+        self._refresh()
 
     @property
     def fenced(self) -> bool:
-        """Whether the attachment was lost, as far as is known here."""
+        """Whether this client has learned that the attachment was lost."""
         with self._lock:
-            return bool(self._lost) or (not self._closed and self._node.fenced(self._handle))
-
-    @property
-    def closed(self) -> bool:
-        return self._detached
-
-    @property
-    def handle(self) -> int:
-        """In the native node, for exports."""
-        return self._handle
+            return super().fenced
 
     def stats(self) -> dict[str, int]:
-        """Counters of the native client."""
+        """Returns the counters of the native client."""
         self._enter()
         try:
             return self._node.stats(self._handle)
         finally:
             self._leave()
 
-    # --- Its life -------------------------------------------------------------------------------
+    # --- Updates and closing --------------------------------------------------------------------
 
     def take_map(self, encoded_map: bytes) -> None:
-        """A newer map, from wherever. Older ones are ignored by the native client."""
-        self._take_map(encoded_map)
-
-    def _take_map(self, encoded_map: bytes) -> None:
+        """Passes a map to the native client, which ignores it if it has a newer one."""
         with self._lock:
             if self._closed:
                 return
@@ -203,16 +182,17 @@ class Volume:
 
     def _take_loss(self, reason: str) -> None:
         with self._lock:
-            self._lost = reason or "Another attachment of this volume has taken over."
+            self._note_loss(reason)
         with contextlib.suppress(ClosedError):
-            self._node.lose(self._handle)  # whoever waits for a chunkserver that is away
+            self._node.lose(self._handle)  # fails requests that wait for an unreachable chunkserver
 
     def close(self) -> None:
-        """Waits for what other threads have in flight and detaches. Idempotent: whoever calls it,
-        the volume is detached when it returns. After an interruption, another call ends it.
+        """Waits for the requests in flight and detaches the volume. The call is idempotent, and
+        every caller waits until the volume is detached. If it is interrupted, another call finishes
+        the work.
 
-        What this thread has in flight, if a signal handler calls, ends with ClosedError. In a child
-        that was forked nothing happens: the volume is its parent's.
+        When a signal handler calls it, the interrupted request of the same thread raises
+        ClosedError. In a forked child it does nothing, because the volume belongs to the parent.
         """
         if self._pid != os.getpid():
             return
@@ -222,7 +202,7 @@ class Volume:
                 self._idle.wait()
         with self._closing:
             for step in (self._watcher.close, self._close_handle, self._give_up):
-                if not self._detached:  # by a signal handler amid the step before
+                if not self._detached:  # a signal handler may have finished the work meanwhile
                     step()
             self._detached = True
 
@@ -243,7 +223,3 @@ class Volume:
         trace: TracebackType | None,
     ) -> None:
         self.close()
-
-    def __repr__(self) -> str:
-        state = "closed" if self._closed else "lost" if self._lost else "open"
-        return f"<Volume {self.name!r} {self.mode} {state}>"

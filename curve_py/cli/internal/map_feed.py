@@ -17,13 +17,10 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.options import ReadOnlyOption, SharedOption
-from curve_py.client.attachment import (
-    MapWatcher,
-    attach,
-    attach_request,
-    detach,
-)
+from curve_py.client import calls
+from curve_py.client.attachment import attach_blocking, attach_request, detach
 from curve_py.client.cluster import Cluster
+from curve_py.client.map_watch import MapWatcher
 from curve_py.client.records import AttachMode
 from curve_py.errors import FencedError
 
@@ -45,7 +42,7 @@ def run(
     with Cluster.connect(cluster) as connected:
         holder = f"{os.uname().nodename} pid {os.getppid()} map-feed"[:128]
         request = attach_request(volume, mode, holder, False)
-        attachment = attach(connected.client, request)
+        attachment = attach_blocking(connected.client, request)
         lost: list[str] = []
         ended = threading.Event()
 
@@ -66,7 +63,7 @@ def run(
         finally:
             watcher.close()
             if not lost:
-                detach(connected.client, attachment)
+                calls.run(connected.client, detach(attachment))
     if lost:
         raise FencedError(lost[0])
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from curve_py import client, errors
 
-from doctools.markdown import code, codes, described, prose, table
+from doctools.markdown import code, codes, described, table
 
 # Exports and the node agent use these to drive the native client. Applications do not.
 _PLUMBING = frozenset(
@@ -22,9 +22,9 @@ _PLUMBING = frozenset(
 
 def blocks() -> dict[str, str]:
     return {
-        "library/cluster": _calls(client.Cluster, client.AsyncCluster),
-        "library/volumes": _calls(client.Volumes, client.AsyncVolumes),
-        "library/volume": _calls(client.Volume, client.AsyncVolume),
+        "library/cluster": _calls(client.Cluster),
+        "library/volumes": _calls(client.Volumes),
+        "library/volume": _calls(client.Volume),
         "library/records": _records(),
         "library/errors": _errors(),
     }
@@ -40,16 +40,14 @@ def _members(kind: type) -> dict[str, Any]:
     }
 
 
-def _calls(blocking: type, asynchronous: type) -> str:
-    """One table for both classes. The blocking class supplies the text where it has the call."""
-    plain, awaited = _members(blocking), _members(asynchronous)
+def _calls(blocking: type) -> str:
+    """The asyncio class has the same calls, so one table describes both."""
     rows = []
-    for name, member in sorted((awaited | plain).items()):
-        where = "both" if name in plain and name in awaited else ""
-        where = where or ("blocking" if name in plain else "asyncio")
+    for name, member in sorted(_members(blocking).items()):
         summary = (inspect.getdoc(member) or "").partition("\n\n")[0]
-        rows.append((code(_signature(name, member)), where, prose(summary)))
-    return table(("call", "client", "meaning"), rows)
+        meaning = described(summary, f"{blocking.__name__}.{name}", "Give it a docstring.")
+        rows.append((code(_signature(name, member)), meaning))
+    return table(("call", "meaning"), rows)
 
 
 def _signature(name: str, member: Any) -> str:

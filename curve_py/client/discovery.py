@@ -1,0 +1,38 @@
+"""Finds the metaservers and the secret of a cluster, from the arguments of `connect`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from curve_py.client.directory import ClusterDirectory
+from curve_py.client.origin import check_not_displaced
+from curve_py.errors import InvalidError
+from curve_py.service.secret import load_secret
+from curve_py.volume_map import split_address
+
+
+def resolve(
+    dir: Path | str | None,  # noqa: A002
+    metaservers: Sequence[str] | None,
+    secret: bytes | Path | str | None,
+) -> tuple[list[str], bytes]:
+    """Returns the metaservers' addresses and the secret. Reads files. Raises CurveError."""
+    if metaservers is not None:
+        if secret is None:
+            raise InvalidError(
+                "The secret is needed together with the metaservers.",
+                "Pass the bytes or the path of the secret file.",
+            )
+        key = secret if isinstance(secret, bytes) else load_secret(Path(secret))
+        if isinstance(metaservers, str):
+            metaservers = metaservers.replace(" ", "").split(",")
+        for address in metaservers:
+            split_address(address)
+        return list(metaservers), key
+    directory = ClusterDirectory(dir)
+    check_not_displaced(directory)
+    addresses = [metaserver.grpc_address for metaserver in directory.load().metaservers]
+    if secret is None:
+        return addresses, load_secret(directory.secret_file)
+    return addresses, secret if isinstance(secret, bytes) else load_secret(Path(secret))

@@ -1,0 +1,141 @@
+"""The operations that manage pools, chunkservers, copysets and volumes.
+
+Each one checks its arguments, builds the request and converts the answer into a record. None does
+any I/O: calls.py runs them. The methods of `Cluster` and `Volumes` document their meaning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from curve_py.client import records
+from curve_py.client.calls import Operation, Rpc
+from curve_py.errors import InvalidError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.sizes import parse_size
+
+
+def _check_positive(what: str, number: int) -> None:
+    """On the wire, 0 selects the default, so a caller's 0 would go unnoticed."""
+    if number < 1:
+        raise InvalidError(f"{what} is 1 or more, not {number}.")
+
+
+# --- The cluster --------------------------------------------------------------------------------
+
+
+def status() -> Operation[records.ClusterStatus]:
+    answer = yield Rpc("GetClusterStatus", pb.GetClusterStatusRequest())
+    return records.cluster_status(answer)
+
+
+def pools() -> Operation[list[records.PoolInfo]]:
+    answer = yield Rpc("ListPools", pb.ListPoolsRequest())
+    return [records.pool_info(message) for message in answer.pools]
+
+
+def create_pool(
+    name: str, replica_count: int, copyset_count: int, failure_domain: str
+) -> Operation[records.PoolInfo]:
+    _check_positive("The number of replicas", replica_count)
+    _check_positive("The number of copysets", copyset_count)
+    request = pb.CreatePoolRequest(
+        name=name,
+        copyset_count=copyset_count,
+        replica_count=replica_count,
+        failure_domain=failure_domain,
+    )
+    answer = yield Rpc("CreatePool", request)
+    return records.pool_info(answer)
+
+
+def chunkservers() -> Operation[list[records.ChunkserverInfo]]:
+    answer = yield Rpc("ListChunkservers", pb.ListChunkserversRequest())
+    return [records.chunkserver_info(message) for message in answer.chunkservers]
+
+
+def drain_chunkserver(store_id: str, *, undrain: bool) -> Operation[records.ChunkserverInfo]:
+    request = pb.DrainChunkserverRequest(store_id=records.store_id_bytes(store_id), undrain=undrain)
+    answer = yield Rpc("DrainChunkserver", request)
+    return records.chunkserver_info(answer)
+
+
+def remove_chunkserver(store_id: str, lost: bool) -> Operation[records.ChunkserverInfo]:
+    request = pb.RemoveChunkserverRequest(store_id=records.store_id_bytes(store_id), lost=lost)
+    answer = yield Rpc("RemoveChunkserver", request)
+    return records.chunkserver_info(answer)
+
+
+def tasks() -> Operation[records.TaskList]:
+    answer = yield Rpc("ListTasks", pb.ListTasksRequest())
+    return records.task_list(answer)
+
+
+def copysets(copyset_id: int) -> Operation[list[records.CopysetInfo]]:
+    answer = yield Rpc("ListCopysets", pb.ListCopysetsRequest(copyset_id=copyset_id))
+    return [records.copyset_info(message) for message in answer.copysets]
+
+
+def recover_copysets(
+    copyset_ids: Sequence[int], accept_loss: bool
+) -> Operation[list[records.LostMajority]]:
+    request = pb.RecoverCopysetsRequest(copyset_ids=copyset_ids, accept_loss=accept_loss)
+    answer = yield Rpc("RecoverCopysets", request)
+    return [records.lost_majority(message) for message in answer.copysets]
+
+
+# --- Volumes ------------------------------------------------------------------------------------
+
+
+def create_volume(
+    name: str, size: int | str, stripe_unit_bytes: int, stripe_count: int, pool: str
+) -> Operation[records.VolumeInfo]:
+    _check_positive("The stripe count", stripe_count)
+    _check_positive("The stripe unit", stripe_unit_bytes)
+    request = pb.CreateVolumeRequest(
+        name=name,
+        pool_name=pool,
+        size_bytes=parse_size(size),
+        stripe_unit_bytes=stripe_unit_bytes,
+        stripe_count=stripe_count,
+    )
+    answer = yield Rpc("CreateVolume", request)
+    return records.volume_info(answer)
+
+
+def get_volume(name: str) -> Operation[records.VolumeInfo]:
+    answer = yield Rpc("GetVolume", pb.GetVolumeRequest(name=name))
+    return records.volume_info(answer)
+
+
+def volume_usage(name: str) -> Operation[records.VolumeUsage]:
+    answer = yield Rpc("GetVolumeUsage", pb.GetVolumeUsageRequest(name=name))
+    return records.volume_usage(answer)
+
+
+def resize_volume(name: str, size: int | str) -> Operation[records.VolumeInfo]:
+    request = pb.ResizeVolumeRequest(name=name, size_bytes=parse_size(size))
+    answer = yield Rpc("ResizeVolume", request)
+    return records.volume_info(answer)
+
+
+def delete_volume(name: str, force: bool) -> Operation[None]:
+    yield Rpc("DeleteVolume", pb.DeleteVolumeRequest(name=name, force=force))
+
+
+class VolumePages:
+    """A position in the list of volumes, which the metaservers return one page at a time."""
+
+    def __init__(self, node_id: str) -> None:
+        self.has_more = True
+        self._node_id = node_id
+        self._after_volume_id = 0
+
+    def next_page(self) -> Operation[list[records.VolumeInfo]]:
+        request = pb.ListVolumesRequest(
+            after_volume_id=self._after_volume_id, node_id=self._node_id
+        )
+        page = yield Rpc("ListVolumes", request)
+        self._after_volume_id = page.next_after_volume_id
+        self.has_more = bool(page.next_after_volume_id)
+        return [records.volume_info(message) for message in page.volumes]
