@@ -12,7 +12,6 @@ import contextlib
 import ipaddress
 import logging
 import socket
-import sys
 from collections.abc import Sequence
 
 import grpc
@@ -174,7 +173,3 @@ async def serve(
         await http.close()  # first: it asks the store, which must not stop meanwhile
         await store.close()
         await client.close()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

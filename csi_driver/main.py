@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import sys
 from collections.abc import Sequence
 
 import grpc
@@ -115,7 +114,3 @@ async def _until(stop: asyncio.Event, mounter: Mounter | None) -> None:
         each.cancel()
     if not stop.is_set():
         raise InternalError("The mount helper has ended.", "Start the driver again.")
-
-
-if __name__ == "__main__":
-    sys.exit(main())

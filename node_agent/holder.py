@@ -290,7 +290,3 @@ def main() -> int:
         resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
     set_up_logging("keeper" if is_keeper else "agent", "INFO")
     return keeper.keep(arguments) if is_keeper else Supervisor(arguments).run()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

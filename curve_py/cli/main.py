@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import sys
 
-from curve_py.cli.loading import load
+from curve_py.launch import load
 
 _WRONG_COMMAND_LINE = 2
 

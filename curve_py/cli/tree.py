@@ -10,9 +10,9 @@ import typer
 import typer.core
 import typer.main
 
-from curve_py.cli.loading import load
 from curve_py.cli.options import of_any_cluster
 from curve_py.cli.output import PROGRAM
+from curve_py.launch import load
 
 
 class _Group(typer.core.TyperGroup):

@@ -15,7 +15,6 @@ import json
 import os
 import shlex
 import socket
-import sys
 import time
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
@@ -34,7 +33,7 @@ from curve_py.errors import (
     UnavailableError,
     error_of_kind,
 )
-from curve_py.local.processes import Processes
+from curve_py.local.processes import EXPORTER_PROGRAM, Processes, console_script
 from curve_py.proto import meta_pb2 as pb
 from curve_py.volume_map import split_address
 
@@ -219,7 +218,7 @@ class Exports:
 
     def _start(self, name: str, address: str, http_address: str) -> None:
         self.control_socket(name).unlink(missing_ok=True)
-        command = [sys.executable, "-m", "curve_py.cli.main", "internal", "exporter"]
+        command = [console_script(EXPORTER_PROGRAM)]
         command += ["--dir", str(self._directory.path), "--address", address]
         if http_address:
             command += ["--metrics", http_address]

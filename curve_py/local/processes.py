@@ -27,6 +27,7 @@ from curve_py.errors import ConfigError, CurveTimeoutError
 from curve_py.types import ENV_PREFIX
 
 AGENT = "agent"  # the node agent
+EXPORTER_PROGRAM = "curve-exporter"
 STOP_SECONDS = 20.0
 AGENT_SECONDS = 90.0  # its devices may be in use, and are synced then
 _POLL_SECONDS = 0.02
@@ -291,6 +292,11 @@ def _parent_of(pid: int) -> int:
         return 0
 
 
+def _is_exporter(words: Sequence[str]) -> bool:
+    """Release 0.1.0 starts its exporters as `curve internal exporter`."""
+    return "exporter" in words or EXPORTER_PROGRAM in map(os.path.basename, words)
+
+
 def _started_for(directory: ClusterDirectory) -> Iterator[tuple[int, str]]:
     """Pid and name of processes with a configuration in the directory, and of its exporters. A path
     means the same only in the same file systems.
@@ -301,7 +307,7 @@ def _started_for(directory: ClusterDirectory) -> Iterator[tuple[int, str]]:
             words = (entry / "cmdline").read_bytes().decode(errors="replace").split("\0")
             for option, value in pairwise(words):
                 ours = (option == "--config" and Path(value).parent == directory.path / "etc") or (
-                    option == "--dir" and "exporter" in words and Path(value) == directory.path
+                    option == "--dir" and _is_exporter(words) and Path(value) == directory.path
                 )
                 if ours and os.readlink(entry / "ns/mnt") == here:
                     yield int(entry.name), Path(value).stem if option == "--config" else "exporter"

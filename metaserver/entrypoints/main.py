@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import sys
 from collections.abc import Sequence
 
 import grpc
@@ -149,7 +148,3 @@ async def _close(parts: Parts, server: grpc.aio.Server, http: HttpPort) -> None:
         await server.stop(GRACE_SECONDS)
     await parts.replicator.close()
     await parts.gateway.close()
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -128,6 +128,8 @@ def released(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
     shell(f"git -C {repository} archive {RELEASED} curve_py node_agent | tar -x -C {tree}")
     for library in Path(extension.__file__).parent.glob("*.so"):
         shutil.copy(library, tree / "curve_py" / "_native")
+    # The installed `curve-agent` calls this module; the release's own script called the holder.
+    (tree / "node_agent" / "script.py").write_text("from node_agent.holder import main\n")
     prefix = ["env", f"PYTHONPATH={tree}"]
     where = [sys.executable, "-P", "-c", "import node_agent; print(node_agent.__file__)"]
     assert subprocess.check_output([*prefix, *where], text=True).startswith(str(tree))

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import errno
+import importlib
 import json
 import os
 import signal
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -17,6 +19,7 @@ from curve_py.cli.main import main
 from curve_py.client import Cluster, doctor
 from curve_py.config import ServiceSettings, load_settings
 from curve_py.errors import ConfigError
+from curve_py.launch import launch
 from curve_py.native_errors import native_error
 
 VERBS = [[verb] for verb in tree._Root.verbs] + [
@@ -47,7 +50,7 @@ def test_an_interrupt_is_quiet_while_modules_load(tmp_path: Path) -> None:
     (tmp_path / "interrupted.py").write_text("import os, signal; os.kill(os.getpid(), 2)")
     program = (
         f"import sys; sys.path.insert(0, {str(tmp_path)!r});"
-        "from curve_py.cli.loading import load; load('interrupted')"
+        "from curve_py.launch import load; load('interrupted')"
     )
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, check=False)
     assert (done.returncode, done.stderr) == (-signal.SIGINT, b"")
@@ -156,3 +159,17 @@ def test_missing_rights_are_not_taken_for_a_missing_module(monkeypatch: pytest.M
     monkeypatch.setattr(os, "open", refuse)
     found = doctor._device("fuse", "/dev/fuse", "modprobe fuse")
     assert (found.ok, found.remedy) == (False, "Run this as root.")
+
+
+def test_every_service_starts_by_launch(monkeypatch: pytest.MonkeyPatch) -> None:
+    project = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())["project"]
+    services = {name: entry for name, entry in project["scripts"].items() if name != "curve"}
+    assert services
+    for name, entry in services.items():
+        module, _, function = entry.partition(":")
+        script = importlib.import_module(module)
+        assert script.launch is launch, name
+        launched: list[str] = []
+        monkeypatch.setattr(script, "launch", launched.append)
+        getattr(script, function)()
+        assert [callable(importlib.import_module(each).main) for each in launched] == [True]

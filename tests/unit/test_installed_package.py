@@ -18,6 +18,7 @@ SCRIPTS = {
     "curve-csi",
     "curve-agent",
     "curve-operator",
+    "curve-exporter",
 }
 
 

@@ -54,9 +54,7 @@ class Metaservers:
         with open(self.directory / f"{number}.log", "ab") as log:
             self.processes[number] = subprocess.Popen(
                 [
-                    sys.executable,
-                    "-m",
-                    "metaserver.entrypoints.main",
+                    Path(sys.executable).with_name("curve-metaserver"),
                     "--config",
                     str(self.directory / f"{number}.toml"),
                     *flags,
@@ -165,9 +163,7 @@ class Chunkservers:
         with open(self._servers.directory / f"chunkserver{number}.log", "ab") as log:
             self.processes[number] = subprocess.Popen(
                 [
-                    sys.executable,
-                    "-m",
-                    "chunkserver.main",
+                    Path(sys.executable).with_name("curve-chunkserver"),
                     "--config",
                     str(self._servers.directory / f"chunkserver{number}.toml"),
                     *flags,

@@ -245,7 +245,7 @@ def test_a_lock_that_cannot_be_opened_is_named(tmp_path: Path) -> None:
     secret.touch(0o600)
     secret.write_text("ab" * 32)
     options = ["--secret-file", secret, "--directory", tmp_path, "--metaservers", "127.0.0.1:1"]
-    command = [sys.executable, "-m", "node_agent.holder", *options]
+    command = [Path(sys.executable).with_name("curve-agent"), *options]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 1
     assert f"curve-agent: Is a directory: {tmp_path}/lock." in done.stderr

@@ -19,7 +19,8 @@ from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConfigError, InvalidError, UnavailableError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster
-from curve_py.local.processes import Processes, stop_strays
+from curve_py.local.exports import Exports
+from curve_py.local.processes import Processes, console_script, stop_strays
 from curve_py.local.running import check_running
 
 EVENT = json.dumps({"level": "info", "message": "serving"})
@@ -95,6 +96,24 @@ def test_strays_end_in_order_and_nobody_is_told_twice(tmp_path: Path) -> None:
     assert stop_strays(directory) == []
     assert processes.pid("agent") == pid
     assert processes.stop(["agent"]) == ["agent"]
+
+
+@pytest.mark.parametrize(
+    "words", [["curve-exporter"], ["python", "-m", "curve_py.cli.main", "internal", "exporter"]]
+)
+def test_an_exporter_serves_and_is_found_by_either_command_line(
+    directory: ClusterDirectory, words: list[str]
+) -> None:
+    """The second one is that of release 0.1.0."""
+    LocalCluster(directory).describe(3, 3, 64 * 1024**2)
+    exports, address = Exports(directory), "127.0.0.1:0"
+    command = [console_script(words[0]), *words[1:], "--dir", directory.path, "--address", address]
+    with subprocess.Popen(command) as exporter:
+        while not exports.control_socket(exports.name_of(address)).exists():
+            assert exporter.poll() is None
+            time.sleep(0.01)
+        assert stop_strays(directory) == ["exporter"]
+    assert exporter.returncode == 0
 
 
 def test_whether_the_metaservers_run(directory: ClusterDirectory) -> None:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from chunkserver import metrics as chunkserver
 from csi_driver import upkeep
-from curve_py.service import export_metrics, rpc_metrics
+from curve_py.export import metrics as export_metrics
+from curve_py.service import rpc_metrics
 from metaserver.entrypoints import metrics as metaserver
 from node_agent import metrics as agent
 

@@ -1,0 +1,1 @@
+"""The processes that hold attachments for other programs: the NBD exporter and the map feed."""

@@ -1,0 +1,74 @@
+"""The map feed holds an attachment for a native program, and passes it the volume's maps.
+
+It writes each map to standard output as a little-endian u32 with the length, followed by the bytes
+(docs/formats/volume-map.md). The map of the attach comes first, and then every newer one. The feed
+detaches when standard input or standard output is closed.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import struct
+import threading
+
+from curve_py.client.attachment import attach_blocking, attach_request, detach
+from curve_py.client.calls import run
+from curve_py.client.cluster import Cluster
+from curve_py.client.map_watch import MapWatcher
+from curve_py.client.records import AttachMode
+from curve_py.errors import FencedError
+
+_POLL_MS = 200
+
+
+def feed_maps(cluster: Cluster, volume: str, mode: AttachMode) -> None:
+    """Blocks until the reader is gone. Raises FencedError if the attachment is lost."""
+    holder = f"{os.uname().nodename} pid {os.getppid()} map-feed"[:128]
+    request = attach_request(volume, mode, holder, False)
+    attachment = attach_blocking(cluster.client, request)
+    lost: list[str] = []
+    ended = threading.Event()
+
+    def write(encoded: bytes) -> None:
+        try:
+            _write_all(struct.pack("<I", len(encoded)) + encoded)
+        except OSError:
+            ended.set()
+
+    def lose(reason: str) -> None:
+        lost.append(reason)
+        ended.set()
+
+    write(attachment.encoded_map)
+    watcher = MapWatcher(cluster.metaservers, cluster.secret, attachment, write, lose)
+    try:
+        _wait_for_end(ended)
+    finally:
+        watcher.close()
+        if not lost:
+            run(cluster.client, detach(attachment))
+    if lost:
+        raise FencedError(lost[0])
+
+
+def _write_all(data: bytes) -> None:
+    while data:
+        data = data[os.write(1, data) :]
+
+
+def _wait_for_end(ended: threading.Event) -> None:
+    """Waits until `ended` is set, standard input ends, or standard output has no reader."""
+    poll = select.poll()
+    poll.register(0, select.POLLIN | select.POLLHUP)
+    poll.register(1, select.POLLERR)
+    while not ended.is_set():
+        for descriptor, event in poll.poll(_POLL_MS):
+            if descriptor == 1 and event & (select.POLLERR | select.POLLHUP):
+                return
+            if descriptor == 0:
+                try:
+                    if not os.read(0, 4096):
+                        return
+                except OSError:
+                    return

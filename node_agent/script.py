@@ -1,0 +1,7 @@
+"""The console script `curve-agent`."""
+
+from curve_py.launch import launch
+
+
+def main() -> int:
+    return launch("node_agent.holder")
