@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from csi_harness import GIB, CsiNode
 
-SANITY = Path(os.environ.get("CURVE_BUILD", "build")) / "go" / "bin" / "csi-sanity"
+SANITY = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "csi-sanity"
 # What comes with snapshots, clones, groups and volumes that can be modified.
 LATER = (
     "Snapshot",
