@@ -323,7 +323,8 @@ void VolumeClientState::changed(Copyset* copyset) {
   dispatch_waiting(copyset);
 }
 
-// Somebody wants to know where the time of this volume's writes goes (native/copyset/trace.h).
+// Somebody wants to know where the time of this volume's writes goes
+// (native/copyset/frontend/trace.h).
 void VolumeClientState::send_trace(const Piece& piece, Link* link) {
   wire::TraceBody body;
   body.queue_ns = piece.sent_ns - piece.request->started_ns;

@@ -1,24 +1,33 @@
 curve_library(copyset UNITY
-  SOURCES overlay.cc server.cc server_status.cc session.cc waiting.cc space.cc room.cc silent_device.cc read.cc apply.cc external.cc background.cc background_copysets.cc background_pace.cc background_pages.cc log_window.cc
-          sync_source.cc sync_target.cc sync_plan.cc sync_finish.cc repair.cc repair_answer.cc scrub.cc compare.cc volume_check.cc inspect.cc membership.cc trace.cc store_node.cc
+  SOURCES inspect.cc store_node.cc
+          state/apply.cc state/overlay.cc
+          sectors/direct_writes.cc sectors/reader.cc
+          repair/repair.cc repair/responder.cc
+          space/fence_space.cc space/follower_space.cc space/reservations.cc space/wait_queue.cc
+          flush/backpressure.cc flush/block_writer.cc flush/checkpoint_records.cc flush/flusher.cc flush/log_window.cc flush/plan.cc flush/unmapper.cc
+          backfill/plan.cc backfill/source.cc backfill/target.cc
+          frontend/frontend.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
+          scrub/comparisons.cc scrub/restorer.cc scrub/scrubber.cc scrub/volume_checks.cc
+          control/fencing.cc control/membership.cc
+          server/device_watchdog.cc server/listener.cc server/parts.cc server/recovery.cc server/server.cc server/status.cc
   DEPS replica chunkstore wal wire raft io base)
-curve_test(spine_test SOURCES spine_test.cc DEPS copyset client io_uring)
-curve_test(repair_test SOURCES repair_test.cc DEPS copyset client io_uring)
-curve_test(repair_load_test SOURCES repair_load_test.cc DEPS copyset client io_sim)
-curve_test(scrub_test SOURCES scrub_test.cc DEPS copyset client io_sim)
-curve_test(store_format_test SOURCES format_test.cc DEPS copyset io_sim)
-curve_test(external_test SOURCES external_test.cc DEPS copyset client io_uring)
-curve_test(membership_test SOURCES membership_test.cc DEPS copyset client io_uring)
-curve_test(fences_test SOURCES fences_test.cc DEPS base)
-curve_test(fill_test SOURCES fill_test.cc DEPS copyset client io_sim)
-curve_test(background_test SOURCES background_test.cc DEPS copyset client io_sim)
-curve_test(links_test SOURCES links_test.cc DEPS copyset client io_sim)
-curve_test(log_room_test SOURCES log_room_test.cc DEPS copyset client io_sim)
-curve_test(silent_device_test SOURCES silent_device_test.cc DEPS copyset client io_sim)
-curve_test(log_damage_test SOURCES log_damage_test.cc DEPS copyset client io_sim)
-curve_test(refill_test SOURCES refill_test.cc DEPS copyset client io_sim)
-curve_test(write_off_test SOURCES write_off_test.cc DEPS copyset client io_sim)
-curve_test(limits_test SOURCES limits_test.cc DEPS copyset client io_sim)
-curve_test(overlay_test SOURCES overlay_test.cc DEPS copyset io_sim)
-curve_test(space_test SOURCES space_test.cc DEPS copyset client io_uring)
-curve_test(trace_test SOURCES trace_test.cc DEPS copyset client io_uring)
+curve_test(spine_test SOURCES server/spine_test.cc DEPS copyset client io_uring)
+curve_test(repair_test SOURCES repair/repair_test.cc DEPS copyset client io_uring)
+curve_test(repair_load_test SOURCES repair/repair_load_test.cc DEPS copyset client io_sim)
+curve_test(scrub_test SOURCES scrub/scrub_test.cc DEPS copyset client io_sim)
+curve_test(store_format_test SOURCES server/format_test.cc DEPS copyset io_sim)
+curve_test(external_test SOURCES sectors/external_test.cc DEPS copyset client io_uring)
+curve_test(membership_test SOURCES control/membership_test.cc DEPS copyset client io_uring)
+curve_test(fences_test SOURCES state/fences_test.cc DEPS base)
+curve_test(fill_test SOURCES backfill/fill_test.cc DEPS copyset client io_sim)
+curve_test(background_test SOURCES flush/background_test.cc DEPS copyset client io_sim)
+curve_test(links_test SOURCES server/links_test.cc DEPS copyset client io_sim)
+curve_test(log_room_test SOURCES space/log_room_test.cc DEPS copyset client io_sim)
+curve_test(silent_device_test SOURCES server/silent_device_test.cc DEPS copyset client io_sim)
+curve_test(log_damage_test SOURCES server/log_damage_test.cc DEPS copyset client io_sim)
+curve_test(refill_test SOURCES backfill/refill_test.cc DEPS copyset client io_sim)
+curve_test(write_off_test SOURCES control/write_off_test.cc DEPS copyset client io_sim)
+curve_test(limits_test SOURCES space/limits_test.cc DEPS copyset client io_sim)
+curve_test(overlay_test SOURCES state/overlay_test.cc DEPS copyset io_sim)
+curve_test(space_test SOURCES space/space_test.cc DEPS copyset client io_uring)
+curve_test(trace_test SOURCES frontend/trace_test.cc DEPS copyset client io_uring)

@@ -5,9 +5,9 @@
 
 #include "native/base/bytes.h"
 #include "native/chunkstore/chunkstore.h"
-#include "native/copyset/commands.h"
-#include "native/copyset/external.h"
-#include "native/copyset/fences.h"
+#include "native/copyset/state/commands.h"
+#include "native/copyset/state/fences.h"
+#include "native/copyset/state/payload_blocks.h"
 #include "native/io/io.h"
 #include "native/replica/replica.h"
 #include "native/wal/wal.h"
@@ -162,7 +162,7 @@ void put_entry(Object& out, const wal::RecoveredRecord& record) {
 
 // R4: where a payload is that does not stand in the WAL.
 void put_blocks(Object& out, const wal::RecoveredRecord& record) {
-  const auto external = decode_external(record.annotation);
+  const auto external = decode_payload_blocks(record.annotation);
   if (record.annotation.empty()) return;
   std::vector<std::string> blocks;
   for (uint32_t i = 0; external && i < external->count; ++i)

@@ -231,7 +231,7 @@ void space(Plan& plan, Random& random) {
     plan.stores = 3;
     // As many blocks as the smallest store keeps that anybody makes: with fewer a large write may
     // go beyond what its followers have, and one of them that is damaged as well cannot help
-    // (room.cc).
+    // (copyset/space/follower_space.h).
     plan.reserve_percent = static_cast<uint32_t>(random.between(31, 40));
     plan.reserve_percent_step = 0;
     plan.data_bytes_more = random.between(1, 16) << 20;

@@ -5,10 +5,10 @@
 #include <deque>
 #include <utility>
 
-#include "native/copyset/commands.h"
-#include "native/copyset/repair.h"
-#include "native/copyset/scrub.h"
-#include "native/copyset/sync.h"
+#include "native/copyset/backfill/messages.h"
+#include "native/copyset/repair/messages.h"
+#include "native/copyset/scrub/messages.h"
+#include "native/copyset/state/commands.h"
 #include "raft_peer.h"
 #include "small_cluster.h"
 

@@ -11,7 +11,7 @@ from metaserver.domain.entities import NO_EPOCHS, AttachMode, Fence
 
 
 def merged(before: Fence, fence: Fence) -> Fence:
-    """As native/copyset/fences.h does it."""
+    """As native/copyset/state/fences.h does it."""
     floor = max(before.floor, fence.floor)
     revoked = {epoch for epoch in (*before.revoked, *fence.revoked) if epoch >= floor}
     return Fence(floor, max(before.ceiling, fence.ceiling), tuple(sorted(revoked)))

@@ -1,0 +1,113 @@
+#include "native/copyset/flush/checkpoint_records.h"
+
+#include <algorithm>
+
+#include "native/base/mutant.h"
+
+namespace curve::copyset {
+
+namespace {
+
+// Version 1 has no ranges of deleted volumes.
+constexpr uint8_t kRecordVersion = 2, kRecordVersionMin = 1;
+constexpr CopysetId kStoreRecord = 0;  // no copyset has this id, because pool 0 is reserved
+
+std::vector<std::byte> no_fences() {
+  std::vector<std::byte> bytes;
+  base::Writer writer(bytes);
+  Fences().encode(writer);
+  return bytes;
+}
+
+}  // namespace
+
+void CheckpointRecords::cut(uint64_t replay_position,
+                            const std::function<void(base::Writer&)>& write_tail) {
+  records_.clear();
+  without_fences_ = 0;
+  chunkstore::GroupBlob& own = records_.emplace_back();
+  own.copyset = kStoreRecord;
+  base::Writer writer(own.bytes);
+  writer.put(kRecordVersion);
+  writer.put(replay_position);
+  write_tail(writer);
+  for (const auto& [id, group] : store_.replica.groups()) add_copyset(copysets_.find_or_add(id));
+  for (const auto& [id, removed] : store_.replica.removed()) add(id, removed, no_fences());
+}
+
+void CheckpointRecords::add_copyset(Copyset& copyset) {
+  replica::GroupBlob group = store_.replica.blob(*copyset.group, copyset.applied);
+  group.commit = std::max(group.commit, copyset.applied);
+  if (copyset.is_finishing_backfill()) {
+    const BackfillState& backfill = *copyset.backfill;
+    group.applied = backfill.index;
+    group.applied_term = backfill.term;
+    group.commit = std::max(group.commit, backfill.index);
+    group.config = backfill.config;
+    group.config_index = backfill.config_index;
+    group.syncing = false;  // `damaged` stays, because Raft decides when the log is whole (R3)
+    return add(copyset.id, group, backfill.fences);
+  }
+  if (CURVE_MUTANT("r12_checkpoint_without_fences")) return add(copyset.id, group, no_fences());
+  copyset.fences.cut();
+  add(copyset.id, group, {});
+}
+
+void CheckpointRecords::add(CopysetId id, const replica::GroupBlob& group,
+                            std::span<const std::byte> fences) {
+  const auto group_bytes = replica::encode_group_blob(group);
+  chunkstore::GroupBlob& record = records_.emplace_back();
+  record.copyset = id;
+  record.bytes.reserve(sizeof(kRecordVersion) + sizeof(uint32_t) + group_bytes.size() +
+                       fences.size());
+  base::Writer writer(record.bytes);
+  writer.put(kRecordVersion);
+  writer.put(static_cast<uint32_t>(group_bytes.size()));
+  writer.raw(group_bytes);
+  writer.raw(fences);
+}
+
+bool CheckpointRecords::add_fences() {
+  for (size_t left = store_.options.background_step_max; without_fences_ < records_.size();
+       ++without_fences_) {
+    if (left == 0) return false;
+    chunkstore::GroupBlob& record = records_[without_fences_];
+    Copyset* copyset = copysets_.find(record.copyset);
+    if (!copyset) continue;  // the store's own record
+    const std::vector<std::byte> fences = copyset->fences.take_cut();
+    record.bytes.insert(record.bytes.end(), fences.begin(), fences.end());
+    store_.counters.checkpoint_fence_bytes += fences.size();
+    left -= std::min(left, 1 + fences.size() / Fences::kEncodedBytes);
+  }
+  return true;
+}
+
+Result<Checkpoint> read_checkpoint(const chunkstore::ChunkStore& chunks) {
+  const std::string where = "checkpoint of store " + chunks.store_id().text();
+  Checkpoint checkpoint;
+  for (const chunkstore::GroupBlob& record : chunks.group_blobs()) {
+    base::Reader reader(record.bytes);
+    const auto version = reader.get<uint8_t>();
+    if (version < kRecordVersionMin || version > kRecordVersion) {
+      return Error{Code::kVersion,
+                   where + ": copyset " + std::to_string(record.copyset) +
+                       " has a record of an unknown version; use the software that wrote it"};
+    }
+    if (record.copyset == kStoreRecord) {
+      checkpoint.replay_position = reader.get<uint64_t>();
+      checkpoint.tail = reader.raw(reader.left());
+      continue;
+    }
+    const auto group = replica::decode_group_blob(reader.raw(reader.get<uint32_t>()));
+    const auto fences = reader.raw(reader.left());
+    base::Reader fence_reader(fences);
+    if (!group || !Fences().merge(fence_reader) || !fence_reader.done()) {
+      return Error{Code::kCorrupt, where + ": the record of copyset " +
+                                       std::to_string(record.copyset) + " is malformed"};
+    }
+    checkpoint.copysets.push_back({record.copyset, *group, fences, record.pages_lost});
+  }
+  return checkpoint;
+}
+
+}  // namespace curve::copyset

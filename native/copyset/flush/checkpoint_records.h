@@ -1,0 +1,53 @@
+// The records that a checkpoint keeps beside the chunk store's map (docs/formats/store.md). There
+// is one per copyset, with its Raft state and its fences, and one for the store itself, with the
+// WAL position from which recovery replays.
+#pragma once
+
+#include <functional>
+#include <span>
+#include <vector>
+
+#include "native/base/bytes.h"
+#include "native/copyset/state/copyset.h"
+#include "native/copyset/state/store.h"
+
+namespace curve::copyset {
+
+// Writes the records of one checkpoint.
+class CheckpointRecords {
+ public:
+  CheckpointRecords(const Store& store, Copysets& copysets) : store_(store), copysets_(copysets) {}
+
+  // At the cut. `write_tail` appends to the store's own record.
+  void cut(uint64_t replay_position, const std::function<void(base::Writer&)>& write_tail);
+  // The fences of all copysets can be very many, so they are added in steps. They are those of the
+  // cut, because with later ones a replay would refuse writes that preceded them (R12). Returns
+  // true when all are added.
+  bool add_fences();
+  std::vector<chunkstore::GroupBlob> take() { return std::move(records_); }
+
+ private:
+  void add_copyset(Copyset& copyset);
+  void add(CopysetId id, const replica::GroupBlob& group, std::span<const std::byte> fences);
+
+  const Store store_;
+  Copysets& copysets_;
+  std::vector<chunkstore::GroupBlob> records_;
+  size_t without_fences_ = 0;  // the first record that still lacks them
+};
+
+// What the last checkpoint says. The spans point into the chunk store's copy of it.
+struct Checkpoint {
+  struct Record {
+    CopysetId copyset = 0;
+    replica::GroupBlob group;
+    std::span<const std::byte> fences;  // well-formed
+    bool pages_lost = false;
+  };
+  uint64_t replay_position = 0;
+  std::span<const std::byte> tail;  // of the store's own record
+  std::vector<Record> copysets;
+};
+Result<Checkpoint> read_checkpoint(const chunkstore::ChunkStore& chunks);
+
+}  // namespace curve::copyset

@@ -1,0 +1,313 @@
+#include "native/copyset/flush/flusher.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+
+#include "native/base/log.h"
+
+namespace curve::copyset {
+
+namespace {
+
+constexpr size_t kBlocksPerTurn = 1024;   // that need no I/O: a third of a millisecond
+constexpr uint64_t kIdleNsPerByte = 100;  // of a checkpoint
+constexpr uint64_t kYieldAgainNs = 1'000'000;
+constexpr uint64_t kKeepWalShare = 4;  // a quarter of the WAL is kept for lagging followers
+
+}  // namespace
+
+Flusher::Flusher(const Store& store, Copysets& copysets, DirectWrites& direct_writes, Space& space,
+                 Repair& repair, Hooks hooks)
+    : store_(store),
+      copysets_(copysets),
+      direct_writes_(direct_writes),
+      space_(space),
+      hooks_(std::move(hooks)),
+      backpressure_(store, copysets.overlay_pool(), direct_writes),
+      plan_(store, direct_writes),
+      window_(store.wal, store.pool),
+      writer_(store, window_, direct_writes, space.local, space.reservations, repair,
+              [this] { write_blocks(); }),
+      unmapper_(store, copysets, space.reservations),
+      records_(store, copysets) {
+  bind_timer<&Flusher::on_schedule>(schedule_timer_, this);
+  bind_timer<&Flusher::gather>(gather_timer_, this);
+  bind_timer<&Flusher::write_blocks>(write_timer_, this);
+  bind_timer<&Flusher::drop_frozen>(drop_timer_, this);
+  bind_timer<&Flusher::free_pages>(pages_timer_, this);
+  bind_completion<&Flusher::checkpointed>(checkpoint_op_, this);
+  bind_completion<&Flusher::wal_released>(release_op_, this);
+}
+
+// ---- when a cycle begins
+
+void Flusher::recovered() {
+  recovered_ = true;
+  flushed_head_ = store_.wal.start_position();
+  backpressure_.recovered();
+}
+
+void Flusher::start() {
+  begun_ns_ = store_.now_ns();
+  mark_dirty();  // by the replay
+}
+
+void Flusher::stop() {
+  stopping_ = true;
+  writer_.stop();
+  store_.loop.disarm(&schedule_timer_);
+}
+
+void Flusher::mark_dirty() {
+  if (!recovered_) return;
+  backpressure_.entry_applied();
+  if (!std::exchange(dirty_, true)) {
+    dirty_since_ns_ = store_.now_ns();
+    if (!running_) schedule();
+  }
+  if (may_begin() && backpressure_.cycle_is_due(false)) begin();
+}
+
+// If nothing was applied or logged since the last cut, the WAL is full of entries that cannot be
+// released yet (R7). Another cycle would find the same, so it has to wait a while.
+void Flusher::hurry() {
+  const bool same = !dirty_ && store_.wal.head_position() == backpressure_.head_at_cut();
+  const uint64_t wait_ns = same ? store_.options.checkpoint_idle_ns : 0;
+  if (may_begin() && store_.now_ns() >= begun_ns_ + wait_ns) begin();
+}
+
+void Flusher::flush_now(std::function<void(Code)> done) {
+  if (failed() || stopping_) return done(Code::kShuttingDown);
+  requested_.push_back(std::move(done));
+  if (!running_) begin();
+}
+
+uint64_t Flusher::unflushed_bytes() const {
+  return copysets_.overlay_pool().used() ? store_.wal.head_position() - flushed_head_ : 0;
+}
+
+// A request waits for the end of the cycle, for space in the WAL, or for blocks that it will free.
+bool Flusher::is_waited_for() const {
+  return !waiting_.empty() || !requested_.empty() || !space_.queue.empty() ||
+         space_.local.grant().coming;
+}
+
+// The checkpoint of a large store is expensive however little was written, so it waits longer.
+uint64_t Flusher::idle_ns() const {
+  return std::max(store_.options.checkpoint_idle_ns,
+                  store_.chunks.usage().checkpoint_bytes * kIdleNsPerByte);
+}
+
+// A flush slows clients down, and what they wrote may be overwritten soon. It therefore waits until
+// they pause.
+void Flusher::schedule() {
+  if (stopping_ || failed()) return;
+  const uint64_t interval_ns = store_.options.checkpoint_interval_ns;
+  const uint64_t due =
+      dirty_ ? std::min(backpressure_.last_applied_ns() + idle_ns(), dirty_since_ns_ + interval_ns)
+             : store_.now_ns() + interval_ns;
+  store_.loop.arm(&schedule_timer_, due);
+}
+
+void Flusher::on_schedule() {
+  const uint64_t now = store_.now_ns(), interval_ns = store_.options.checkpoint_interval_ns;
+  const bool idle = now >= backpressure_.last_applied_ns() + idle_ns();
+  const bool old = now >= dirty_since_ns_ + interval_ns;
+  // Votes and commit records take WAL space too, although they apply nothing.
+  const bool grown =
+      store_.wal.head_position() != backpressure_.head_at_cut() && now >= begun_ns_ + interval_ns;
+  if (may_begin() && (dirty_ ? idle || old : grown)) begin();
+  if (!running_) schedule();
+}
+
+// ---- a cycle
+
+// The cut: this checkpoint gets everything that is applied now, and nothing later.
+void Flusher::begin() {
+  running_ = true;
+  dirty_ = false;
+  begun_ns_ = store_.now_ns();
+  waiting_.swap(requested_);
+  store_.replica.pass_begins();
+  backpressure_.cycle_begins();
+  direct_writes_.flush_begins();
+  space_.local.flush_begins();
+  plan_.reset();
+  cut_.clear();
+  for (const auto& [id, group] : store_.replica.groups()) {
+    Copyset& copyset = copysets_.find_or_add(id);
+    cut_[id] = copyset.applied;
+    copyset.overlay.freeze();
+    copysets_left_.push_back(&copyset);
+    for (VolumeId volume : copyset.deleted_volumes) unmapper_.add_volume(id, volume);
+    copyset.deleted_volumes.clear();
+  }
+  for (const auto& [id, copyset] : copysets_) {
+    if (copyset->purge != Copyset::Purge::kWanted) continue;
+    space_.reservations.release_all(*copyset);
+    copyset->purge = Copyset::Purge::kRunning;
+    unmapper_.add_replica(id);
+  }
+  // Records that are not durable yet are not applied, and must be replayed.
+  replay_position_ = store_.replica.durable_position();
+  records_.cut(replay_position_, hooks_.write_record_tail);
+  next_turn(gather_timer_);
+}
+
+// Puts the frozen blocks into the plan, some in each turn.
+void Flusher::gather() {
+  if (!records_.add_fences() || !unmapper_.drop_volumes_and_replicas(is_waited_for()))
+    return next_turn(gather_timer_);
+  for (size_t left = kBlocksPerTurn; left != 0;) {
+    if (!chunks_left_.empty()) {
+      gather_chunk(chunks_left_.back());
+      chunks_left_.pop_back();
+      left -= std::min(left, frozen_.size());
+    } else if (!copysets_left_.empty()) {
+      gathering_ = copysets_left_.back();
+      copysets_left_.pop_back();
+      gathering_->overlay.frozen_chunks(chunks_left_);
+      --left;
+    } else {
+      return store_.replica.flush_commits([this](Code code) { commits_durable(code); });
+    }
+  }
+  next_turn(gather_timer_);
+}
+
+void Flusher::gather_chunk(const ChunkKey& chunk) {
+  Copyset& copyset = *gathering_;
+  frozen_.clear();
+  copyset.overlay.frozen_blocks(chunk, frozen_);
+  if (copyset.group) hooks_.flushing(copyset, frozen_);
+  bool has_discards = false;
+  for (const Overlay::FrozenBlock& block : frozen_) {
+    if (copyset.overlay.block(block.id).data() != 0)
+      backpressure_.blocks_planned(plan_.add(copyset, block));
+    else
+      has_discards = true;
+  }
+  if (has_discards) unmapper_.add_discards(copyset, chunk);
+}
+
+void Flusher::commits_durable(Code code) {
+  if (code != Code::kOk) return finish(code);
+  direct_writes_.commits_durable();
+  write_blocks();
+}
+
+void Flusher::write_blocks() {
+  const bool waited_for = is_waited_for();
+  if (write_timer_.armed()) store_.loop.disarm(&write_timer_);
+  if (backpressure_.yields_to_appends(waited_for))
+    return store_.loop.arm(&write_timer_, store_.now_ns() + kYieldAgainNs);
+  const uint32_t most = backpressure_.blocks_in_flight_max(waited_for);
+  size_t left = kBlocksPerTurn;
+  while (plan_.window_has_work() && writer_.in_flight() < most && !failed()) {
+    const FlushWork work = plan_.take_work();
+    backpressure_.block_started();
+    if (!writer_.write(work, cut_.at(work.copyset->id)) && --left == 0)
+      return next_turn(write_timer_);
+  }
+  if (writer_.in_flight() == 0 && !loading_window_) next_window();
+}
+
+// Some discards are cleared with each window, so that neither they nor the writes wait for the
+// other.
+void Flusher::next_window() {
+  window_.drop();
+  if (failed()) return finish(Code::kIo);
+  const bool cleared = unmapper_.clear_discarded_blocks(cut_, is_waited_for());
+  if (!plan_.next_window()) {
+    if (!cleared) return next_turn(write_timer_);
+    return store_.chunks.checkpoint(&checkpoint_op_, records_.take());
+  }
+  plan_.list_positions(positions_);
+  loading_window_ = window_.load(positions_, [this] {
+    loading_window_ = false;
+    write_blocks();
+  });
+  if (!loading_window_) write_blocks();
+}
+
+// ENOSPC means that the fences did not fit, although FenceSpace should prevent that. The last
+// checkpoint then stays valid, the WAL is kept, and the store goes on.
+void Flusher::checkpointed(int32_t result) {
+  if (result < 0 && result != -ENOSPC) return finish(Code::kIo);
+  for (const auto& [id, copyset] : copysets_) copysets_left_.push_back(copyset.get());
+  std::sort(copysets_left_.begin(), copysets_left_.end(),
+            [](const Copyset* a, const Copyset* b) { return a->id > b->id; });
+  drop_frozen();
+}
+
+// A copyset drops its frozen sectors and its unused reservations in the same turn (R8). The WAL and
+// the payload blocks, to which frozen sectors point, are released only after all have done so.
+void Flusher::drop_frozen() {
+  for (size_t left = store_.options.background_step_max; !copysets_left_.empty();) {
+    if (left == 0) return next_turn(drop_timer_);
+    Copyset& copyset = *copysets_left_.back();
+    copysets_left_.pop_back();
+    left -=
+        std::min(left, 1 + copyset.overlay.chunks() + space_.reservations.reserved_blocks(copyset));
+    copyset.overlay.drop_frozen();
+    if (copyset.group) space_.reservations.release_unused(copyset);
+  }
+  frozen_dropped();
+}
+
+void Flusher::frozen_dropped() {
+  if (checkpoint_op_.result == -ENOSPC) {
+    mark_dirty();  // the next cycle tries again
+    base::log(base::LogLevel::kError, "checkpoint_has_no_room_for_fences",
+              {{"blob_bytes", space_.fences.used_bytes()},
+               {"blob_bytes_max", store_.chunks.usage().blob_bytes_max}});
+    return finish(Code::kNoSpace);
+  }
+  ++store_.counters.checkpoints;
+  flushed_head_ = backpressure_.head_at_cut();
+  store_.replica.checkpointed(cut_);
+  for (const auto& [id, copyset] : copysets_) {
+    if (copyset->purge == Copyset::Purge::kRunning) copyset->purge = Copyset::Purge::kNone;
+  }
+  free_pages();
+}
+
+void Flusher::free_pages() {
+  unmapper_.free_empty_pages(cut_, is_waited_for()) ? release_wal() : next_turn(pages_timer_);
+}
+
+// Unapplied entries in the part to be released first move to the head of the WAL (R7). The WAL's
+// anchor records the checkpoint on which the release relies.
+void Flusher::release_wal() {
+  wal::Wal& wal = store_.wal;
+  const uint64_t head = wal.head_position(), keep = backpressure_.wal_bytes() / kKeepWalShare;
+  if (head <= keep) return finish(Code::kOk);
+  const uint64_t wanted = wal.segment_start(std::min(head - keep, replay_position_));
+  if (wanted <= wal.start_position()) return finish(Code::kOk);
+  store_.replica.relocate_before(wanted, [this](Code code, uint64_t position) {
+    if (code != Code::kOk || position <= store_.wal.start_position()) return finish(code);
+    std::vector<std::byte> anchor;
+    base::Writer(anchor).put(store_.chunks.checkpoint_version());
+    store_.wal.release_before(position, anchor, &release_op_);
+  });
+}
+
+void Flusher::wal_released(int32_t result) { finish(result < 0 ? Code::kIo : Code::kOk); }
+
+void Flusher::finish(Code code) {
+  running_ = false;
+  backpressure_.cycle_ends();
+  space_.local.flush_ends();
+  store_.replica.pass_ends();
+  for (const auto& done : std::exchange(waiting_, {})) done(code);
+  if (stopping_) return;
+  if (code == Code::kIo || code == Code::kCorrupt) {
+    failed_ = true;
+    return store_.service.fail(code);
+  }
+  if (!requested_.empty() || backpressure_.cycle_is_due(true)) return begin();
+  schedule();
+}
+
+}  // namespace curve::copyset

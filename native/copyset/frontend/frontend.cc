@@ -1,0 +1,216 @@
+#include "native/copyset/frontend/frontend.h"
+
+#include <cstring>
+
+#include "native/base/bytes.h"
+
+namespace curve::copyset {
+
+namespace {
+
+bool is_well_formed(const Request& request, size_t crc_bytes, size_t payload_bytes) {
+  const wire::RequestBody& body = request.body;
+  if (crc_bytes % 4 != 0) return false;
+  if (request.type == wire::FrameType::kProbe) return true;
+  if (body.bytes == 0 || body.offset_bytes > kChunkBytes ||
+      body.bytes > kChunkBytes - body.offset_bytes)
+    return false;
+  if (request.type == wire::FrameType::kWrite) {
+    return body.offset_bytes % 512 == 0 && body.bytes % 512 == 0 &&
+           request.sector_count() <= kIoBytesMax / kSectorBytes && payload_bytes == body.bytes &&
+           crc_bytes / 4 == request.sector_count();
+  }
+  return body.offset_bytes % kSectorBytes == 0 && body.bytes % kSectorBytes == 0 &&
+         crc_bytes == 0 && (request.type != wire::FrameType::kRead || body.bytes <= kIoBytesMax);
+}
+
+}  // namespace
+
+Frontend::Frontend(const Store& store, const Copysets& copysets, SectorReader& reader,
+                   Repair& repair, Space& space, Flusher& flusher, BackfillSource& backfill,
+                   BackfillBudget& budget)
+    : store_(store),
+      copysets_(copysets),
+      queue_(space.queue),
+      budget_(budget),
+      sessions_(store),
+      reads_(store, *this, sessions_, reader, repair),
+      merges_(store, *this, sessions_, reads_, reader, repair),
+      writes_(store, {*this, sessions_, reads_, merges_, trace_, space.queue, space.reservations,
+                      flusher, backfill}) {}
+
+// The client's old session is closed before the new one is admitted (R13).
+bool Frontend::opened(wire::Connection* connection) {
+  if (const Session* old = sessions_.find(connection->peer_id())) {
+    if (old->counter >= connection->peer_counter()) {
+      connection->refuse(Code::kWrongTerm, "a newer connection of this client is open");
+      return false;
+    }
+    if (!CURVE_MUTANT("r13_admit_before_shutting_old")) {
+      wire::Connection* replaced = old->connection;
+      closed(replaced);
+      replaced->user = nullptr;
+      replaced->close();
+    }
+  }
+  sessions_.open(connection);
+  return true;
+}
+
+// All requests lose their session before the first is released, because ending a merge lets other
+// writes go on. Writes in the log take their course. Reads and merges end when they next wake up.
+void Frontend::closed(wire::Connection* connection) {
+  if (!connection->user) return;
+  for (Request* request : sessions_.close(static_cast<Session*>(connection->user))) {
+    if (request->session) continue;  // released meanwhile, and in use again
+    if (request->parked) {
+      reads_.remove_parked(request);
+      sessions_.release(request);
+    } else if (request->waiting) {
+      queue_.remove(*request->copyset, *request);
+      if (request->merging) merges_.end(request);
+      sessions_.release(request);
+    }
+  }
+}
+
+void Frontend::sent(wire::Connection* connection) {
+  if (connection->user) sessions_.apply_backpressure(*static_cast<Session*>(connection->user));
+}
+
+void Frontend::on_frame(wire::Connection* connection, wire::Frame& frame) {
+  auto* session = static_cast<Session*>(connection->user);
+  if (!session) return;
+  switch (frame.type) {
+    case wire::FrameType::kRead:
+    case wire::FrameType::kWrite:
+    case wire::FrameType::kZero:
+    case wire::FrameType::kBlockStatus:
+    case wire::FrameType::kProbe:
+      return on_request(*session, frame);
+    case wire::FrameType::kTrace: {
+      wire::TraceBody body;
+      if (!wire::load_body(frame.body, body))
+        return connection->refuse(Code::kInvalid, "a TRACE frame is too short");
+      if (trace_) trace_->client_part(session->client, frame.tag, body);
+      return;
+    }
+    default:
+      connection->refuse(Code::kInvalid, "unknown request type");
+  }
+}
+
+void Frontend::on_request(Session& session, wire::Frame& frame) {
+  Request* request = sessions_.take_request(session);
+  request->router = this;
+  request->finished = [](Proposal* proposal, Code code) {
+    auto* ended = static_cast<Request*>(proposal);
+    ended->router->answer(ended, code);
+  };
+  request->resume = [](WaitingWrite* write) {
+    auto* woken = static_cast<Request*>(write);
+    static_cast<Frontend*>(woken->router)->resume(woken);
+  };
+  base::Reader reader(frame.body);
+  request->type = frame.type;
+  request->tag = frame.tag;
+  request->body = reader.get<wire::RequestBody>();
+  request->received_ns = store_.now_ns();
+  const auto crcs = reader.raw(reader.left());
+  const bool good = reader.ok() && is_well_formed(*request, crcs.size(), frame.payload.size());
+  if (good && frame.type == wire::FrameType::kWrite) {
+    request->crcs.resize(crcs.size() / 4);
+    std::memcpy(request->crcs.data(), crcs.data(), crcs.size());
+    request->payload = frame.payload.keep();
+  }
+  sessions_.hold(request, request->body.bytes);
+  if (!good) return answer(request, Code::kInvalid);
+  request->copyset = copysets_.find_replica(request->body.copyset);
+  request->copyset ? dispatch(request) : answer(request, Code::kNoCopyset);
+}
+
+void Frontend::dispatch(Request* request) {
+  const uint64_t now = store_.now_ns();
+  budget_.note_foreground(now);
+  const Code leader = request->check_leader(store_.service);
+  if (leader != Code::kOk || request->type == wire::FrameType::kProbe)
+    return answer(request, leader);
+  if (request->copyset->clients_held_until_ns > now &&
+      !CURVE_MUTANT("r12_admit_before_fences_are_told"))
+    return answer(request, Code::kBusy);
+  if (const Code fenced = request->check_fence(); fenced != Code::kOk) {
+    // A new leader may have the client's attachment among the entries that it has not applied yet.
+    return request->copyset->raft().lease_valid(now) ? answer(request, fenced)
+                                                     : reads_.park(request);
+  }
+  if (request->type == wire::FrameType::kRead || request->type == wire::FrameType::kBlockStatus)
+    return reads_.start(request);
+  // A write or a discard must name the term that it is meant for (R13).
+  request->body.term ? writes_.start(request) : answer(request, Code::kWrongTerm);
+}
+
+void Frontend::propose(Request* request) { writes_.propose(request); }
+
+// A merged write has kept the lock of its chunk while it waited, so its content is current (R14).
+void Frontend::resume(Request* request) {
+  if (!request->merging) return dispatch(request);
+  Code code = request->check_leader(store_.service);
+  if (code == Code::kOk) code = request->check_fence();
+  code == Code::kOk ? writes_.propose(request) : answer(request, code);
+}
+
+void Frontend::answer(Request* request, Code code) {
+  if (request->merging) merges_.end(request);
+  const uint64_t now = store_.now_ns();
+  if (code == Code::kOk && request->proposed) {
+    latency_.write.record_ns(now - request->received_ns);
+    latency_.replicate.record_ns(now - request->proposed_ns);
+  } else if (code == Code::kOk && request->type == wire::FrameType::kRead) {
+    latency_.read.record_ns(now - request->received_ns);
+  }
+  if (request->session) send_reply(*request, code);
+  sessions_.stop_holding(request);
+  if (request->traced) trace_->forget(request);
+  sessions_.release(request);
+}
+
+void Frontend::send_reply(Request& request, Code code) {
+  wire::ReplyBody reply;
+  reply.code = static_cast<uint16_t>(code);
+  if (request.copyset && request.copyset->group) {
+    reply.term = request.copyset->raft().term();
+    reply.leader = request.copyset->raft().leader();
+  }
+  if (request.traced && code == Code::kOk) {
+    trace_->answered(request, request.session->client);
+    reply.flags |= wire::kReplyTraced;
+  }
+  if (code != Code::kOk) ++store_.counters.refused;
+  wire::Connection& connection = *request.session->connection;
+  const auto body = wire::body_bytes(reply);
+  if (code == Code::kOk && request.type == wire::FrameType::kRead) {
+    connection.send(wire::FrameType::kReply, request.tag, body,
+                    std::as_bytes(std::span(request.read.crcs)), request.read.buffer, 0,
+                    request.body.bytes);
+  } else if (code == Code::kOk && request.type == wire::FrameType::kBlockStatus) {
+    connection.send(wire::FrameType::kReply, request.tag, body, request.payload.bytes());
+  } else {
+    connection.send(wire::FrameType::kReply, request.tag, body);
+  }
+}
+
+void Frontend::start_trace(const TraceRequest& request, std::function<void(TraceReport)> done) {
+  if (!store_.service.serving() || trace_) {
+    TraceReport refused;
+    refused.volume = request.volume;
+    refused.code = store_.service.serving() ? Code::kBusy : Code::kShuttingDown;
+    return done(std::move(refused));
+  }
+  trace_ = std::make_unique<Trace>(store_.loop, store_.id, request,
+                                   [this, done = std::move(done)](TraceReport report) {
+                                     trace_.reset();
+                                     done(std::move(report));
+                                   });
+}
+
+}  // namespace curve::copyset

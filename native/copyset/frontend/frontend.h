@@ -1,0 +1,58 @@
+// Frontend serves the clients of a store. It admits their connections, checks each request, routes
+// it to Reads or Writes, and sends the reply.
+//
+// Invariants: a client has at most one session, and a write that is not yet in the log dies with
+// its session (R13). Leadership, term and epoch are checked again after every wait (R12, R13).
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "native/copyset/backfill/budget.h"
+#include "native/copyset/frontend/writes.h"
+
+namespace curve::copyset {
+
+class Frontend final : private RequestRouter {
+ public:
+  Frontend(const Store& store, const Copysets& copysets, SectorReader& reader, Repair& repair,
+           Space& space, Flusher& flusher, BackfillSource& backfill, BackfillBudget& budget);
+
+  // The events of a client's connection.
+  bool opened(wire::Connection* connection);
+  void on_frame(wire::Connection* connection, wire::Frame& frame);
+  void sent(wire::Connection* connection);
+  void closed(wire::Connection* connection);
+
+  void unpark() { reads_.unpark(); }
+  void role_changed(Copyset& copyset) { reads_.role_changed(copyset); }
+  void replica_removed(Copyset& copyset) { reads_.replica_removed(copyset); }
+
+  void start_trace(const TraceRequest& request, std::function<void(TraceReport)> done);
+  Trace* trace() { return trace_.get(); }  // null while none runs
+
+  const Sessions& sessions() const { return sessions_; }
+  const Merges& merges() const { return merges_; }
+  const ServerLatency& latency() const { return latency_; }
+
+ private:
+  void dispatch(Request* request) override;
+  void propose(Request* request) override;
+  void answer(Request* request, Code code) override;
+  void on_request(Session& session, wire::Frame& frame);
+  void resume(Request* request);
+  void send_reply(Request& request, Code code);
+
+  const Store store_;
+  const Copysets& copysets_;
+  WaitQueue& queue_;
+  BackfillBudget& budget_;
+  Sessions sessions_;
+  std::unique_ptr<Trace> trace_;
+  Reads reads_;
+  Merges merges_;
+  Writes writes_;
+  ServerLatency latency_;
+};
+
+}  // namespace curve::copyset

@@ -1,0 +1,116 @@
+#include "native/copyset/frontend/reads.h"
+
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
+#include "native/copyset/sectors/lookup.h"
+
+namespace curve::copyset {
+
+namespace {
+
+constexpr uint64_t kHandOverAgainNs = 10'000'000'000;
+
+}  // namespace
+
+void Reads::start(Request* request) {
+  store_.replica.host().note_work(store_.now_ns());
+  if (!may_read(*request->copyset)) return park(request);
+  if (request->type == wire::FrameType::kBlockStatus) return block_status(request);
+  if (sessions_.too_many_orphans()) return router_.answer(request, Code::kBusy);
+  ++store_.counters.reads;
+  store_.counters.read_bytes += request->body.bytes;
+  SectorRead& read = request->read;
+  read.copyset = request->copyset;
+  read.chunk = request->chunk();
+  read.repairer = &repairer_;
+  read.blocks_writes = false;
+  read.owner = this;
+  read.done = [](SectorRead* ended) {
+    static_cast<Reads*>(ended->owner)->finish(static_cast<RequestRead*>(ended)->request);
+  };
+  reader_.begin(read, request->sector_count());
+  reader_.add(read, request->first_sector(), request->sector_count(), 0);
+  if (reader_.submit(read)) finish(request);
+}
+
+void Reads::finish(Request* request) {
+  if (!request->session) return router_.answer(request, Code::kCancelled);
+  if (request->read.code == Code::kNoCopyset || !request->copyset->group)
+    return router_.answer(request, Code::kNoCopyset);
+  if (request->read.code != Code::kOk) return let_another_replica_answer(request);
+  const Code leader = request->check_leader(store_.service);
+  if (leader != Code::kOk) return router_.answer(request, leader);
+  if (!request->copyset->raft().lease_valid(store_.now_ns())) return park(request);  // reads again
+  router_.answer(request, request->check_fence());
+}
+
+// The hand-over is rare, because it may be that no replica can read the sectors.
+void Reads::let_another_replica_answer(Request* request) {
+  uint64_t& last_ns = waits_[*request->copyset].handed_over_ns;
+  const uint64_t now = store_.now_ns();
+  if (last_ns == 0 || now >= last_ns + kHandOverAgainNs) {
+    last_ns = now;
+    raft::Group& raft = request->copyset->raft();
+    for (const raft::Member& member : raft.config().members) {
+      if (member.store.is_none() || member.store == store_.id) continue;
+      if (raft.transfer_to(member.store, now) == Code::kOk) break;
+    }
+  }
+  router_.answer(request, Code::kBusy);
+}
+
+// The reply has one bit per sector, which is set if the sector is written.
+void Reads::block_status(Request* request) {
+  const uint32_t first = request->first_sector(), sectors = request->sector_count();
+  request->payload = store_.pool.take((sectors + 7) / 8);
+  std::memset(request->payload.data(), 0, request->payload.size());
+  for (uint32_t i = 0; i < sectors; ++i) {
+    if (sector_state(store_, *request->copyset, request->chunk(), first + i).written)
+      request->payload.data()[i / 8] |= static_cast<std::byte>(1u << (i % 8));
+  }
+  router_.answer(request, Code::kOk);
+}
+
+void Reads::park(Request* request) {
+  ++store_.counters.parked;
+  request->parked = true;
+  std::vector<Request*>& parked = waits_[*request->copyset].parked;
+  if (parked.empty()) parked_copysets_.push_back(request->copyset);
+  parked.push_back(request);
+}
+
+void Reads::unpark() {
+  for (size_t i = 0; i < parked_copysets_.size();) {
+    const Copyset& copyset = *parked_copysets_[i];
+    if (!waits_[copyset].parked.empty() && copyset.is_led_here() && store_.service.serving() &&
+        !copyset.raft().lease_valid(store_.now_ns())) {
+      ++i;
+      continue;
+    }
+    parked_copysets_[i] = parked_copysets_.back();
+    parked_copysets_.pop_back();
+    dispatch_parked(copyset);
+  }
+}
+
+void Reads::dispatch_parked(const Copyset& copyset) {
+  for (Request* request : std::exchange(waits_[copyset].parked, {})) {
+    request->parked = false;
+    router_.dispatch(request);
+  }
+}
+
+void Reads::role_changed(Copyset& copyset) {
+  if (!waits_[copyset].parked.empty() && std::find(parked_copysets_.begin(), parked_copysets_.end(),
+                                                   &copyset) == parked_copysets_.end())
+    parked_copysets_.push_back(&copyset);
+}
+
+void Reads::replica_removed(Copyset& copyset) {
+  std::erase(parked_copysets_, &copyset);
+  dispatch_parked(copyset);
+}
+
+}  // namespace curve::copyset

@@ -1,0 +1,54 @@
+// Reads serves reads and block status from the leader's applied state. It also parks the requests
+// that must wait for the leader's lease.
+//
+// Invariant: the lease holds both when a read begins and when its reply leaves (R9), and the fence
+// is checked again at the end (R12).
+#pragma once
+
+#include <vector>
+
+#include "native/copyset/frontend/sessions.h"
+
+namespace curve::copyset {
+
+class Reads {
+ public:
+  Reads(const Store& store, RequestRouter& router, const Sessions& sessions, SectorReader& reader,
+        PieceRepairer& repairer)
+      : store_(store), router_(router), sessions_(sessions), reader_(reader), repairer_(repairer) {}
+
+  void start(Request* request);
+  // Without the lease, another leader may have acknowledged newer writes. What is read now would be
+  // stale even if the lease held at the end.
+  bool may_read(const Copyset& copyset) const {
+    return copyset.raft().lease_valid(store_.now_ns()) || CURVE_MUTANT("r9_lease_at_end_only");
+  }
+  // This replica cannot read the sectors and no peer has sent them. The client retries.
+  void let_another_replica_answer(Request* request);
+
+  void park(Request* request);
+  void remove_parked(Request* request) { std::erase(waits_[*request->copyset].parked, request); }
+  // Called each turn: dispatches the requests whose lease holds now or will not come.
+  void unpark();
+  void role_changed(Copyset& copyset);
+  void replica_removed(Copyset& copyset);
+
+ private:
+  struct Waits {
+    std::vector<Request*> parked;
+    uint64_t handed_over_ns = 0;
+  };
+  void finish(Request* request);
+  void block_status(Request* request);
+  void dispatch_parked(const Copyset& copyset);
+
+  const Store store_;
+  RequestRouter& router_;
+  const Sessions& sessions_;
+  SectorReader& reader_;
+  PieceRepairer& repairer_;
+  PerCopyset<Waits> waits_;
+  std::vector<Copyset*> parked_copysets_;
+};
+
+}  // namespace curve::copyset

@@ -1,0 +1,87 @@
+// A client's request and its session, and the calls by which the classes of this folder pass a
+// request on.
+#pragma once
+
+#include <vector>
+
+#include "native/copyset/sectors/reader.h"
+#include "native/copyset/space/wait_queue.h"
+#include "native/wire/codec.h"
+#include "native/wire/connection.h"
+
+namespace curve::copyset {
+
+struct Request;
+
+// Frontend implements this.
+class RequestRouter {
+ public:
+  // Checks leadership and fences, and starts the request. It runs again after each wait.
+  virtual void dispatch(Request* request) = 0;
+  // A write whose sectors are whole now goes to the log.
+  virtual void propose(Request* request) = 0;
+  // Replies, if the client is still connected, and ends the request.
+  virtual void answer(Request* request, Code code) = 0;
+
+ protected:
+  ~RequestRouter() = default;
+};
+
+struct Session {
+  wire::Connection* connection = nullptr;
+  StoreId client;
+  uint64_t counter = 0;          // a client numbers its connections
+  base::List<Request> requests;  // not yet answered
+  uint64_t held_bytes = 0;       // of requests that no other limit bounds
+  uint64_t counted_bytes = 0;    // its part of the sum over all sessions
+  bool paused = false;
+};
+
+// When a traced write reached each stage; 0: not yet.
+struct RequestTimes {
+  uint64_t proposed_ns = 0, durable_ns = 0, followed_ns = 0, committed_ns = 0;
+};
+
+struct RequestRead : SectorRead {
+  explicit RequestRead(Request* of) : request(of) {}
+  Request* const request;
+};
+
+struct Request : base::ListHook, Proposal, WaitingWrite {
+  uint32_t first_sector() const { return body.offset_bytes / kSectorBytes; }
+  uint32_t sector_count() const {
+    return (body.offset_bytes + body.bytes + kSectorBytes - 1) / kSectorBytes - first_sector();
+  }
+  ChunkKey chunk() const { return {body.volume, body.chunk}; }
+  Code check_fence() const { return copyset->fences.check(body.volume, body.epoch); }  // R12
+  // kOk if this store leads the copyset, in the term that the request names (R13).
+  Code check_leader(const ServiceState& service) const {
+    if (!copyset->group) return Code::kNoCopyset;
+    if (!service.serving()) return Code::kShuttingDown;
+    if (!copyset->is_led_here()) return Code::kNotLeader;
+    if (body.term && body.term != copyset->raft().term() && !CURVE_MUTANT("r13_accept_any_term"))
+      return Code::kWrongTerm;
+    return Code::kOk;
+  }
+
+  RequestRouter* router = nullptr;
+  Session* session = nullptr;  // null: the client is gone
+  Copyset* copyset = nullptr;
+  wire::FrameType type{};
+  uint64_t tag = 0;
+  wire::RequestBody body;
+  base::Buffer payload;        // of a write, or the bitmap of a block status
+  std::vector<uint32_t> crcs;  // of a write, one for each sector that it touches
+  RequestRead read{this};      // of a read, or of the old content for a merge
+  uint64_t held_bytes = 0;     // its part of the session's
+  uint64_t received_ns = 0, proposed_ns = 0;
+  bool parked = false;    // it waits for the lease
+  bool verified = false;  // the payload matches its checksums
+  bool merging = false;   // it holds the lock of its chunk (R14)
+  bool proposed = false;
+  bool traced = false;
+  Index index = 0;  // of a traced write's entry
+  RequestTimes times;
+};
+
+}  // namespace curve::copyset

@@ -1,0 +1,93 @@
+#include "native/copyset/frontend/sessions.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace curve::copyset {
+
+Sessions::~Sessions() {
+  for (auto& [client, session] : by_client_) delete session;
+}
+
+Session* Sessions::find(const StoreId& client) const {
+  const auto found = by_client_.find(client);
+  return found == by_client_.end() ? nullptr : found->second;
+}
+
+void Sessions::open(wire::Connection* connection) {
+  auto* session = new Session;
+  session->connection = connection;
+  session->client = connection->peer_id();
+  session->counter = connection->peer_counter();
+  connection->user = session;
+  by_client_[session->client] = session;
+}
+
+std::vector<Request*> Sessions::close(Session* session) {
+  if (find(session->client) == session) by_client_.erase(session->client);
+  bytes_ -= session->counted_bytes;
+  std::vector<Request*> orphans;
+  while (Request* request = session->requests.pop_front()) {
+    request->session = nullptr;
+    orphaned_bytes_ += request->held_bytes;
+    orphans.push_back(request);
+  }
+  delete session;
+  return orphans;
+}
+
+Request* Sessions::take_request(Session& session) {
+  if (free_requests_.empty())
+    free_requests_.push_back(requests_.emplace_back(std::make_unique<Request>()).get());
+  Request* request = free_requests_.back();
+  free_requests_.pop_back();
+  request->session = &session;
+  session.requests.push_back(request);
+  return request;
+}
+
+void Sessions::release(Request* request) {
+  request->unlink();
+  if (!request->session) orphaned_bytes_ -= request->held_bytes;
+  request->held_bytes = 0;
+  request->session = nullptr;
+  request->copyset = nullptr;
+  request->payload = {};
+  request->read.buffer = {};
+  request->crcs.clear();
+  request->parked = request->verified = request->merging = request->proposed = false;
+  free_requests_.push_back(request);
+  store_.service.request_ended();
+}
+
+void Sessions::hold(Request* request, uint64_t bytes) {
+  request->held_bytes = bytes;
+  request->session->held_bytes += bytes;
+  apply_backpressure(*request->session);
+}
+
+void Sessions::stop_holding(Request* request) {
+  const uint64_t bytes = std::exchange(request->held_bytes, 0);
+  if (!request->session) orphaned_bytes_ -= bytes;
+  if (!request->session || bytes == 0) return;
+  request->session->held_bytes -= bytes;
+  apply_backpressure(*request->session);
+}
+
+void Sessions::apply_backpressure(Session& session) {
+  const ServerOptions& options = store_.options;
+  const uint64_t bytes = session.held_bytes + session.connection->queued_bytes();
+  bytes_ += bytes - std::exchange(session.counted_bytes, bytes);
+  uint64_t most = options.session_bytes_max;
+  if (bytes_ > options.sessions_bytes_max)
+    most = std::min(most, options.sessions_bytes_max / std::max(size(), size_t{1}));
+  if (!session.paused && bytes > most) {
+    session.paused = true;
+    session.connection->pause();
+  } else if (session.paused && bytes <= most / 2) {
+    session.paused = false;
+    session.connection->resume();
+  }
+}
+
+}  // namespace curve::copyset

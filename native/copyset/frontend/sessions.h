@@ -1,0 +1,45 @@
+// Sessions owns the client sessions and the pool of requests, and bounds the memory that they take.
+// A client whose requests and unread replies exceed its share is not read from until they shrink.
+// Writes in the wait queue or in the log do not count: they have their own bounds, and a stalled
+// copyset must not block the client's requests to other copysets.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "native/copyset/frontend/request.h"
+
+namespace curve::copyset {
+
+class Sessions {
+ public:
+  explicit Sessions(const Store& store) : store_(store) {}
+  ~Sessions();
+
+  Session* find(const StoreId& client) const;
+  void open(wire::Connection* connection);
+  // Destroys the session, and returns its unanswered requests.
+  std::vector<Request*> close(Session* session);
+  size_t size() const { return by_client_.size(); }
+
+  Request* take_request(Session& session);
+  void release(Request* request);
+  uint64_t open_requests() const { return requests_.size() - free_requests_.size(); }
+
+  void hold(Request* request, uint64_t bytes);
+  void stop_holding(Request* request);
+  void apply_backpressure(Session& session);
+  // A stalled device keeps the buffers of closed sessions, while their clients reconnect and send
+  // the same requests again.
+  bool too_many_orphans() const { return orphaned_bytes_ > store_.options.sessions_bytes_max; }
+
+ private:
+  const Store store_;
+  std::map<StoreId, Session*> by_client_;
+  std::vector<std::unique_ptr<Request>> requests_;
+  std::vector<Request*> free_requests_;
+  uint64_t bytes_ = 0, orphaned_bytes_ = 0;
+};
+
+}  // namespace curve::copyset

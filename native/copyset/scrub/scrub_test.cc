@@ -1,0 +1,214 @@
+// Scrub and the check of a volume on simulated machines: what a crash left, and who comes back
+// late.
+#include <algorithm>
+#include <optional>
+
+#include "native/base/placement.h"
+#include "native/copyset/testing/simulated_spine.h"
+
+namespace curve::copyset {
+namespace {
+
+struct SimulatedScrub : SimulatedSpine {
+  static constexpr uint64_t kChunks = 2000;
+  // Passes begin when a test says so.
+  SimulatedScrub() {
+    options.checkpoint_idle_ns = options.checkpoint_interval_ns = 3600 * kSecond;
+    volume_bytes = kChunks * kChunkBytes;
+    for (uint64_t& bytes : data_bytes) bytes = 2ull << 30;
+  }
+  void SetUp() override {
+    SimulatedSpine::SetUp();
+    form();
+    fence(5, 1);
+    open_client(5, 1);
+  }
+  void start_again(int i) {
+    open_server(i);
+    introduce(i);
+  }
+  // All chunks of one copyset, the first ones with more.
+  uint32_t write_chunks(uint32_t larger) {
+    auto data = pattern(kSectorBytes, 1), more = pattern(1u << 20, 1);
+    uint32_t written = 0;
+    for (uint64_t chunk = 0; chunk < kChunks; ++chunk) {
+      const auto region = static_cast<uint32_t>(chunk);
+      if (base::copyset_id(kPool, base::copyset_index(5, region, kCopysets)) != copyset) continue;
+      EXPECT_EQ(io(client::IoType::kWrite, chunk * kChunkBytes, written < larger ? more : data),
+                Code::kOk);
+      ++written;
+    }
+    return written;
+  }
+  // Of the same copyset.
+  CheckRequest request() const {
+    CheckRequest out;
+    out.volume = out.placement_id = 5;
+    out.chunks = kChunks;
+    out.copysets = kCopysets;
+    out.copyset = copyset;
+    return out;
+  }
+  CheckReport check() {
+    std::optional<CheckReport> report;
+    run_until(
+        [&] {
+          servers[leader_of(copyset)]->check_volume(
+              request(), [&](const CheckReport& result) { report = result; });
+        },
+        [&] { return report.has_value(); });
+    EXPECT_EQ(report->code, Code::kOk);
+    return *report;
+  }
+  bool is_in_place(int i, std::span<const std::byte> sector) {
+    sim::VirtualFile* file = disk_of(i).find(directory / std::to_string(i) / "data");
+    for (uint64_t page = 0; page < file->page_count(); ++page) {
+      const std::byte* content = file->page(page);
+      if (content && std::memcmp(content, sector.data(), kSectorBytes) == 0) return true;
+    }
+    return false;
+  }
+  // Structures that begin so, in a store's file; so many there were.
+  int damage_heads(int i, std::string_view magic) {
+    sim::VirtualFile* file = disk_of(i).find(directory / std::to_string(i) / "data");
+    int found = 0;
+    for (uint64_t page = 0; page < file->page_count(); ++page) {
+      std::byte* content = file->page(page);
+      if (!content || std::memcmp(content, magic.data(), magic.size()) != 0) continue;
+      content[200] ^= std::byte{1};
+      ++found;
+    }
+    return found;
+  }
+  const CopysetId copyset = base::copyset_id(kPool, base::copyset_index(5, 0, kCopysets));
+};
+
+// It applies the entries of a check that ended long ago: nobody waits for what it would read.
+TEST_F(SimulatedScrub, WhoComesBackDoesNotReadAllThatWasCheckedMeanwhile) {
+  const uint32_t written = write_chunks(0);
+  ASSERT_GT(written, 200u);
+  run_until([] {}, [&] { return in_step() && leader_of(copyset) >= 0; });
+  checkpoint_all();
+  const int away = (leader_of(copyset) + 1) % 3;
+  stop_server(away);
+  EXPECT_EQ(check().chunks, written);
+  slow_disk(away, 3600 * kSecond, 100, "data");
+  start_again(away);
+  size_t reads = 0;
+  run_until([] {},
+            [&] {
+              reads = std::max(reads, disk_of(away).in_flight());
+              return in_step();
+            });
+  EXPECT_LT(reads, 100u);
+  slow_disk(away, 0, 1);
+  EXPECT_TRUE(check().differences.empty());
+}
+
+// A check that is refused by one replica asks again: those who do not refuse read on for nobody.
+TEST_F(SimulatedScrub, WhatIsAskedAgainIsReadOnce) {
+  write_chunks(4);
+  run_until([] {}, [&] { return in_step() && leader_of(copyset) >= 0; });
+  checkpoint_all();
+  const int leader = leader_of(copyset), refuses = (leader + 1) % 3;
+  stop_server(refuses);
+  check();
+  slow_disk(refuses, 3600 * kSecond, 20'000, "data");
+  start_again(refuses);
+  run_until([] {}, [&] { return in_step(); });
+  slow_disk(leader, 3600 * kSecond, 1000, "data");
+  const uint64_t begin_ns = world->now_ns();
+  size_t reads = 0;
+  bool ended = false;
+  run_until([&] { servers[leader]->check_volume(request(), [&](const auto&) { ended = true; }); },
+            [&] {
+              reads = std::max(reads, disk_of(leader).in_flight());
+              return ended || world->now_ns() > begin_ns + 5 * kSecond;
+            });
+  EXPECT_LT(reads, 20u);
+  for (const int slow : {leader, refuses}) slow_disk(slow, 0, 1);
+  run_until([] {}, [&] { return ended; });
+}
+
+// It gives way to another one, which compares the chunk again although it has compared hundreds of
+// empty ones since.
+TEST_F(SimulatedScrub, AnOddLeaderThatReadsSlowlyIsBroughtBack) {
+  auto data = pattern(1u << 20, 1);
+  ASSERT_EQ(io(client::IoType::kWrite, 0, data), Code::kOk);
+  run_until([] {}, [&] { return in_step(); });
+  checkpoint_all();
+  close_client();
+  stop_servers();
+  const int odd = static_cast<int>(copyset & 0xffffffff) % 3;  // which is to lead
+  change_store(odd, [&](chunkstore::ChunkStore& store) {
+    store.clear(copyset, {5, 0}, 3, 0xffff, 1);
+  });
+  start_servers();
+  run_until([] {}, [&] { return in_step() && leader_of(copyset) == odd; });
+  slow_disk(odd, 3600 * kSecond, 1000, "data");
+  EXPECT_EQ(check().differences.size(), 1u);
+  slow_disk(odd, 0, 1);
+  run_until([] {}, [&] { return contents(0) == contents(1) && contents(1) == contents(2); });
+}
+
+// R5: a pass writes in place what the log has, and no page has its checksum before the checkpoint.
+TEST_F(SimulatedScrub, WhatAPassLeftWhenItWasCutOffIsNoDamage) {
+  auto old = pattern(kBlockBytes, 1), newer = pattern(kSectorBytes, 2);
+  ASSERT_EQ(io(client::IoType::kWrite, 0, old), Code::kOk);
+  run_until([] {}, [&] { return in_step(); });
+  checkpoint_all();
+  ASSERT_EQ(io(client::IoType::kWrite, 3 * kSectorBytes, newer), Code::kOk);
+  run_until([] {}, [&] { return in_step() && leader_of(copyset) >= 0; });
+  const int cut_off = (leader_of(copyset) + 1) % 3;
+  slow_disk(cut_off, 3600 * kSecond, 100, "data");
+  run_until([&] { servers[cut_off]->checkpoint_now([](Code) {}); },
+            [&] { return is_in_place(cut_off, newer); });
+  kill_server(cut_off);
+  slow_disk(cut_off, 0, 1);
+  start_again(cut_off);
+  run_until([] {}, [&] { return in_step() && leader_of(copyset) >= 0; });
+  run_until([&] { servers[cut_off]->scrub(4ull << 30); },
+            [&] { return servers[cut_off]->status(false).scrub.passes == 1; });
+  EXPECT_EQ(servers[cut_off]->status(false).scrub.blocks_done, 1u);
+  EXPECT_EQ(servers[cut_off]->status(false).scrub.damaged_blocks, 0u);
+  EXPECT_TRUE(check().differences.empty());
+}
+
+struct HourlyScrub : SimulatedScrub {
+  HourlyScrub() { options.scrub_interval_ns = 3600 * kSecond; }
+};
+
+// R11: when the last pass began is kept by the wall clock, which may have been wrong.
+TEST_F(HourlyScrub, GoesOnAfterTheClockWasSetBack) {
+  const auto passes = [&] { return servers[0]->status(false).scrub.passes; };
+  wait(61 * kSecond);
+  EXPECT_EQ(passes(), 0u);
+  world->node(0).wall_offset_ns -= 365 * 24 * 3600 * kSecond;
+  wait(61 * kSecond);
+  EXPECT_EQ(passes(), 1u);
+  wait(61 * kSecond);
+  EXPECT_EQ(passes(), 1u);
+}
+
+struct IdleStore : SimulatedScrub {
+  IdleStore() { options.checkpoint_idle_ns = options.checkpoint_interval_ns = kSecond; }
+};
+
+// R5: what a start cannot do without. Nobody writes, and so nothing else would make it new.
+TEST_F(IdleStore, StartsAgainThoughItRots) {
+  auto data = pattern(kBlockBytes, 1);
+  ASSERT_EQ(io(client::IoType::kWrite, 0, data), Code::kOk);
+  run_until([] {}, [&] { return in_step(); });
+  checkpoint_all();
+  for (const char* magic : {"CVSTORE1", "CVROOT01"}) EXPECT_GE(damage_heads(0, magic), 2);
+  const uint64_t before = servers[0]->status(false).counters.checkpoints;
+  run_until([&] { servers[0]->scrub(4ull << 30); },
+            [&] { return servers[0]->status(false).counters.checkpoints > before; });
+  stop_server(0);
+  start_again(0);
+  run_until([] {}, [&] { return in_step(); });
+  EXPECT_TRUE(check().differences.empty());
+}
+
+}  // namespace
+}  // namespace curve::copyset

@@ -1,0 +1,247 @@
+#include "native/copyset/scrub/scrubber.h"
+
+#include <algorithm>
+#include <bit>
+
+#include "native/base/log.h"
+#include "native/base/mutant.h"
+
+namespace curve::copyset {
+
+namespace {
+
+constexpr uint8_t kScrubRecordVersion = 1;
+constexpr uint64_t kYieldMax = 4;      // turns that foreground work may take before a block is read
+constexpr uint32_t kBusyRequests = 4;  // open ones of clients: foreground work
+constexpr uint64_t kIdleCheckNs = 60'000'000'000;  // whether a pass is due
+constexpr uint64_t kSaveBlocks = 4096;  // a checkpoint remembers the position at least so often
+
+}  // namespace
+
+Scrubber::Scrubber(const Store& store, const Copysets& copysets, Repair& repair, Space& space,
+                   Flusher& flusher, const Merges& merges, std::function<uint64_t()> open_requests)
+    : store_(store),
+      copysets_(copysets),
+      flusher_(flusher),
+      open_requests_(std::move(open_requests)),
+      restorer_(store, copysets, repair, space.reservations, merges),
+      comparisons_(store, copysets, space.queue, restorer_, status_,
+                   [this] { volume_checks_.check_again(); }),
+      volume_checks_(store, copysets, comparisons_) {
+  bind_timer<&Scrubber::tick>(timer_, this);
+  bind_completion<&Scrubber::roots_done>(roots_op_, this);
+  bind_completion<&Scrubber::page_done>(page_op_, this);
+  bind_completion<&Scrubber::block_done>(read_op_, this);
+  status_.bytes_per_second = store.options.scrub_bytes_per_second;
+}
+
+Scrubber::~Scrubber() {
+  if (timer_.armed()) store_.loop.disarm(&timer_);
+}
+
+void Scrubber::stop() {
+  stopped_ = true;
+  if (timer_.armed()) store_.loop.disarm(&timer_);
+  comparisons_.stop();
+  volume_checks_.stop();
+}
+
+void Scrubber::arm(uint64_t delay_ns) {
+  if (!stopped_) store_.loop.arm(&timer_, store_.now_ns() + delay_ns);
+}
+
+void Scrubber::start() {
+  comparisons_.start();
+  if (status_.started_ns == 0) status_.started_ns = store_.loop.wall_ns();
+  arm(status_.running ? 0 : std::min(kIdleCheckNs, store_.options.scrub_interval_ns));
+}
+
+void Scrubber::begin(uint64_t bytes_per_second) {
+  if (bytes_per_second) status_.bytes_per_second = bytes_per_second;
+  if (status_.bytes_per_second == 0) status_.bytes_per_second = 8u << 20;
+  if (!status_.running) {
+    status_.running = true;
+    status_.started_ns = store_.loop.wall_ns();
+    status_.blocks_done = 0;
+    status_.blocks_total = store_.chunks.usage().blocks_mapped;
+    at_ = {};
+    block_ = chunkstore::kBlocksPerPage;
+    roots_read_ = false;
+  }
+  if (!reading_) arm(0);
+}
+
+ScrubStatus Scrubber::status() const { return status_; }
+
+void Scrubber::encode(base::Writer& writer) const {
+  writer.put(kScrubRecordVersion);
+  writer.put(static_cast<uint8_t>(status_.running));
+  writer.put(at_.page);
+  writer.put(at_.copyset);
+  writer.put(at_.chunk.volume);
+  writer.put(at_.chunk.chunk);
+  for (uint64_t value :
+       {status_.bytes_per_second, status_.passes, status_.started_ns, status_.finished_ns,
+        status_.blocks_done, status_.blocks_total, status_.damaged_blocks, status_.damaged_pages,
+        status_.chunks_compared, status_.chunks_differ})
+    writer.put(value);
+}
+
+// Absent in stores of earlier versions.
+void Scrubber::decode(base::Reader& reader) {
+  if (reader.left() == 0 || reader.get<uint8_t>() != kScrubRecordVersion) return;
+  status_.running = reader.get<uint8_t>() != 0;
+  at_.page = reader.get<uint8_t>();
+  at_.copyset = reader.get<CopysetId>();
+  at_.chunk.volume = reader.get<VolumeId>();
+  at_.chunk.chunk = reader.get<uint32_t>();
+  for (uint64_t* value :
+       {&status_.bytes_per_second, &status_.passes, &status_.started_ns, &status_.finished_ns,
+        &status_.blocks_done, &status_.blocks_total, &status_.damaged_blocks,
+        &status_.damaged_pages, &status_.chunks_compared, &status_.chunks_differ})
+    *value = reader.get<uint64_t>();
+  block_ = 0;
+  if (!reader.ok()) status_ = {}, at_ = {};
+  if (!status_.running) status_.bytes_per_second = store_.options.scrub_bytes_per_second;
+}
+
+void Scrubber::tick() {
+  if (stopped_ || reading_ || store_.service.failed()) return;
+  if (!status_.running) {
+    const uint64_t now = store_.loop.wall_ns();
+    const uint64_t interval = store_.options.scrub_interval_ns;
+    // A start in the future: the clock was wrong then or is now, by years perhaps.
+    const bool due = now >= status_.started_ns + interval || now < status_.started_ns;
+    if (due && store_.options.scrub_bytes_per_second) {
+      // A large store is to be through when the next pass is due.
+      const uint64_t bytes = store_.chunks.usage().blocks_mapped * kBlockBytes;
+      const uint64_t least = bytes / std::max<uint64_t>(interval / 1'000'000'000, 1);
+      return begin(std::max(store_.options.scrub_bytes_per_second, least));
+    }
+    return arm(std::min(kIdleCheckNs, store_.options.scrub_interval_ns));
+  }
+  if (open_requests_() > kBusyRequests && ++yielded_ < kYieldMax)
+    return arm(kBlockBytes * 1'000'000'000ull / status_.bytes_per_second);
+  yielded_ = 0;
+  if (!roots_read_ && !CURVE_MUTANT("r5_scrub_skips_roots")) {
+    reading_ = roots_read_ = true;
+    return store_.chunks.check_roots(&roots_op_);
+  }
+  if (read_next_block()) return;
+  if (at_.copyset && block_ >= chunkstore::kBlocksPerPage) {
+    const auto next = store_.chunks.next_page(at_.copyset, at_);
+    if (!next || next->chunk != at_.chunk) chunk_done();
+  }
+  if (!next_page()) return finish();
+  reading_ = true;
+  page_op_.id = at_;
+  store_.chunks.check_page(&page_op_);
+}
+
+// False: that was the last one.
+bool Scrubber::next_page() {
+  if (at_.copyset && !restorer_.is_backfilled(at_.copyset)) {
+    if (const auto next = store_.chunks.next_page(at_.copyset, at_)) {
+      at_ = *next;
+      block_ = 0;
+      return true;
+    }
+  }
+  const auto& groups = store_.replica.groups();
+  for (auto it = groups.upper_bound(at_.copyset); it != groups.end(); ++it) {
+    if (restorer_.is_backfilled(it->first)) continue;
+    if (const auto first = store_.chunks.next_page(it->first, {it->first, {0, 0}, 255})) {
+      at_ = *first;
+      block_ = 0;
+      return true;
+    }
+  }
+  return false;
+}
+
+bool Scrubber::read_next_block() {
+  if (!at_.copyset || !restorer_.is_worth_reading(at_.copyset, at_.chunk.volume)) return false;
+  for (; block_ < chunkstore::kBlocksPerPage; ++block_) {
+    const uint32_t block = at_.page * chunkstore::kBlocksPerPage + block_;
+    if (block >= kBlocksPerChunk) continue;
+    if (!store_.chunks.is_mapped(at_.copyset, at_.chunk, static_cast<uint16_t>(block))) continue;
+    reading_ = true;
+    if (!buffer_) buffer_ = store_.pool.take(kBlockBytes);
+    read_op_.copyset = at_.copyset;
+    read_op_.chunk = at_.chunk;
+    read_op_.block = static_cast<uint16_t>(block);
+    read_op_.first_sector = 0;
+    read_op_.sectors = kSectorsPerBlock;
+    read_op_.into = buffer_.span().first(kBlockBytes);
+    store_.chunks.read(&read_op_);
+    return true;
+  }
+  return false;
+}
+
+// R5: a store that is idle has no other root that is whole, and would not start again.
+void Scrubber::roots_done(int32_t result) {
+  reading_ = false;
+  if (stopped_) return;
+  if (result == -EILSEQ) {
+    ++status_.damaged_pages;
+    flusher_.mark_dirty();  // the next checkpoint makes another
+  }
+  arm(0);
+}
+
+void Scrubber::page_done(int32_t result) {
+  reading_ = false;
+  if (stopped_) return;
+  if (result == -EILSEQ) {
+    ++status_.damaged_pages;
+    flusher_.mark_dirty();  // the next checkpoint writes it again
+    base::log(base::LogLevel::kError, "page_damaged",
+              {{"store", store_.id.text()},
+               {"copyset", at_.copyset},
+               {"volume", at_.chunk.volume},
+               {"chunk", uint64_t{at_.chunk.chunk}},
+               {"page", uint64_t{at_.page}},
+               {"offset", page_op_.offset_bytes}});
+  }
+  arm(chunkstore::kBlocksPerPage * 1'000'000'000ull / status_.bytes_per_second);
+}
+
+void Scrubber::block_done(int32_t result) {
+  reading_ = false;
+  if (stopped_) return;
+  ++status_.blocks_done;
+  ++block_;
+  if (++since_saved_ >= kSaveBlocks) {
+    since_saved_ = 0;
+    flusher_.mark_dirty();
+  }
+  if (result < 0 && restorer_.repair_block(at_.copyset, at_.chunk, read_op_.block))
+    ++status_.damaged_blocks;
+  arm(kBlockBytes * 1'000'000'000ull / status_.bytes_per_second);
+}
+
+// After the leader has read a whole chunk, it compares the replicas.
+void Scrubber::chunk_done() {
+  Copyset* copyset = copysets_.find_led(at_.copyset);
+  if (copyset && !copyset->fences.deleted(at_.chunk.volume))
+    comparisons_.compare(*copyset, at_.chunk, false, [](Comparison&, Code) {});
+}
+
+void Scrubber::finish() {
+  status_.running = false;
+  ++status_.passes;
+  status_.finished_ns = store_.loop.wall_ns();
+  at_ = {};
+  block_ = 0;
+  buffer_ = {};
+  flusher_.mark_dirty();
+  base::log(base::LogLevel::kInfo, "scrub_finished",
+            {{"store", store_.id.text()},
+             {"blocks", status_.blocks_done},
+             {"damaged_blocks", status_.damaged_blocks},
+             {"damaged_pages", status_.damaged_pages}});
+  arm(std::min(kIdleCheckNs, store_.options.scrub_interval_ns));
+}
+
+}  // namespace curve::copyset

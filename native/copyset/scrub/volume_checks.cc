@@ -1,0 +1,169 @@
+#include "native/copyset/scrub/volume_checks.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "native/base/placement.h"
+#include "native/copyset/sectors/lookup.h"
+
+namespace curve::copyset {
+
+namespace {
+
+// How many chunks with data, and how many empty ones, are compared at once. Their entries share the
+// control queue with fences, which must not be crowded out (R12).
+constexpr uint32_t kChecksAtOnce = 4, kEmptyAtOnce = 16, kInterruptionsMax = 64;
+
+}  // namespace
+
+struct VolumeChecks::Check {
+  CheckRequest request;
+  CheckReport report;
+  uint32_t next_chunk = 0, interruptions = 0;
+  std::vector<uint32_t> again;  // chunks, with the next tick
+  uint32_t running = 0;         // an empty chunk counts 1, another as many as make kEmptyAtOnce
+  bool ended = false;
+  std::function<void(CheckReport)> done;
+};
+
+// Each may end while one looks at them.
+std::vector<std::shared_ptr<VolumeChecks::Check>> VolumeChecks::all_checks() const {
+  std::vector<std::shared_ptr<Check>> out;
+  for (const auto& [ticket, check] : checks_) out.push_back(check);
+  return out;
+}
+
+void VolumeChecks::stop() {
+  for (const auto& check : all_checks()) {
+    if (check->report.code == Code::kOk) check->report.code = Code::kShuttingDown;
+    check_next(check);
+  }
+}
+
+void VolumeChecks::check_again() {
+  for (const auto& check : all_checks()) {
+    const std::vector<uint32_t> again = std::exchange(check->again, {});
+    if (again.empty()) continue;
+    ++check->interruptions;
+    for (uint32_t chunk : again)
+      if (!check_chunk(check, chunk)) break;
+    check_next(check);
+  }
+}
+
+void VolumeChecks::check(const CheckRequest& request, std::function<void(CheckReport)> done) {
+  auto check = std::make_shared<Check>();
+  check->request = request;
+  check->done = std::move(done);
+  const Copyset* copyset = copysets_.find_replica(request.copyset);
+  if (!copyset || comparisons_.stopped()) {
+    check->report.code = Code::kNoCopyset;
+    return check->done(check->report);
+  }
+  raft::Group& raft = copyset->raft();
+  check->report.leader = raft.leader();
+  if (!copyset->is_led_here()) {
+    check->report.code = Code::kNotLeader;
+    return check->done(check->report);
+  }
+  checks_[request.ticket] = check;
+  check_next(check);
+}
+
+// What was begun is waited for.
+void VolumeChecks::cancel(uint64_t ticket) {
+  const auto it = checks_.find(ticket);
+  if (it != checks_.end()) it->second->report.code = Code::kCancelled;
+}
+
+void VolumeChecks::check_next(const std::shared_ptr<Check>& check) {
+  const CheckRequest& request = check->request;
+  const auto wanted = static_cast<uint32_t>(request.copyset & 0xffffffff);
+  while (check->running < kEmptyAtOnce && check->report.code == Code::kOk &&
+         check->next_chunk < request.chunks) {
+    const uint32_t chunk = check->next_chunk++;
+    const auto is_wanted = [&](uint32_t region) {
+      return base::copyset_index(request.placement_id, region, request.copysets) == wanted;
+    };
+    const uint32_t region = base::region_of(request.layout, chunk), n = request.layout.stripe_count;
+    const uint64_t row = uint64_t{n} * request.layout.region_chunks;  // a region of each column
+    if (chunk % row == 0) {
+      uint32_t column = 0;
+      while (column < n && !is_wanted(region + column)) ++column;
+      if (column == n) {
+        check->next_chunk = static_cast<uint32_t>(std::min(chunk + row, uint64_t{request.chunks}));
+        continue;
+      }
+    }
+    if (!is_wanted(region)) continue;
+    if (!check_chunk(check, chunk)) break;
+  }
+  if (check->report.code != Code::kOk) check->again.clear();
+  if (check->running || check->ended || !check->again.empty()) return;
+  check->ended = true;
+  const std::shared_ptr<Check> ended = check;  // which may be a reference to what goes now
+  checks_.erase(request.ticket);
+  ended->done(ended->report);
+}
+
+bool VolumeChecks::is_empty(const Copyset& copyset, const ChunkKey& chunk) const {
+  for (uint16_t block = 0; block < kBlocksPerChunk; ++block)
+    if (has_block(store_, copyset, chunk, block)) return false;
+  return true;
+}
+
+bool VolumeChecks::check_chunk(const std::shared_ptr<Check>& check, uint32_t chunk) {
+  Copyset* copyset = copysets_.find_led(check->request.copyset);
+  if (!copyset) {
+    check->report.code = Code::kNotLeader;
+    return false;
+  }
+  const ChunkKey key{check->request.volume, chunk};
+  if (copyset->fences.deleted(key.volume)) {  // meanwhile
+    check->next_chunk = check->request.chunks;
+    return false;
+  }
+  const uint32_t counts = is_empty(*copyset, key) ? 1 : kEmptyAtOnce / kChecksAtOnce;
+  check->running += counts;
+  comparisons_.compare(*copyset, key, true,
+                       [this, check, counts](Comparison& comparison, Code code) {
+                         check->running -= counts;
+                         checked(check, comparison, code);
+                       });
+  return true;
+}
+
+void VolumeChecks::checked(const std::shared_ptr<Check>& check, Comparison& comparison, Code code) {
+  CheckReport& report = check->report;
+  // A replica was backfilled or restarted during the comparison, which is therefore repeated.
+  if (code == Code::kBusy && !comparisons_.stopped() && report.code == Code::kOk &&
+      check->interruptions < kInterruptionsMax) {
+    check->again.push_back(comparison.chunk.chunk);
+    comparisons_.look_soon();
+    return;
+  }
+  if (code != Code::kOk) {
+    report.code = code;
+    return check_next(check);
+  }
+  ++report.chunks;
+  report.replicas = std::max<uint64_t>(report.replicas, comparison.members.size());
+  const Digests wanted = Comparisons::most(comparison, store_.id);
+  for (const StoreId& member : comparison.members) {
+    CheckReport::Difference difference;
+    difference.store = member;
+    difference.chunk = comparison.chunk.chunk;
+    const auto answer = comparison.answers.find(member);
+    difference.missing = answer == comparison.answers.end();
+    if (!difference.missing) {
+      for (uint32_t block = 0; block < kBlocksPerChunk; ++block)
+        difference.blocks += answer->second.digests[block] != wanted[block];
+      difference.damaged_blocks = answer->second.damaged_blocks;
+    }
+    if (difference.missing || difference.blocks || difference.damaged_blocks)
+      report.differences.push_back(difference);
+  }
+  check_next(check);
+}
+
+}  // namespace curve::copyset

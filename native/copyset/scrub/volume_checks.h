@@ -1,0 +1,33 @@
+// VolumeChecks serves `curve volume check`. It compares, chunk by chunk, all that the replicas of
+// one copyset hold of a volume, and reports the differences.
+#pragma once
+
+#include "native/copyset/scrub/comparisons.h"
+
+namespace curve::copyset {
+
+class VolumeChecks {
+ public:
+  VolumeChecks(const Store& store, const Copysets& copysets, Comparisons& comparisons)
+      : store_(store), copysets_(copysets), comparisons_(comparisons) {}
+
+  void check(const CheckRequest& request, std::function<void(CheckReport)> done);
+  void cancel(uint64_t ticket);
+  void check_again();  // the chunks whose comparison was interrupted
+  void stop();
+
+ private:
+  struct Check;
+  std::vector<std::shared_ptr<Check>> all_checks() const;
+  void check_next(const std::shared_ptr<Check>& check);
+  bool check_chunk(const std::shared_ptr<Check>& check, uint32_t chunk);
+  void checked(const std::shared_ptr<Check>& check, Comparison& comparison, Code code);
+  bool is_empty(const Copyset& copyset, const ChunkKey& chunk) const;
+
+  const Store store_;
+  const Copysets& copysets_;
+  Comparisons& comparisons_;
+  std::map<uint64_t, std::shared_ptr<Check>> checks_;  // by ticket
+};
+
+}  // namespace curve::copyset

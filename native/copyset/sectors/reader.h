@@ -1,0 +1,101 @@
+// SectorReader reads the applied state of a copyset from wherever each sector is: memory, the WAL,
+// the blocks of a direct write, or the chunk store. Client reads, sector merges, backfill and
+// repair all read through it. It knows nothing of leases or fences.
+//
+// Invariant: every sector that comes from a device is verified against its checksum (R11).
+// It does not allocate once its pool of pieces has grown.
+#pragma once
+
+#include <memory>
+#include <span>
+#include <vector>
+
+#include "native/copyset/sectors/direct_writes.h"
+#include "native/copyset/state/copyset.h"
+#include "native/copyset/state/store.h"
+
+namespace curve::copyset {
+
+struct ReadPiece;
+
+// Gets the content of a piece from elsewhere when this store cannot read it.
+class PieceRepairer {
+ public:
+  // Must end with SectorReader::end_piece(), now or later.
+  virtual void repair_piece(ReadPiece* piece) = 0;
+
+ protected:
+  ~PieceRepairer() = default;
+};
+
+// One read of sectors of one chunk. The caller owns it and fills in the first group of fields.
+struct SectorRead : base::ListHook {
+  Copyset* copyset = nullptr;
+  ChunkKey chunk;
+  base::Buffer buffer;                // a row of slots of one sector each
+  PieceRepairer* repairer = nullptr;  // null: unreadable pieces are only noted in `bad_slots`
+  bool blocks_writes = false;         // writes wait for this read, so a repair gets little time
+  void (*done)(SectorRead* read) = nullptr;
+  void* owner = nullptr;
+
+  std::vector<uint32_t> crcs;  // by slot
+  Code code = Code::kOk;       // kBusy: no peer had a corrupt sector; kNoCopyset: replica removed
+  uint16_t bad_slots = 0;      // the first slot of each unreadable piece
+  uint32_t pieces_left = 0;
+
+  std::byte* slot(uint32_t number) { return buffer.data() + number * size_t{kSectorBytes}; }
+};
+
+// A run of sectors that takes one device operation.
+struct ReadPiece {
+  enum class From : uint8_t { kStore, kWal, kPayloadBlock };
+  class SectorReader* reader = nullptr;
+  SectorRead* read = nullptr;
+  uint32_t slot = 0, sectors = 0;
+  uint32_t sector = 0;        // the first one, in the chunk
+  uint32_t repairs_left = 0;  // for the repairer's use
+  From from = From::kStore;
+  chunkstore::ReadOp store_op;
+  wal::ReadOp wal_op;
+  io::FileOp block_op;
+  iovec block_iov{};
+  uint32_t pinned_block = 0;  // kPayloadBlock
+
+  std::span<std::byte> bytes() const { return {read->slot(slot), sectors * size_t{kSectorBytes}}; }
+};
+
+class SectorReader {
+ public:
+  SectorReader(const Store& store, DirectWrites& direct_writes)
+      : store_(store), direct_writes_(direct_writes) {}
+
+  // A read is begin(), any number of add(), and submit(). If submit() returns true, the read is
+  // complete already and `done` does not run.
+  void begin(SectorRead& read, uint32_t slots);
+  void add(SectorRead& read, uint32_t first_sector, uint32_t sectors, uint32_t slot);
+  [[nodiscard]] bool submit(SectorRead& read);
+
+  void end_piece(ReadPiece* piece);
+  // The replica was removed: its reads in flight end with kNoCopyset.
+  void fail_reads(const Copyset& copyset);
+  bool idle() const { return reads_.empty(); }
+
+ private:
+  // Each takes the longest run from `sector` on that lies in one place, and returns its length.
+  uint32_t add_from_store(SectorRead& read, uint32_t sector, uint32_t sectors_max, uint32_t slot);
+  uint32_t add_from_wal(SectorRead& read, uint32_t sector, uint32_t sectors_max, uint32_t slot,
+                        const OverlaySector& first);
+  uint32_t add_from_payload_block(SectorRead& read, uint32_t sector, uint32_t sectors_max,
+                                  uint32_t slot, uint32_t physical);
+  ReadPiece* take_piece(SectorRead& read, ReadPiece::From from, uint32_t sector, uint32_t sectors,
+                        uint32_t slot);
+  void piece_done(ReadPiece* piece, int32_t result);
+
+  const Store store_;
+  DirectWrites& direct_writes_;
+  base::List<SectorRead> reads_;  // in flight
+  std::vector<std::unique_ptr<ReadPiece>> pieces_;
+  std::vector<ReadPiece*> free_pieces_;
+};
+
+}  // namespace curve::copyset

@@ -1,0 +1,49 @@
+#include "native/copyset/server/device_watchdog.h"
+
+#include <algorithm>
+
+#include "native/base/log.h"
+#include "native/base/mutant.h"
+
+namespace curve::copyset {
+namespace {
+
+constexpr uint64_t kLookAtDeviceNs = 50'000'000;
+// Disks stall for a quarter of a second and go on; to hand over takes some milliseconds.
+constexpr uint64_t kDeviceSilentNs = 400'000'000;
+
+}  // namespace
+
+void DeviceWatchdog::poll() {
+  const uint64_t now = store_.now_ns();
+  if (now < looked_ns_ + kLookAtDeviceNs) return;
+  looked_ns_ = now;
+  if (CURVE_MUTANT("liveness_silent_device_leads_on")) return;
+  const uint64_t silent = silence_ns();
+  if (silent < silent_ns_) usual_silence_.note(now, silent_ns_);
+  silent_ns_ = silent;
+  // If the device is usually this slow, the others probably are too, and a hand-over would not
+  // help.
+  const bool hangs =
+      silent >= kDeviceSilentNs && (!usual_silence_.known() || usual_silence_.is_late(silent));
+  const uint64_t append_ns = store_.replica.append_is_late() ? store_.replica.append_age_ns() : 0;
+  if (!hangs && append_ns < kDeviceSilentNs) return;
+  uint64_t handed = 0;
+  for (const auto& [id, group] : store_.replica.groups())
+    handed += group->is_leader() && group->raft().transfer_away(store_.now_ns());
+  if (handed == 0) return;
+  store_.counters.handed_over += handed;
+  base::log(base::LogLevel::kWarning, "device_silent",
+            {{"store", store_.id.text()},
+             {"silent_ms", std::max(silent, append_ns) / 1'000'000},
+             {"copysets_handed_over", handed}});
+}
+
+// The WAL and the data may be on two devices. Writes of the flush count only while clients wait for
+// it.
+uint64_t DeviceWatchdog::silence_ns() const {
+  const io::Silence log = store_.wal.silence(), data = store_.chunks.silence();
+  return std::max({log.reads_ns, data.reads_ns, queue_.empty() ? 0 : data.writes_ns});
+}
+
+}  // namespace curve::copyset

@@ -1,0 +1,252 @@
+#include "native/copyset/server/parts.h"
+
+#include <utility>
+
+#include "native/base/log.h"
+#include "native/copyset/state/apply.h"
+
+namespace curve::copyset {
+
+namespace {
+
+constexpr uint64_t kStopPollNs = 5'000'000;
+
+wire::Identity identity_of(const chunkstore::ChunkStore& chunks,
+                           std::span<const std::byte> secret) {
+  wire::Identity identity;
+  identity.role = wire::PeerRole::kStore;
+  identity.id = chunks.store_id();
+  identity.incarnation = chunks.incarnation();
+  identity.secret = secret;
+  return identity;
+}
+
+ServerOptions options_for(const chunkstore::ChunkStore& chunks, ServerOptions options) {
+  options.raft.fresh = chunks.incarnation() == 1;
+  return options;
+}
+
+}  // namespace
+
+StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
+                          const ServerOptions& server_options,
+                          std::span<const std::byte> cluster_secret,
+                          std::unique_ptr<chunkstore::ChunkStore> opened_chunks,
+                          std::unique_ptr<wal::Wal> opened_wal)
+    : options(options_for(*opened_chunks, server_options)),
+      secret(cluster_secret.begin(), cluster_secret.end()),
+      chunks(std::move(opened_chunks)),
+      wal(std::move(opened_wal)),
+      identity(identity_of(*chunks, secret)),
+      service([this](Code code) { device_failed(code); }, [this] { check_stopped(); }),
+      replica(loop, pool, *wal, *this, identity, options.raft),
+      store{identity.id, options, loop, pool, *wal, *chunks, replica, service, counters},
+      direct_writes(store, copysets),
+      reader(store, direct_writes),
+      repair(store, copysets, reader),
+      repair_responder(store, copysets, repair),
+      space(store, copysets),
+      flusher(store, copysets, direct_writes, space, repair,
+              {[this](Copyset& copyset, auto blocks) { backfill_source.flushing(copyset, blocks); },
+               [this](base::Writer& writer) { scrubber.encode(writer); }}),
+      backfill_source(store, copysets, reader, repair),
+      backfill_targets(store, copysets,
+                       {direct_writes, repair, space, flusher, backfill_source, backfill_budget}),
+      frontend(store, copysets, reader, repair, space, flusher, backfill_source, backfill_budget),
+      scrubber(store, copysets, repair, space, flusher, frontend.merges(),
+               [this] {
+                 return frontend.sessions().open_requests() + backfill_source.open_reads() +
+                        repair.open_reads() + repair_responder.open_reads();
+               }),
+      fencing(copysets, space.fences, space.queue),
+      membership(store, copysets, flusher, [this](Copyset& copyset) { replica_removed(copyset); }),
+      watchdog(store, space.queue),
+      listener(store, identity, frontend) {
+  hook_.owner = this;
+  hook_.run = [](io::TurnHook* hook) { static_cast<Parts*>(hook->owner)->turn(); };
+  bind_timer<&Parts::leave_service>(failure_timer_, this);
+  bind_timer<&Parts::on_stop_timer>(stop_timer_, this);
+}
+
+StoreServer::Parts::~Parts() {
+  if (failure_timer_.armed()) store.loop.disarm(&failure_timer_);
+}
+
+// ---- life cycle
+
+void StoreServer::Parts::start() {
+  store.loop.add_turn_hook(&hook_);
+  replica.start();
+  flusher.start();
+  scrubber.start();
+}
+
+void StoreServer::Parts::turn() {
+  if (wal->failed() || chunks->failed()) service.fail(Code::kIo);
+  if (frontend.trace()) frontend.trace()->look();
+  if (space.poll(store.now_ns())) {
+    direct_writes.space_wanted();
+    flusher.mark_dirty();
+    flusher.hurry();
+  }
+  watchdog.poll();
+  frontend.unpark();
+  if (!space.queue.empty()) space.queue.wake();
+}
+
+void StoreServer::Parts::device_failed(Code code) {
+  failure =
+      "the store is out of service: its device failed a write; check the device, then replace the "
+      "store (it is not retried)";
+  base::log(base::LogLevel::kError, "store_failed",
+            {{"store", identity.id.text()}, {"reason", failure}});
+  store.loop.arm(&failure_timer_, store.now_ns());  // the caller is in the middle of its work
+  if (on_failure) on_failure(code, failure);
+}
+
+// The process goes on, so that it can report the failure. Clients and peers find their connections
+// closed and go elsewhere.
+void StoreServer::Parts::leave_service() {
+  if (service.stopping()) return;
+  if (frontend.trace()) frontend.trace()->finish();
+  stop_parts();
+}
+
+void StoreServer::Parts::stop(std::function<void()> done) {
+  service.begin_stop();
+  stopped_ = std::move(done);
+  listener.stop_listening();
+  if (frontend.trace()) frontend.trace()->finish();
+  frontend.unpark();
+  space.queue.wake();
+  stop_parts();
+  store.loop.arm(&stop_timer_, store.now_ns());
+}
+
+void StoreServer::Parts::stop_parts() {
+  flusher.stop();
+  repair.stop();
+  scrubber.stop();
+  listener.close_connections();
+  replica.stop();
+}
+
+void StoreServer::Parts::on_stop_timer() {
+  auto done = std::exchange(stopped_, nullptr);  // it must not run from inside the next call
+  replica.refuse_unwritten();
+  stopped_ = std::move(done);
+  check_stopped();
+}
+
+// The owner may destroy the store once `stopped_` has run, so nothing may be in flight then.
+void StoreServer::Parts::check_stopped() {
+  if (!stopped_) return;
+  if (!reader.idle() || !flusher.idle() || !repair.idle() || wal->busy() || !scrubber.idle() ||
+      !listener.idle() || !replica.idle())
+    return store.loop.arm(&stop_timer_, store.now_ns() + kStopPollNs);
+  store.loop.disarm(&stop_timer_);
+  store.loop.remove_turn_hook(&hook_);
+  const auto done = std::exchange(stopped_, nullptr);
+  replica.drop_proposals();
+  done();
+}
+
+// ---- events of the Raft groups
+
+void StoreServer::Parts::apply(replica::ReplicaGroup& group,
+                               std::span<const replica::EntryRef> entries) {
+  Copyset& copyset = copysets.of(group);
+  copyset.group = &group;
+  for (const replica::EntryRef& entry : entries) {
+    const Applied applied = apply_entry(copyset, *entry);
+    switch (applied.effect) {
+      case Applied::Effect::kNone:
+        break;
+      case Applied::Effect::kZeroed:
+        space.reservations.discard_applied(copyset, *decode_range(entry->head));
+        break;
+      case Applied::Effect::kVolumeDeleted:
+        space.local.blocks_freed();
+        break;
+      case Applied::Effect::kDigestWanted:
+        scrubber.comparisons().digest_wanted(copyset, *decode_command<DigestCommand>(entry->head),
+                                             entry->index);
+        break;
+    }
+    copyset.applied = entry->index;
+    if (auto* proposal = static_cast<Proposal*>(std::exchange(entry->context, nullptr)))
+      proposal->finished(proposal, applied.code);
+  }
+  space.reservations.batch_applied(copyset);
+  flusher.mark_dirty();
+}
+
+// A follower reserves space before it appends an entry (R8). The leader resends a refused one.
+bool StoreServer::Parts::admit(replica::ReplicaGroup& group, Index index,
+                               std::span<const std::byte> head) {
+  const auto range = decode_range(head);
+  if (!range || !command_type(head)) return true;
+  const Copyset& copyset = copysets.of(group);
+  if (range->type == CommandType::kZero) {
+    return flusher.backpressure().overlay_has_space() &&
+           space.reservations.reserve_as_follower(copyset, *range, index);
+  }
+  if (range->type != CommandType::kWrite || CURVE_MUTANT("r8_admit_without_space")) return true;
+  backfill_budget.note_foreground(store.now_ns());
+  return space.reservations.reserve_as_follower(copyset, *range, index);
+}
+
+void StoreServer::Parts::dropped(replica::ReplicaGroup&, replica::Entry& entry) {
+  auto* proposal = static_cast<Proposal*>(std::exchange(entry.context, nullptr));
+  proposal->finished(proposal, Code::kDropped);
+}
+
+void StoreServer::Parts::role_changed(replica::ReplicaGroup& group) {
+  Copyset& copyset = copysets.of(group);
+  copyset.group = &group;
+  space.role_changed(copyset);
+  if (group.is_leader()) scrubber.comparisons().became_leader(copyset);
+  // A backfill that a restart interrupted begins again with the current leader (R10).
+  const StoreId leader = group.raft().leader();
+  if (group.raft().syncing() && !leader.is_none() && leader != identity.id)
+    backfill_targets.offered(copyset, leader);
+  frontend.role_changed(copyset);
+}
+
+void StoreServer::Parts::moved(replica::ReplicaGroup& group, replica::Entry& entry, uint64_t) {
+  follow_moved_entry(copysets.of(group), entry);
+}
+
+void StoreServer::Parts::replica_removed(Copyset& copyset) {
+  backfill_targets.end(copyset);
+  backfill_source.forget(copyset.id);
+  space.replica_removed(copyset);
+  reader.fail_reads(copyset);
+  frontend.replica_removed(copyset);
+}
+
+void StoreServer::Parts::peer_frame(const StoreId& peer, wire::Connection* connection,
+                                    wire::Frame& frame) {
+  switch (frame.type) {
+    case wire::FrameType::kSyncRequest:
+      return backfill_source.on_request(peer, connection, frame);
+    case wire::FrameType::kSyncReply:
+      return backfill_targets.on_reply(peer, connection, frame);
+    case wire::FrameType::kRepairRequest:
+      return repair_responder.on_request(peer, connection, frame);
+    case wire::FrameType::kRepairReply:
+      return repair.on_reply(connection, frame);
+    case wire::FrameType::kChunkDigest:
+      return scrubber.comparisons().on_digest(connection, frame);
+    default:
+      return replica.malformed(connection, "unknown frame type");
+  }
+}
+
+void StoreServer::Parts::peer_closed(const StoreId& peer) {
+  backfill_source.peer_closed(peer);
+  backfill_targets.peer_closed(peer);
+  scrubber.comparisons().peer_closed(peer);
+}
+
+}  // namespace curve::copyset

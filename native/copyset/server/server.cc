@@ -1,0 +1,177 @@
+// The calls of StoreServer. Formatting and opening happen here; the rest goes to the part that owns
+// it.
+#include <utility>
+
+#include "native/copyset/server/parts.h"
+
+namespace curve::copyset {
+
+namespace {
+
+// A device may have another name after a restart of its machine: a log in the place of the data is
+// no damaged store, and nothing is to be formatted or reported lost for it.
+Error not_opened(io::Loop& loop, const StorePaths& paths, const Error& why) {
+  if (why.code != Code::kCorrupt) return why;
+  const StoreId store = wal::Wal::owner(loop, paths.data);
+  if (store.is_none()) return why;
+  return {Code::kInvalid, paths.data + ": is the log of store " + store.text() +
+                              ", not a store's data; wal_device and data_device are exchanged: "
+                              "put each in the place of the other, and format nothing"};
+}
+
+// With some numbers a store would wait for ever.
+Outcome check_options(const ServerOptions& options) {
+  const raft::HostOptions& raft = options.raft;
+  if (options.background_blocks_max == 0)
+    return Error{Code::kInvalid, "the store's option background_blocks_max must be at least 1"};
+  if (raft.beat_interval_ns == 0 || raft.beat_interval_ns >= raft.lease_ns)
+    return Error{Code::kInvalid, "the store's option beat_ms must be 1 to less than lease_ms"};
+  if (raft.election_max_ns == 0 || raft.election_min_ns > raft.election_max_ns)
+    return Error{Code::kInvalid,
+                 "the store's option election_max_ms must be at least election_min_ms, and not 0"};
+  return {};
+}
+
+}  // namespace
+
+Outcome StoreServer::format(io::Loop& loop, const StorePaths& paths, const StoreFormat& format) {
+  // R1: an old store ends before anything of the new one is written. The log comes first then: a
+  // store exists once it is complete.
+  if (format.force) {
+    if (auto erased = chunkstore::ChunkStore::erase(loop, paths.data); !erased) return erased;
+  } else {
+    for (const std::string& path : {paths.data, paths.wal}) {  // they may be exchanged
+      if (auto free = chunkstore::ChunkStore::check_free(loop, path); !free) return free;
+      if (auto free = wal::Wal::check_free(loop, path); !free) return free;
+    }
+  }
+  wal::FormatOptions wal_options;
+  wal_options.store = format.store;
+  wal_options.bytes = format.wal_bytes;
+  wal_options.segment_bytes = format.wal_segment_bytes;
+  if (auto made = wal::Wal::format(loop, paths.wal, wal_options); !made) return made;
+  chunkstore::FormatOptions options;
+  options.store = format.store;
+  options.cluster = format.cluster;
+  options.bytes = format.data_bytes;
+  options.reserve_percent = format.reserve_percent;
+  options.zeroed = format.zeroed;
+  return chunkstore::ChunkStore::format(loop, paths.data, options);
+}
+
+void StoreServer::prepare(io::Loop& loop, base::BufferPool& pool) {
+  loop.pin({pool.prepare(4u << 10, 1024), pool.prepare(64u << 10, 128),
+            pool.prepare(256u << 10, 32), pool.prepare(kIoBytesMax, 44)});
+}
+
+Result<bool> StoreServer::exists(io::Loop& loop, const StorePaths& paths) {
+  return chunkstore::ChunkStore::exists(loop, paths.data);
+}
+
+Result<std::unique_ptr<StoreServer>> StoreServer::open(io::Loop& loop, base::BufferPool& pool,
+                                                       const StorePaths& paths,
+                                                       std::span<const std::byte> secret,
+                                                       const ServerOptions& options) {
+  if (auto sound = check_options(options); !sound) return sound.error();
+  auto store = chunkstore::ChunkStore::open(loop, pool, paths.data);
+  if (!store) return not_opened(loop, paths, store.error());
+  auto wal = wal::Wal::open(loop, pool, paths.wal, (*store)->store_id(), options.wal);
+  if (!wal) return wal.error();
+  auto parts =
+      std::make_unique<Parts>(loop, pool, options, secret, std::move(*store), std::move(*wal));
+  if (auto recovered = parts->recover(); !recovered) return recovered.error();
+  return std::unique_ptr<StoreServer>(new StoreServer(std::move(parts)));
+}
+
+StoreServer::StoreServer(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
+StoreServer::~StoreServer() = default;
+
+Result<io::Address> StoreServer::listen(const io::Address& address) {
+  return parts_->listener.listen(address);
+}
+void StoreServer::start() { parts_->start(); }
+void StoreServer::stop(std::function<void()> stopped) { parts_->stop(std::move(stopped)); }
+void StoreServer::on_failure(std::function<void(Code, std::string)> failed) {
+  parts_->on_failure = std::move(failed);
+}
+const StoreId& StoreServer::store_id() const { return parts_->identity.id; }
+const StoreId& StoreServer::cluster_id() const { return parts_->chunks->cluster_id(); }
+bool StoreServer::direct_io() const { return parts_->chunks->direct_io(); }
+Incarnation StoreServer::incarnation() const { return parts_->identity.incarnation; }
+replica::Replica& StoreServer::replica() { return parts_->replica; }
+
+void StoreServer::set_peer(const StoreId& store, const io::Address& address) {
+  parts_->replica.set_peer(store, address);
+}
+
+void StoreServer::form(const replica::Genesis& genesis, std::function<void(Code)> done) {
+  replica::Genesis mine = genesis;
+  mine.damaged |= parts_->recovery.damaged;  // the lost part of the WAL may have formed it (R3)
+  parts_->replica.form_group(mine, std::move(done));
+}
+
+void StoreServer::join(const std::vector<CopysetId>& copysets,
+                       std::function<void(std::vector<CopysetId>)> done, bool again) {
+  parts_->membership.join(copysets, std::move(done), again || parts_->recovery.damaged);
+}
+
+void StoreServer::change_members(const MemberOrder& order,
+                                 std::function<void(MemberOutcome)> done) {
+  parts_->membership.change_members(order, std::move(done));
+}
+
+void StoreServer::remove_replica(CopysetId copyset, const CommittedConfig& without,
+                                 std::function<void(bool)> done) {
+  parts_->membership.remove_replica(copyset, without, std::move(done));
+}
+
+WriteOffOutcome StoreServer::write_off(const WriteOffOrder& order) {
+  return parts_->membership.write_off(order);
+}
+
+void StoreServer::fence(VolumeId volume, Epoch floor, Epoch ceiling,
+                        const std::vector<Epoch>& revoked, const std::vector<CopysetId>& copysets,
+                        std::function<void(FenceResult)> done) {
+  parts_->fencing.fence(volume, floor, ceiling, revoked, copysets, std::move(done));
+}
+
+void StoreServer::delete_volume(VolumeId volume, const std::vector<CopysetId>& copysets,
+                                std::function<void(FenceResult)> done) {
+  parts_->fencing.delete_volume(volume, copysets, std::move(done));
+}
+
+Code StoreServer::transfer(CopysetId copyset, const StoreId& to, bool for_long) {
+  replica::ReplicaGroup* group = parts_->replica.find(copyset);
+  return group ? group->raft().transfer_to(to, parts_->store.now_ns(), for_long) : Code::kNoCopyset;
+}
+
+StoreId StoreServer::leader_of(CopysetId copyset) const {
+  replica::ReplicaGroup* group = parts_->replica.find(copyset);
+  return group ? group->raft().leader() : StoreId{};
+}
+
+void StoreServer::set_limits(const SyncLimits& limits) {
+  parts_->backfill_budget.set_limits(limits, parts_->store.now_ns());
+}
+
+void StoreServer::checkpoint_now(std::function<void(Code)> done) {
+  parts_->flusher.flush_now(std::move(done));
+}
+
+void StoreServer::scrub(uint64_t bytes_per_second) { parts_->scrubber.begin(bytes_per_second); }
+
+void StoreServer::check_volume(const CheckRequest& request, std::function<void(CheckReport)> done) {
+  parts_->scrubber.volume_checks().check(request, std::move(done));
+}
+
+void StoreServer::trace(const TraceRequest& request, std::function<void(TraceReport)> done) {
+  parts_->frontend.start_trace(request, std::move(done));
+}
+
+void StoreServer::cancel(uint64_t ticket) {
+  parts_->scrubber.volume_checks().cancel(ticket);
+  Trace* running = parts_->frontend.trace();
+  if (running && running->ticket() == ticket) running->finish();
+}
+
+}  // namespace curve::copyset

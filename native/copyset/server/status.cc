@@ -1,0 +1,140 @@
+// The calls of StoreServer that only report: its status, and the consistency checks for tests.
+#include <bit>
+#include <set>
+
+#include "native/copyset/server/parts.h"
+#include "native/raft/config.h"
+
+namespace curve::copyset {
+
+uint64_t StoreServer::mapped_blocks(VolumeId volume) const {
+  uint64_t blocks = 0;
+  for (const auto& [id, copyset] : parts_->copysets)
+    blocks += parts_->chunks->mapped_blocks(id, volume);
+  return blocks;
+}
+
+ServerStatus StoreServer::status(bool with_copysets) const {
+  const Parts& parts = *parts_;
+  ServerStatus out;
+  out.store = parts.identity.id;
+  out.cluster = parts.chunks->cluster_id();
+  out.incarnation = parts.identity.incarnation;
+  const chunkstore::Usage usage = parts.chunks->usage();
+  out.direct_io = parts.chunks->direct_io();
+  out.pages_lost = parts.chunks->pages_lost();
+  out.scrub = parts.scrubber.status();
+  out.blocks_total = usage.blocks_total;
+  out.blocks_free = usage.blocks_free;
+  out.blocks_reserved = usage.blocks_reserved;
+  out.blocks_pending_free = usage.blocks_pending_free + parts.direct_writes.unmapped_blocks();
+  out.pages_total = usage.pages_total;
+  out.pages_free = usage.pages_free;
+  out.pages_pending_free = usage.pages_pending_free;
+  out.wal_capacity_bytes = parts.wal->capacity_bytes();
+  out.wal_used_bytes = parts.wal->used_bytes();
+  out.wal_undrained_bytes = parts.flusher.unflushed_bytes();
+  out.overlay_blocks = parts.copysets.overlay_pool().used();
+  out.fence_bytes = parts.space.fences.used_bytes();
+  out.fence_bytes_max = parts.space.fences.bytes_max();
+  out.wal_start_position = parts.wal->start_position();
+  out.wal_head_position = parts.wal->head_position();
+  out.wal_torn_tail = parts.recovery.torn_tail;
+  out.wal_damaged = parts.recovery.damaged;
+  out.sessions = static_cast<uint32_t>(parts.frontend.sessions().size());
+  out.counters = parts.counters;
+  out.latency = parts.frontend.latency();
+  out.latency.wal_append = parts.replica.append_latency();
+  out.counters.wal_appends = parts.replica.appends();
+  out.failure = parts.failure;
+  out.peers = parts.replica.peers();
+  if (!with_copysets) return out;
+  for (const auto& [id, group] : parts.replica.groups()) {
+    raft::Group& raft = group->raft();
+    CopysetStatus status{};
+    status.copyset = id;
+    status.role = raft.role();
+    status.term = raft.term();
+    status.leader = raft.leader();
+    status.preferred = raft.config().preferred;
+    status.first = raft.first_index();
+    status.last = raft.last_index();
+    status.commit = raft.commit();
+    status.applied = raft.applied();
+    status.damaged = raft.damaged();
+    status.syncing = raft.syncing();
+    status.learner = !raft::is_voter(raft.config(), parts.identity.id);
+    status.config_index = raft.config_index();
+    status.config_settled = raft.config_settled();
+    status.used_blocks = parts.chunks->mapped_blocks(id);
+    if (const Copyset* copyset = parts.copysets.find(id)) {
+      status.used_blocks += parts.space.reservations.reserved_blocks(*copyset);
+      if (const BackfillTarget* target = parts.backfill_targets.find(*copyset)) {
+        status.sync_bytes_done = target->bytes_done();
+        status.sync_bytes_total = target->bytes_total();
+      }
+    }
+    status.members.assign(raft.config().members.begin(),
+                          raft.config().members.begin() + raft.config().count);
+    if (group->is_leader()) status.progress = raft.progress();
+    out.copysets.push_back(std::move(status));
+  }
+  return out;
+}
+
+Outcome StoreServer::check() const {
+  uint64_t fence_bytes = 0;
+  for (const auto& [id, copyset] : parts_->copysets) fence_bytes += copyset->fences.encoded_bytes();
+  if (fence_bytes != parts_->copysets.fence_bytes()) {
+    return Error{Code::kCorrupt,
+                 "fences take " + std::to_string(fence_bytes) + " bytes of a checkpoint, " +
+                     std::to_string(parts_->copysets.fence_bytes()) + " were counted"};
+  }
+  return parts_->chunks->check();
+}
+
+Outcome StoreServer::check_reservations() const {
+  for (const auto& [id, copyset] : parts_->copysets)
+    if (Outcome checked = parts_->space.reservations.check(*copyset); !checked) return checked;
+  return {};
+}
+
+uint64_t StoreServer::syncs_started() const { return parts_->counters.syncs_started; }
+
+void StoreServer::visit_sectors(
+    CopysetId id, const std::function<void(const ChunkKey&, uint32_t, SectorView)>& visit) const {
+  const Copyset* known = parts_->copysets.find(id);
+  if (!known) return;
+  const Copyset& copyset = *known;
+  std::set<std::pair<ChunkKey, uint32_t>> blocks;
+  chunkstore::PageId at{id, {0, 0}, 255};
+  while (auto next = parts_->chunks->next_page(id, at)) {
+    at = *next;
+    for (uint64_t mapped = parts_->chunks->mapped_in_page(at); mapped != 0; mapped &= mapped - 1)
+      blocks.emplace(at.chunk, at.page * chunkstore::kBlocksPerPage +
+                                   static_cast<uint32_t>(std::countr_zero(mapped)));
+  }
+  copyset.overlay.visit_blocks(
+      [&](const ChunkKey& chunk, uint32_t block) { blocks.emplace(chunk, block); });
+  for (const auto& [chunk, number] : blocks) {
+    const auto block = parts_->chunks->block_state(id, chunk, static_cast<uint16_t>(number));
+    for (uint32_t sector = number * kSectorsPerBlock; sector < (number + 1) * kSectorsPerBlock;
+         ++sector) {
+      const OverlaySector found = copyset.overlay.find(chunk, sector);
+      SectorView view;
+      if (found.present) {
+        view.written = !found.zero;
+        view.crc = found.crc;
+      } else {
+        view.written = block.physical && (block.written >> (sector % kSectorsPerBlock) & 1);
+        view.crc = view.written ? block.crc[sector % kSectorsPerBlock] : 0;
+        if (view.written)
+          view.data_offset_bytes = parts_->chunks->block_offset_bytes(block.physical) +
+                                   sector % kSectorsPerBlock * uint64_t{kSectorBytes};
+      }
+      if (view.written) visit(chunk, sector, view);
+    }
+  }
+}
+
+}  // namespace curve::copyset

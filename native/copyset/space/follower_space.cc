@@ -1,0 +1,154 @@
+#include "native/copyset/space/follower_space.h"
+
+#include <algorithm>
+
+#include "native/base/log.h"
+#include "native/base/mutant.h"
+#include "native/raft/config.h"
+#include "native/raft/quorum.h"
+
+namespace curve::copyset {
+
+namespace {
+
+constexpr uint32_t kStuckLooks = 2;
+// Within this time the followers have applied a discard too, and have reported its effect.
+constexpr uint64_t kHeardWithinNs = 1'000'000'000;
+
+}  // namespace
+
+void NewBlocks::add(Index index, uint64_t blocks) {
+  if (blocks == 0) return;
+  if (!entries_.empty() && entries_.back().index == index) {
+    entries_.back().blocks += blocks;
+    return;
+  }
+  if (entries_.size() == kEntriesMax) {
+    size_t to = 0;
+    for (size_t from = 0; from + 1 < kEntriesMax; from += 2)
+      entries_[to++] = {entries_[from + 1].index,
+                        entries_[from].blocks + entries_[from + 1].blocks};
+    entries_.resize(to);
+  }
+  entries_.push_back({index, blocks});
+}
+
+uint64_t NewBlocks::after(Index match) const {
+  uint64_t blocks = 0;
+  for (auto at = entries_.rbegin(); at != entries_.rend() && at->index > match; ++at)
+    blocks += at->blocks;
+  return blocks;
+}
+
+void NewBlocks::forget_through(Index match) {
+  while (!entries_.empty() && entries_.front().index <= match) entries_.pop_front();
+}
+
+// The last grant also counts while the store is disconnected.
+replica::Room FollowerSpace::grant_of(const StoreId& member) const {
+  return CURVE_MUTANT("r8_ask_leader_only") ? replica::Room{} : store_.replica.peer_room(member);
+}
+
+void FollowerSpace::proposed(const Copyset& copyset, Index index, uint64_t blocks) {
+  if (blocks == 0) return;
+  logs_[copyset].new_blocks.add(index, blocks);
+  const raft::Config& config = copyset.raft().config();
+  for (size_t i = 0; i < config.count; ++i) {
+    if (config.members[i].store != store_.id) in_flight_[config.members[i].store].blocks += blocks;
+  }
+}
+
+// A new leader estimates the blocks of its predecessor's entries by its own reservations.
+void FollowerSpace::role_changed(const Copyset& copyset, uint64_t reserved_blocks) {
+  Log& log = logs_[copyset];
+  log.new_blocks.clear();
+  log.stuck_for = 0;
+  if (copyset.is_led_here()) proposed(copyset, copyset.raft().last_index(), reserved_blocks);
+}
+
+// Counting walks all copysets. It happens at most once a turn, and only if the known upper bound
+// exceeds `enough`.
+uint64_t FollowerSpace::blocks_in_flight(const StoreId& member, uint64_t enough) {
+  InFlight& known = in_flight_[member];
+  if (known.blocks <= enough || known.counted_in_turn == turn_) return known.blocks;
+  known = {0, turn_};
+  for (const auto& [id, copyset] : copysets_) {
+    NewBlocks& new_blocks = logs_[*copyset].new_blocks;
+    if (new_blocks.empty()) continue;
+    const raft::Group& raft = copyset->raft();
+    Index everywhere = raft.last_index();
+    for (size_t i = 0; i < raft.config().count; ++i) {
+      const StoreId& other = raft.config().members[i].store;
+      if (other == store_.id) continue;
+      const Index match = raft.match_of(other);
+      everywhere = std::min(everywhere, match);
+      if (other == member) known.blocks += new_blocks.after(match);
+    }
+    new_blocks.forget_through(everywhere);
+  }
+  return known.blocks;
+}
+
+SpaceVerdict FollowerSpace::majority_takes(const Copyset& copyset, uint64_t blocks) {
+  const raft::Config& config = copyset.raft().config();
+  const bool just_freed = store_.now_ns() < local_.last_freed_ns() + kHeardWithinNs;
+  size_t voters = 0, ready = 0, busy = 0, coming = 0;
+  for (size_t i = 0; i < config.count; ++i) {
+    const raft::Member& member = config.members[i];
+    if (member.role != raft::MemberRole::kVoter) continue;
+    ++voters;
+    if (member.store == store_.id) {
+      ++ready;
+      continue;
+    }
+    const replica::Room grant = grant_of(member.store);
+    if (grant.blocks == 0) {
+      coming += (grant.coming || just_freed) && store_.replica.peer_connection(member.store);
+      continue;
+    }
+    const uint64_t enough = grant.blocks > blocks ? grant.blocks - blocks : 0;
+    const uint64_t in_flight = blocks_in_flight(member.store, enough);
+    (in_flight + blocks <= grant.blocks || in_flight == 0 ? ready : busy)++;
+  }
+  const size_t quorum = raft::quorum_of(voters);
+  if (CURVE_MUTANT("r8_outrun_followers")) ready += busy;
+  if (ready >= quorum) return SpaceVerdict::kOk;
+  if (ready + busy >= quorum) return SpaceVerdict::kWait;
+  return ready + busy + coming >= quorum ? SpaceVerdict::kComing : SpaceVerdict::kFull;
+}
+
+void FollowerSpace::resign_where_stuck(uint64_t now_ns) {
+  // An idle store need not walk all its logs.
+  if (!std::exchange(some_stuck_, false) && !store_.replica.has_unapplied()) return;
+  for (const auto& [id, copyset] : copysets_) {
+    if (!copyset->group) continue;
+    raft::Group& raft = copyset->raft();
+    Log& log = logs_[*copyset];
+    const bool stuck = copyset->is_led_here() && raft.commit() < raft.last_index() &&
+                       raft.commit() == log.stuck_at && full_followers_can_lead(*copyset);
+    log.stuck_at = raft.commit();
+    log.stuck_for = stuck ? log.stuck_for + 1 : 0;
+    some_stuck_ |= stuck;
+    if (log.stuck_for < kStuckLooks || CURVE_MUTANT("r8_lead_on_when_full")) continue;
+    base::log(base::LogLevel::kWarning, "resigned_for_lack_of_space",
+              {{"copyset", id}, {"commit", raft.commit()}, {"last", raft.last_index()}});
+    ++store_.counters.resignations;
+    raft.resign(replica::kAbstainNs, now_ns);
+  }
+}
+
+// True if a majority is connected, is full, and lacks the first uncommitted entry.
+bool FollowerSpace::full_followers_can_lead(const Copyset& copyset) const {
+  const raft::Group& raft = copyset.raft();
+  size_t voters = 0, full = 0;
+  for (size_t i = 0; i < raft.config().count; ++i) {
+    const raft::Member& member = raft.config().members[i];
+    if (member.role != raft::MemberRole::kVoter) continue;
+    ++voters;
+    full += member.store != store_.id && store_.replica.peer_connection(member.store) != nullptr &&
+            grant_of(member.store).blocks == 0 && raft.match_of(member.store) <= raft.commit();
+  }
+  return full >= raft::quorum_of(voters);
+}
+
+}  // namespace curve::copyset

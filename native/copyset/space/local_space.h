@@ -1,0 +1,66 @@
+// LocalSpace says how many new blocks this store grants to the leaders that write to it, and
+// whether a full store is about to get blocks back (R8). follower_space.h explains the grants.
+//
+// Blocks that discards and deletions free can be reused only after a checkpoint (R5). Until then
+// the store is full, but clients are told to retry instead of getting ENOSPC.
+#pragma once
+
+#include <algorithm>
+#include <bit>
+#include <utility>
+
+#include "native/copyset/space/fence_space.h"
+
+namespace curve::copyset {
+
+class LocalSpace {
+ public:
+  LocalSpace(const Store& store, const FenceSpace& fences) : store_(store), fences_(fences) {}
+
+  // The grant for each leader. The store also counts as full while it has some blocks but fewer
+  // than a refused entry needs, so that the leader of that entry hears of it.
+  replica::Room grant() const {
+    const bool full = store_.chunks.blocks_available() < std::max(refused_blocks_, 1u);
+    const uint32_t share = store_.chunks.blocks_kept() / 2 / std::bit_ceil(possible_leaders_);
+    return {full ? 0 : std::max(share, 1u), fences_.fits_here(0), full && blocks_coming()};
+  }
+  void count_possible_leaders() {
+    possible_leaders_ =
+        static_cast<uint32_t>(std::max<size_t>(store_.replica.host().peers().size(), 1));
+  }
+  // This store, as a follower, refused or accepted an entry that needs so many new blocks.
+  void entry_refused(uint32_t blocks) { refused_blocks_ = std::max(refused_blocks_, blocks); }
+  void entry_accepted(uint32_t blocks) {
+    if (blocks >= refused_blocks_) refused_blocks_ = 0;
+  }
+  void leader_changed() { refused_blocks_ = 0; }  // the new leader may not have that entry
+
+  // A discard or deletion that frees blocks was applied.
+  void blocks_freed() {
+    freed_since_flush_ = true;
+    freed_ns_ = store_.now_ns();
+  }
+  uint64_t last_freed_ns() const { return freed_ns_; }
+  void flush_begins() { flush_frees_ |= std::exchange(freed_since_flush_, false); }
+  void flush_frees_blocks() { flush_frees_ = true; }
+  void flush_ends() { flush_frees_ = false; }
+  bool blocks_coming() const {
+    const chunkstore::Usage usage = store_.chunks.usage();
+    return freed_since_flush_ || flush_frees_ || usage.blocks_pending_free != 0 ||
+           usage.pages_pending_free != 0 || usage.blocks_taken != 0;  // taken: by direct writes
+  }
+
+  // A write or a backfill found no space, and a flush cycle may free some.
+  void want_flush() { wants_flush_ = true; }
+  bool take_flush_wish() { return std::exchange(wants_flush_, false) || grant().coming; }
+
+ private:
+  const Store store_;
+  const FenceSpace& fences_;
+  uint32_t possible_leaders_ = 1;
+  uint32_t refused_blocks_ = 0;
+  uint64_t freed_ns_ = 0;
+  bool freed_since_flush_ = false, flush_frees_ = false, wants_flush_ = false;
+};
+
+}  // namespace curve::copyset

@@ -1,0 +1,256 @@
+#include "native/copyset/space/reservations.h"
+
+#include <algorithm>
+
+#include "native/base/log.h"
+#include "native/base/mutant.h"
+#include "native/copyset/sectors/lookup.h"
+
+namespace curve::copyset {
+
+namespace {
+
+uint16_t mask_in_block(uint32_t first, uint32_t sectors, uint32_t block) {
+  const uint32_t begin = std::max(first, block * kSectorsPerBlock);
+  const uint32_t end = std::min(first + sectors, (block + 1) * kSectorsPerBlock);
+  if (begin >= end) return 0;
+  return static_cast<uint16_t>(((1u << (end - begin)) - 1) << (begin % kSectorsPerBlock));
+}
+
+}  // namespace
+
+SpaceVerdict Reservations::reserve_as_leader(const Copyset& copyset, const RangeCommand& write,
+                                             uint32_t& new_blocks) {
+  if (is_covered(copyset, write)) return SpaceVerdict::kOk;
+  return reserve_blocks(copyset, write.chunk_key(), write.first_block(), write.last_block(),
+                        &new_blocks);
+}
+
+void Reservations::proposed(const Copyset& copyset, const RangeCommand& range, Index index,
+                            uint32_t new_blocks) {
+  if (range.type == CommandType::kZero) note_discard(copyset, range, index);
+  followers_.proposed(copyset, index, new_blocks);
+}
+
+bool Reservations::reserve_as_follower(const Copyset& copyset, const RangeCommand& range,
+                                       Index index) {
+  if (range.type == CommandType::kZero) {
+    note_discard(copyset, range, index);
+    return true;
+  }
+  if (copyset.log_is_unreserved()) return true;  // Raft refuses the entry (R10)
+  return is_covered(copyset, range) ||
+         reserve_blocks(copyset, range.chunk_key(), range.first_block(), range.last_block(),
+                        nullptr) == SpaceVerdict::kOk;
+}
+
+// The fast path, which most writes take. A block with applied data in the overlay is mapped or
+// reserved, and stays so while no discard is pending.
+bool Reservations::is_covered(const Copyset& copyset, const RangeCommand& write) const {
+  if (held_[copyset].last_discard > copyset.applied &&
+      !CURVE_MUTANT("r8_overlay_knows_of_all_discards"))
+    return false;
+  for (uint32_t block = write.first_block(); block <= write.last_block(); ++block)
+    if (!copyset.overlay.has_only_data(write.chunk_key(), block)) return false;
+  return true;
+}
+
+SpaceVerdict Reservations::reserve_blocks(const Copyset& copyset, const ChunkKey& chunk,
+                                          uint32_t first_block, uint32_t last_block,
+                                          uint32_t* new_blocks) {
+  const bool leader = new_blocks != nullptr;
+  Held& held = held_[copyset];
+  wanted_.clear();
+  for (uint32_t block = first_block; block <= last_block; ++block) {
+    if (!held.blocks.contains({chunk, block}) && !stays_mapped(copyset, chunk, block))
+      wanted_.push_back(block);
+  }
+  if (wanted_.empty()) return SpaceVerdict::kOk;
+  const auto count = static_cast<uint32_t>(wanted_.size());
+  if (leader) {
+    const SpaceVerdict verdict = followers_.majority_takes(copyset, count);
+    if (verdict != SpaceVerdict::kOk) return verdict;
+  }
+  for (uint32_t block : wanted_) {
+    const Key page{chunk, page_of(block)};
+    const bool new_page = !has_page(copyset, page);
+    if (!store_.chunks.reserve(1, new_page ? 1 : 0, !leader)) {
+      local_.want_flush();
+      if (!leader) local_.entry_refused(count);
+      return local_.blocks_coming() ? SpaceVerdict::kComing : SpaceVerdict::kFull;
+    }
+    held.blocks.insert({chunk, block});
+    if (new_page) held.pages.insert(page);
+    if (leader) ++*new_blocks;
+  }
+  if (!leader) local_.entry_accepted(count);
+  return SpaceVerdict::kOk;
+}
+
+bool Reservations::reserve_log(const Copyset& copyset, Index applied) {
+  bool enough = true;
+  const Index last = copyset.raft().last_index();
+  for (Index index = applied + 1; index <= last; ++index) {
+    const replica::Entry* entry = store_.replica.entry_at(*copyset.group, index);
+    if (!entry || entry->type != raft::EntryType::kData) continue;
+    const auto range = decode_range(entry->head);
+    if (!range) continue;
+    if (range->type == CommandType::kZero) {
+      note_discard(copyset, *range, index);
+    } else if (range->type == CommandType::kWrite) {
+      enough &= reserve_blocks(copyset, range->chunk_key(), range->first_block(),
+                               range->last_block(), nullptr) == SpaceVerdict::kOk;
+    }
+  }
+  return enough;
+}
+
+void Reservations::reserve_recovered(const Copyset& copyset) {
+  bool enough = reserve_log(copyset, copyset.applied);
+  copyset.overlay.visit_blocks([&](const ChunkKey& chunk, uint32_t block) {
+    if (!copyset.overlay.active_has_data(chunk, block)) return;
+    enough &= reserve_blocks(copyset, chunk, block, block, nullptr) == SpaceVerdict::kOk;
+  });
+  if (!enough)
+    base::log(base::LogLevel::kError, "recovered_writes_lack_space", {{"copyset", copyset.id}});
+}
+
+// ---- discards
+
+void Reservations::note_discard(const Copyset& copyset, const RangeCommand& discard, Index index) {
+  Held& held = held_[copyset];
+  std::vector<Discard>& pending = held.discards[discard.chunk_key()];
+  std::erase_if(pending, [&](const Discard& each) { return each.index <= copyset.applied; });
+  held.last_discard = std::max(held.last_discard, index);
+  for (const Discard& each : pending) {
+    if (each.index == index && each.first_sector == discard.first_sector &&
+        each.sectors == discard.sectors)
+      return;
+  }
+  pending.push_back({index, discard.first_sector, discard.sectors});
+}
+
+// Only a discard that leaves a block without data frees anything. After any other, a full store
+// stays full, and its clients must get ENOSPC.
+void Reservations::discard_applied(const Copyset& copyset, const RangeCommand& discard) {
+  const ChunkKey chunk = discard.chunk_key();
+  for (uint32_t block = discard.first_block(); block <= discard.last_block(); ++block) {
+    const bool whole = mask_in_block(discard.first_sector, discard.sectors, block) == UINT16_MAX;
+    if (whole ||
+        (may_be_unmapped(copyset, chunk, block) && !copyset.overlay.active_has_data(chunk, block)))
+      return local_.blocks_freed();
+  }
+}
+
+void Reservations::batch_applied(const Copyset& copyset) {
+  Held& held = held_[copyset];
+  if (!held.discards.empty() && held.last_discard <= copyset.applied) held.discards.clear();
+}
+
+void Reservations::forget_discards(const Copyset& copyset) {
+  held_[copyset].discards.clear();
+  held_[copyset].last_discard = 0;
+}
+
+// True if the discards in the overlay and in the log cover all that the map has of the block.
+bool Reservations::may_be_unmapped(const Copyset& copyset, const ChunkKey& chunk,
+                                   uint32_t block) const {
+  uint16_t zeros = copyset.overlay.zero_mask(chunk, block);
+  const auto& discards = held_[copyset].discards;
+  if (const auto pending = discards.find(chunk); pending != discards.end()) {
+    for (const Discard& each : pending->second) {
+      if (each.index > copyset.applied)
+        zeros |= mask_in_block(each.first_sector, each.sectors, block);
+    }
+  }
+  if (!zeros || CURVE_MUTANT("r8_forget_pending_discards")) return false;
+  const auto state = store_.chunks.block_state(copyset.id, chunk, static_cast<uint16_t>(block));
+  return (state.written & ~zeros) == 0;
+}
+
+bool Reservations::stays_mapped(const Copyset& copyset, const ChunkKey& chunk,
+                                uint32_t block) const {
+  return store_.chunks.is_mapped(copyset.id, chunk, static_cast<uint16_t>(block)) &&
+         !may_be_unmapped(copyset, chunk, block);
+}
+
+// ---- releasing
+
+// The reservation stays if the block may be unmapped and a later write may need it.
+void Reservations::block_flushed(const Copyset& copyset, const ChunkKey& chunk, uint32_t block) {
+  Held& held = held_[copyset];
+  if (!held.blocks.contains({chunk, block})) return;
+  const bool quiet = copyset.group != nullptr && copyset.raft().last_index() == copyset.applied &&
+                     !copyset.overlay.active_has_data(chunk, block);
+  if (!quiet && !stays_mapped(copyset, chunk, block)) return;
+  held.blocks.erase({chunk, block});
+  // If the flush did not have to create the page, other blocks may still rely on its reservation.
+  // release_unused() decides that.
+  const bool created = store_.chunks.has_page({copyset.id, chunk, page_of(block)}) ||
+                       CURVE_MUTANT("r8_page_of_other_blocks");
+  store_.chunks.unreserve(
+      1, created ? static_cast<uint32_t>(held.pages.erase({chunk, page_of(block)})) : 0);
+}
+
+void Reservations::release_unused(const Copyset& copyset) {
+  Held& held = held_[copyset];
+  if (held.blocks.empty() && held.pages.empty()) return;
+  Keys in_log;
+  const Index last = copyset.log_is_unreserved() ? copyset.applied : copyset.raft().last_index();
+  for (Index index = copyset.applied + 1; index <= last; ++index) {
+    const replica::Entry* entry = store_.replica.entry_at(*copyset.group, index);
+    if (!entry) return;
+    const auto range = decode_range(entry->head);
+    if (!range || range->type != CommandType::kWrite) continue;
+    for (uint32_t block = range->first_block(); block <= range->last_block(); ++block)
+      in_log.insert({range->chunk_key(), block});
+  }
+  const size_t blocks = std::erase_if(held.blocks, [&](const Key& block) {
+    return !in_log.contains(block) && !copyset.overlay.active_has_data(block.chunk, block.number);
+  });
+  Keys needed_pages;
+  for (const auto& [chunk, block] : held.blocks) needed_pages.insert({chunk, page_of(block)});
+  const size_t pages =
+      std::erase_if(held.pages, [&](const Key& page) { return !needed_pages.contains(page); });
+  store_.chunks.unreserve(static_cast<uint32_t>(blocks), static_cast<uint32_t>(pages));
+}
+
+void Reservations::release_all(const Copyset& copyset) {
+  Held& held = held_[copyset];
+  store_.chunks.unreserve(static_cast<uint32_t>(held.blocks.size()),
+                          static_cast<uint32_t>(held.pages.size()));
+  held.blocks.clear();
+  held.pages.clear();
+}
+
+// ---- pages
+
+bool Reservations::has_page(const Copyset& copyset, const Key& page) const {
+  return held_[copyset].pages.contains(page) ||
+         store_.chunks.has_page({copyset.id, page.chunk, static_cast<uint8_t>(page.number)});
+}
+
+bool Reservations::needs_page(const Copyset& copyset, const ChunkKey& chunk, uint32_t page) const {
+  const Keys& blocks = held_[copyset].blocks;
+  if (blocks.empty()) return false;
+  const uint32_t first = page * chunkstore::kBlocksPerPage;
+  for (uint32_t block = first; block < first + chunkstore::kBlocksPerPage; ++block)
+    if (blocks.contains({chunk, block})) return true;
+  return false;
+}
+
+Outcome Reservations::check(const Copyset& copyset) const {
+  // A removed replica has forgotten which volumes were deleted, and is about to release everything.
+  if (copyset.purge == Copyset::Purge::kWanted) return {};
+  for (const auto& [chunk, block] : held_[copyset].blocks) {
+    if (copyset.fences.deleted(chunk.volume) || has_page(copyset, {chunk, page_of(block)}))
+      continue;
+    return Error{Code::kCorrupt,
+                 "copyset " + std::to_string(copyset.id) + ": block " + std::to_string(block) +
+                     " of chunk " + std::to_string(chunk.chunk) + " of volume " +
+                     std::to_string(chunk.volume) + " is set aside, and no page of the map for it"};
+  }
+  return {};
+}
+
+}  // namespace curve::copyset

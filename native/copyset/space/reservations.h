@@ -1,0 +1,98 @@
+// Reservations sets aside the blocks and map pages that a write will need, before any replica
+// acknowledges the write. Applying and flushing can therefore never run out of space, and the
+// leader decides ENOSPC before the log (R8).
+//
+// Invariants:
+//  - A write that is appended or applied, and not yet flushed, has a reservation for each of its
+//    blocks that is unmapped, or that an earlier discard may still unmap. The exception is the log
+//    of a replica that is being backfilled (Copyset::log_is_unreserved).
+//  - The map page of a reserved block exists or is reserved too.
+//  - A leader stops at the store's reserve. Followers and recovery may use the reserve.
+//  - A write that waits has no reservation, since that could lock out the writes ahead of it.
+#pragma once
+
+#include <unordered_map>
+#include <unordered_set>
+#include <vector>
+
+#include "native/copyset/space/follower_space.h"
+#include "native/copyset/state/commands.h"
+
+namespace curve::copyset {
+
+class Reservations {
+ public:
+  Reservations(const Store& store, LocalSpace& local, FollowerSpace& followers)
+      : store_(store), local_(local), followers_(followers) {}
+
+  // The leader, before it appends a write. `new_blocks` grows by the blocks that this call
+  // reserved.
+  SpaceVerdict reserve_as_leader(const Copyset& copyset, const RangeCommand& write,
+                                 uint32_t& new_blocks);
+  // The leader, after it has appended a write or a discard.
+  void proposed(const Copyset& copyset, const RangeCommand& range, Index index,
+                uint32_t new_blocks);
+  // A follower, before it appends a write or a discard. False: it must refuse the entry.
+  bool reserve_as_follower(const Copyset& copyset, const RangeCommand& range, Index index);
+  // Reserves for all entries behind `applied`. False: some found no space.
+  bool reserve_log(const Copyset& copyset, Index applied);
+  // At start-up, before any new write can take the space that the recovered writes had.
+  void reserve_recovered(const Copyset& copyset);
+
+  void discard_applied(const Copyset& copyset, const RangeCommand& discard);
+  void batch_applied(const Copyset& copyset);
+  // The flush has written the block, or has found nothing to write.
+  void block_flushed(const Copyset& copyset, const ChunkKey& chunk, uint32_t block);
+  // Releases the reservations of writes that never arrived: those that were lost with a leadership,
+  // fenced, or discarded before the flush. Precondition: nothing is frozen in the overlay.
+  void release_unused(const Copyset& copyset);
+  // A removed replica forgets its discards at once, and releases its reservations when the next
+  // flush cycle begins.
+  void forget_discards(const Copyset& copyset);
+  void release_all(const Copyset& copyset);
+
+  size_t reserved_blocks(const Copyset& copyset) const { return held_[copyset].blocks.size(); }
+  // Whether a reserved block relies on this page of the map.
+  bool needs_page(const Copyset& copyset, const ChunkKey& chunk, uint32_t page) const;
+  // Checks the second invariant.
+  Outcome check(const Copyset& copyset) const;
+
+ private:
+  struct Key {
+    ChunkKey chunk;
+    uint32_t number = 0;  // of a block or a page
+    bool operator==(const Key&) const = default;
+  };
+  struct KeyHash {
+    size_t operator()(const Key& key) const {
+      return mix64(std::hash<ChunkKey>{}(key.chunk) + key.number);
+    }
+  };
+  using Keys = std::unordered_set<Key, KeyHash>;
+  struct Discard {
+    Index index = 0;
+    uint32_t first_sector = 0, sectors = 0;
+  };
+  struct Held {
+    Keys blocks, pages;
+    std::unordered_map<ChunkKey, std::vector<Discard>> discards;  // appended and not yet applied
+    Index last_discard = 0;
+  };
+
+  bool is_covered(const Copyset& copyset, const RangeCommand& write) const;
+  // `new_blocks` is null except on the leader.
+  SpaceVerdict reserve_blocks(const Copyset& copyset, const ChunkKey& chunk, uint32_t first_block,
+                              uint32_t last_block, uint32_t* new_blocks);
+  void note_discard(const Copyset& copyset, const RangeCommand& discard, Index index);
+  bool may_be_unmapped(const Copyset& copyset, const ChunkKey& chunk, uint32_t block) const;
+  bool stays_mapped(const Copyset& copyset, const ChunkKey& chunk, uint32_t block) const;
+  bool has_page(const Copyset& copyset, const Key& page) const;
+
+  const Store store_;
+  LocalSpace& local_;
+  FollowerSpace& followers_;
+  PerCopyset<Held> held_;
+  std::vector<uint32_t> wanted_;  // scratch space of reserve_blocks()
+};
+
+}  // namespace curve::copyset

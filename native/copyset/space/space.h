@@ -1,0 +1,48 @@
+// Space holds the classes of this folder. Together they make sure that a store never accepts a
+// write or a fence that it cannot keep (R8).
+#pragma once
+
+#include "native/copyset/space/reservations.h"
+#include "native/copyset/space/wait_queue.h"
+
+namespace curve::copyset {
+
+class Space {
+ public:
+  Space(const Store& store, const Copysets& copysets)
+      : fences(store, copysets),
+        local(store, fences),
+        followers(store, copysets, local),
+        reservations(store, local, followers),
+        queue(store) {}
+
+  // Called each turn. Returns true if a flush cycle should run now to free space.
+  [[nodiscard]] bool poll(uint64_t now_ns) {
+    followers.next_turn();
+    if (now_ns < polled_ns_ + kPollNs) return false;
+    polled_ns_ = now_ns;
+    local.count_possible_leaders();
+    followers.resign_where_stuck(now_ns);
+    return local.take_flush_wish();
+  }
+  void role_changed(const Copyset& copyset) {
+    local.leader_changed();
+    followers.role_changed(copyset, reservations.reserved_blocks(copyset));
+  }
+  void replica_removed(const Copyset& copyset) {
+    reservations.forget_discards(copyset);
+    followers.forget(copyset);
+  }
+
+  FenceSpace fences;
+  LocalSpace local;
+  FollowerSpace followers;
+  Reservations reservations;
+  WaitQueue queue;
+
+ private:
+  static constexpr uint64_t kPollNs = 250'000'000;
+  uint64_t polled_ns_ = 0;
+};
+
+}  // namespace curve::copyset

@@ -1,0 +1,70 @@
+// WaitQueue holds the writes and control commands that cannot enter a log yet: the WAL is full,
+// Raft's window is closed, or the leadership is being handed over. Waiting here is much quicker
+// than a retry by the client.
+//
+// Invariants:
+//  - Control commands go before all writes, so that busy clients cannot delay a fence (R12).
+//  - The writes of a copyset keep their order. Among copysets, which share one WAL, the write that
+//    has waited longest goes first.
+//  - The number and the bytes of waiting writes are bounded by the store's options.
+#pragma once
+
+#include <deque>
+#include <span>
+#include <vector>
+
+#include "native/copyset/state/copyset.h"
+#include "native/copyset/state/store.h"
+
+namespace curve::copyset {
+
+// A write in the queue. `resume` takes it out and lets it try again; it may call add() once more.
+struct WaitingWrite {
+  void (*resume)(WaitingWrite* write) = nullptr;
+  bool waiting = false;
+  uint64_t waiting_bytes = 0;
+  uint64_t arrival = 0;  // its number among all writes that ever waited
+};
+
+class WaitQueue {
+ public:
+  explicit WaitQueue(const Store& store) : store_(store) {}
+
+  // Proposes a command without payload, now or when the log takes it. The proposal always finishes.
+  void propose_control(Copyset& copyset, std::span<const std::byte> head, Proposal* proposal);
+
+  // True if the write would overtake one that waits.
+  bool must_queue(const Copyset& copyset, const WaitingWrite& write) const {
+    const Queues& queues = queues_[copyset];
+    return (!queues.writes.empty() || !queues.control.empty()) && resumed_ != &write;
+  }
+  // False: the queue is full.
+  [[nodiscard]] bool add(Copyset& copyset, WaitingWrite& write, uint64_t payload_bytes);
+  void remove(const Copyset& copyset, WaitingWrite& write);
+
+  // Called each turn: lets the waiting commands and writes try again.
+  void wake();
+  bool empty() const { return active_.empty(); }
+
+ private:
+  struct Control {
+    std::vector<std::byte> head;
+    Proposal* proposal = nullptr;
+  };
+  struct Queues {
+    std::deque<Control> control;
+    std::deque<WaitingWrite*> writes;
+  };
+  Code try_control(Copyset& copyset, std::span<const std::byte> head, Proposal* proposal);
+  void wake_control(Copyset& copyset);
+  void activate(Copyset& copyset);
+
+  const Store store_;
+  PerCopyset<Queues> queues_;
+  std::vector<Copyset*> active_;  // copysets in which something waits
+  std::vector<Copyset*> waking_;  // the heap of wake()
+  const WaitingWrite* resumed_ = nullptr;
+  uint64_t bytes_ = 0, writes_ = 0, arrivals_ = 0;
+};
+
+}  // namespace curve::copyset

@@ -1,0 +1,100 @@
+#include "native/copyset/state/apply.h"
+
+#include <cstring>
+#include <vector>
+
+#include "native/base/mutant.h"
+#include "native/copyset/state/payload_blocks.h"
+
+namespace curve::copyset {
+
+namespace {
+
+void apply_write(Copyset& copyset, const replica::Entry& entry, const RangeCommand& range) {
+  const ChunkKey chunk = range.chunk_key();
+  if (!entry.is_external()) {
+    return copyset.overlay.write(chunk, range.first_sector, entry.sector_crcs,
+                                 entry.payload_position, entry.index);
+  }
+  const auto blocks = decode_payload_blocks(entry.annotation);
+  for (uint32_t i = 0; blocks && i < blocks->count; ++i) {
+    copyset.overlay.place(
+        chunk, range.first_block() + i,
+        std::span(entry.sector_crcs).subspan(i * size_t{kSectorsPerBlock}, kSectorsPerBlock),
+        blocks->blocks[i], entry.index);
+  }
+}
+
+Applied apply_range(Copyset& copyset, const replica::Entry& entry) {
+  const auto range = decode_range(entry.head);
+  if (!range) return {Code::kInvalid};
+  const bool write = range->type == CommandType::kWrite;
+  if (write && entry.sector_crcs.size() != range->sectors) return {Code::kInvalid};
+  // The leader checked the epoch when it accepted the write, but a fence may have entered the log
+  // before it. Nothing that is ordered behind a fence may change the volume (R12).
+  Code fenced = Code::kOk;
+  if (!range->restores)
+    fenced = copyset.fences.check(range->volume, range->epoch);
+  else if (copyset.fences.deleted(range->volume))
+    fenced = Code::kFenced;
+  if (fenced != Code::kOk && !CURVE_MUTANT("r12_fence_at_acceptance_only")) return {fenced};
+  if (write) {
+    apply_write(copyset, entry, *range);
+    return {};
+  }
+  copyset.overlay.zero(range->chunk_key(), range->first_sector, range->sectors, entry.index);
+  return {Code::kOk, Applied::Effect::kZeroed};
+}
+
+Applied apply_fence(Copyset& copyset, const replica::Entry& entry) {
+  const auto fence = raise_fences(copyset.fences, entry.head);
+  if (!fence) return {Code::kInvalid};
+  if (fence->type == CommandType::kFence) return {};
+  copyset.overlay.drop_volume(fence->volume);
+  copyset.deleted_volumes.push_back(fence->volume);
+  return {Code::kOk, Applied::Effect::kVolumeDeleted};
+}
+
+}  // namespace
+
+Applied apply_entry(Copyset& copyset, const replica::Entry& entry) {
+  if (entry.type != raft::EntryType::kData) return {};
+  const auto type = command_type(entry.head);
+  if (!type) return {Code::kInvalid};
+  switch (*type) {
+    case CommandType::kWrite:
+    case CommandType::kZero:
+      return apply_range(copyset, entry);
+    case CommandType::kFence:
+    case CommandType::kDeleteVolume:
+      return apply_fence(copyset, entry);
+    case CommandType::kDigest:
+      if (!decode_command<DigestCommand>(entry.head)) break;
+      return {Code::kOk, Applied::Effect::kDigestWanted};
+  }
+  return {Code::kInvalid};
+}
+
+void follow_moved_entry(Copyset& copyset, const replica::Entry& entry) {
+  const auto range = decode_range(entry.head);
+  if (!range || range->type != CommandType::kWrite || entry.is_external()) return;
+  copyset.overlay.moved(range->chunk_key(), range->first_sector, range->sectors,
+                        entry.payload_position, entry.index);
+}
+
+std::optional<FenceCommand> raise_fences(Fences& fences, std::span<const std::byte> head) {
+  const auto fence = decode_command<FenceCommand>(head);
+  if (!fence || head.size() != sizeof(FenceCommand) + fence->revoked * sizeof(Epoch))
+    return std::nullopt;
+  if (fence->type == CommandType::kDeleteVolume) {
+    fences.raise(fence->volume, kEpochInfinity, kEpochInfinity, {});
+    return fence;
+  }
+  std::vector<Epoch> revoked(fence->revoked);
+  if (!revoked.empty())
+    std::memcpy(revoked.data(), head.data() + sizeof(FenceCommand), revoked.size() * sizeof(Epoch));
+  fences.raise(fence->volume, fence->floor, fence->ceiling, revoked);
+  return fence;
+}
+
+}  // namespace curve::copyset

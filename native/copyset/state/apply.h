@@ -1,0 +1,31 @@
+// The state machine of a copyset: what a committed log entry does to the overlay and the fences.
+// Every replica applies the same entries in index order and reaches the same state (R6). Applying
+// does no I/O and cannot run out of space.
+#pragma once
+
+#include <optional>
+#include <span>
+
+#include "native/copyset/state/commands.h"
+#include "native/copyset/state/copyset.h"
+
+namespace curve::copyset {
+
+// The outcome of an entry, and what the parts outside the state machine must hear of it.
+struct Applied {
+  enum class Effect : uint8_t { kNone, kZeroed, kVolumeDeleted, kDigestWanted };
+  Code code = Code::kOk;  // the answer for the entry's proposer
+  Effect effect = Effect::kNone;
+};
+
+// The caller advances copyset.applied.
+Applied apply_entry(Copyset& copyset, const replica::Entry& entry);
+
+// The entry's payload has moved to another place in the WAL (R7).
+void follow_moved_entry(Copyset& copyset, const replica::Entry& entry);
+
+// Applies the head of a kFence or kDeleteVolume entry to `fences`. Returns the command, or nothing
+// if the head is malformed.
+std::optional<FenceCommand> raise_fences(Fences& fences, std::span<const std::byte> head);
+
+}  // namespace curve::copyset

@@ -1,0 +1,140 @@
+// Copyset is the state of one replica on this store: what its Raft log has applied so far. Only
+// the state that several parts share is here. A part keeps its private state per copyset in a
+// PerCopyset table.
+//
+// Invariant: a Copyset lives as long as its store, also after its replica was removed, so a pointer
+// to it never dangles. `group` says whether the replica exists.
+#pragma once
+
+#include <memory>
+#include <unordered_map>
+#include <vector>
+
+#include "native/base/mutant.h"
+#include "native/copyset/state/fences.h"
+#include "native/copyset/state/overlay.h"
+#include "native/replica/replica.h"
+
+namespace curve::copyset {
+
+// The phase of a replica's backfill, and the state that the replica will have at its end (R10).
+struct BackfillState {
+  enum class Phase : uint8_t {
+    kMarking,    // a checkpoint makes "being backfilled" durable
+    kBeginning,  // the leader is asked for its index, configuration and fences
+    kCopying,
+    kFinishing,  // the last checkpoint is under way, and records the fields below
+    kDone,
+  };
+  Phase phase = Phase::kMarking;
+  Index index = 0;  // S, the leader's applied index when the current pass began
+  Term term = 0;    // of the entry at S
+  raft::Config config;
+  Index config_index = 0;
+  std::vector<std::byte> fences;  // encoded
+  uint64_t fence_bytes = 0;       // that they will need in a checkpoint (R8)
+};
+
+struct Copyset {
+  Copyset(CopysetId copyset, uint32_t table_slot, OverlayPool& pool, uint64_t& fence_bytes)
+      : id(copyset), slot(table_slot), overlay(pool), fences(&fence_bytes) {}
+
+  bool is_led_here() const { return group != nullptr && group->is_leader(); }
+  raft::Group& raft() const { return group->raft(); }  // precondition: the replica exists
+  bool is_finishing_backfill() const {
+    return backfill != nullptr && backfill->phase == BackfillState::Phase::kFinishing;
+  }
+  // A replica acknowledges nothing while it is backfilled (R10), so its log needs no reservations;
+  // the backfill needs those same blocks. The log gets its reservations back before the end (R8).
+  bool log_is_unreserved() const {
+    return backfill != nullptr &&
+           (backfill->phase == BackfillState::Phase::kBeginning ||
+            backfill->phase == BackfillState::Phase::kCopying) &&
+           !CURVE_MUTANT("r8_fill_beside_the_log");
+  }
+
+  const CopysetId id;
+  const uint32_t slot;  // in PerCopyset tables
+  replica::ReplicaGroup* group = nullptr;
+  Index applied = 0;
+  Overlay overlay;
+  Fences fences;
+  // Volumes deleted since the last flush cycle began. The next cycle frees their blocks.
+  std::vector<VolumeId> deleted_volumes;
+  // A forced reconfiguration may have lost fences. The replica admits no client until the
+  // metaserver has sent all of them again (R12).
+  uint64_t clients_held_until_ns = 0;
+
+  const BackfillState* backfill = nullptr;  // while the replica is being backfilled
+  Index backfilled_at = 0;                  // S of the last backfill
+  // Backfilled blocks may be as new as this index. Until it is applied, the replica's blocks belong
+  // to different indexes and must not be compared (R10). A restart forgets it.
+  Index backfilled_through = 0;
+
+  // The contents of a removed replica go with the next flush cycle that begins.
+  enum class Purge : uint8_t { kNone, kWanted, kRunning };
+  Purge purge = Purge::kNone;
+};
+
+// All copysets that this store holds or has held since it started.
+class Copysets {
+ public:
+  Copyset& find_or_add(CopysetId id) {
+    auto& copyset = by_id_[id];
+    if (!copyset) copyset = std::make_unique<Copyset>(id, slots_++, overlay_pool_, fence_bytes_);
+    return *copyset;
+  }
+  Copyset& of(replica::ReplicaGroup& group) {
+    if (!group.user) group.user = &find_or_add(group.id());
+    return *static_cast<Copyset*>(group.user);
+  }
+  Copyset* find(CopysetId id) const {
+    const auto found = by_id_.find(id);
+    return found == by_id_.end() ? nullptr : found->second.get();
+  }
+  // Null also if the replica was removed.
+  Copyset* find_replica(CopysetId id) const {
+    Copyset* copyset = find(id);
+    return copyset && copyset->group ? copyset : nullptr;
+  }
+  Copyset* find_led(CopysetId id) const {
+    Copyset* copyset = find(id);
+    return copyset && copyset->is_led_here() ? copyset : nullptr;
+  }
+
+  auto begin() const { return by_id_.begin(); }
+  auto end() const { return by_id_.end(); }
+  size_t size() const { return by_id_.size(); }
+  const OverlayPool& overlay_pool() const { return overlay_pool_; }
+  uint64_t fence_bytes() const { return fence_bytes_; }  // of all copysets, encoded
+
+ private:
+  OverlayPool overlay_pool_;
+  uint64_t fence_bytes_ = 0;
+  uint32_t slots_ = 0;
+  std::unordered_map<CopysetId, std::unique_ptr<Copyset>> by_id_;
+};
+
+// A part's own state for each copyset, found without hashing. An item is created on first use and
+// never moves.
+template <class T>
+class PerCopyset {
+ public:
+  T& operator[](const Copyset& copyset) { return at(copyset.slot); }
+  const T& operator[](const Copyset& copyset) const { return at(copyset.slot); }
+
+ private:
+  T& at(uint32_t slot) const {
+    while (slot >= items_.size()) items_.push_back(std::make_unique<T>());
+    return *items_[slot];
+  }
+  mutable std::vector<std::unique_ptr<T>> items_;
+};
+
+// The leader attaches a Proposal to a log entry (Entry::context) to hear of its outcome. `finished`
+// runs once, when the entry is applied or dropped.
+struct Proposal {
+  void (*finished)(Proposal* proposal, Code code) = nullptr;
+};
+
+}  // namespace curve::copyset

@@ -1,0 +1,279 @@
+#include "native/copyset/state/overlay.h"
+
+#include <algorithm>
+#include <bit>
+#include <cassert>
+
+#include "native/base/mutant.h"
+
+namespace curve::copyset {
+
+Overlay::~Overlay() {
+  for (auto& [key, chunk] : chunks_) {
+    for (const Ids& ids : chunk->ids) {
+      for (uint32_t id : ids) {
+        if (id) pool_.give_back(id);
+      }
+    }
+  }
+}
+
+Overlay::Chunk* Overlay::find_chunk(const ChunkKey& key) const {
+  if (last_ && last_key_ == key) return last_;
+  auto it = chunks_.find(key);
+  if (it == chunks_.end()) return nullptr;
+  last_key_ = key;
+  last_ = it->second.get();
+  return last_;
+}
+
+Overlay::Chunk& Overlay::make_chunk(const ChunkKey& key) {
+  if (Chunk* chunk = find_chunk(key)) return *chunk;
+  auto& slot = chunks_[key];
+  slot = std::make_unique<Chunk>();
+  ++volumes_[key.volume];
+  last_key_ = key;
+  last_ = slot.get();
+  return *last_;
+}
+
+OverlayBlock& Overlay::active_block(const ChunkKey& key, uint32_t number) {
+  Chunk& chunk = make_chunk(key);
+  uint32_t& id = active(chunk)[number];
+  if (id > OverlayPool::kZeroed) return pool_.at(id);
+  const bool zeroed = id == OverlayPool::kZeroed;
+  id = pool_.take();
+  OverlayBlock& block = pool_.at(id);
+  if (zeroed) {
+    block.present = block.zero = 0xffff;
+    for (OverlayBlock::Sector& sector : block.sectors)
+      sector.index_low = static_cast<uint32_t>(chunk.zeroed[active_]);
+  } else {
+    ++chunk.blocks[active_];
+    ++active_count_;
+  }
+  return block;
+}
+
+void Overlay::write(const ChunkKey& key, uint32_t first_sector, std::span<const uint32_t> crcs,
+                    uint64_t wal_position, Index index) {
+  newest_ = std::max(newest_, index);
+  uint32_t wal_sector = static_cast<uint32_t>(wal_position / kSectorBytes);
+  for (size_t i = 0; i < crcs.size(); ++i, ++wal_sector) {
+    const uint32_t sector = first_sector + static_cast<uint32_t>(i);
+    OverlayBlock& block = active_block(key, sector / kSectorsPerBlock);
+    const uint32_t within = sector % kSectorsPerBlock;
+    block.present |= 1u << within;
+    if (!CURVE_MUTANT("r6_late_discard")) block.zero &= ~(1u << within);
+    if (!CURVE_MUTANT("r6_external_hides_newer")) block.external &= ~(1u << within);
+    block.sectors[within] = {wal_sector, crcs[i], static_cast<uint32_t>(index)};
+  }
+}
+
+void Overlay::place(const ChunkKey& key, uint32_t number, std::span<const uint32_t> crcs,
+                    uint32_t physical, Index index) {
+  newest_ = std::max(newest_, index);
+  OverlayBlock& block = active_block(key, number);
+  block.present = block.external = 0xffff;
+  block.zero = 0;
+  block.physical = physical;
+  for (uint32_t i = 0; i < kSectorsPerBlock; ++i)
+    block.sectors[i] = {0, crcs[i], static_cast<uint32_t>(index)};
+}
+
+void Overlay::zero(const ChunkKey& key, uint32_t first_sector, uint32_t sectors, Index index) {
+  newest_ = std::max(newest_, index);
+  const uint32_t end = first_sector + sectors;
+  for (uint32_t sector = first_sector; sector < end;) {
+    const uint32_t number = sector / kSectorsPerBlock;
+    const uint32_t block_end = std::min(end, (number + 1) * kSectorsPerBlock);
+    if (block_end - sector == kSectorsPerBlock) {
+      zero_block(key, number, index);
+      sector = block_end;
+      continue;
+    }
+    OverlayBlock& block = active_block(key, number);
+    for (; sector < block_end; ++sector) {
+      const uint32_t within = sector % kSectorsPerBlock;
+      block.present |= 1u << within;
+      block.zero |= 1u << within;
+      block.external &= ~(1u << within);
+      block.sectors[within].index_low = static_cast<uint32_t>(index);
+    }
+  }
+}
+
+void Overlay::zero_block(const ChunkKey& key, uint32_t number, Index index) {
+  Chunk& chunk = make_chunk(key);
+  chunk.zeroed[active_] = index;
+  uint32_t& id = active(chunk)[number];
+  if (id) {
+    pool_.give_back(id);
+  } else {
+    ++chunk.blocks[active_];
+    ++active_count_;
+  }
+  id = OverlayPool::kZeroed;
+}
+
+void Overlay::moved(const ChunkKey& key, uint32_t first_sector, uint32_t sectors,
+                    uint64_t wal_position, Index index) {
+  Chunk* chunk = find_chunk(key);
+  if (!chunk) return;
+  for (uint32_t i = 0; i < sectors; ++i) {
+    const uint32_t sector = first_sector + i, within = sector % kSectorsPerBlock;
+    for (uint32_t id :
+         {active(*chunk)[sector / kSectorsPerBlock], frozen(*chunk)[sector / kSectorsPerBlock]}) {
+      if (!id) continue;
+      OverlayBlock& block = pool_.at(id);
+      OverlayBlock::Sector& mine = block.sectors[within];
+      if ((block.logged() >> within & 1) && mine.index_low == static_cast<uint32_t>(index))
+        mine.wal_sector = static_cast<uint32_t>(wal_position / kSectorBytes) + i;
+    }
+  }
+}
+
+OverlaySector Overlay::find(const ChunkKey& key, uint32_t sector) const {
+  Chunk* chunk = find_chunk(key);
+  if (!chunk) return {};
+  const uint32_t within = sector % kSectorsPerBlock;
+  for (uint32_t id :
+       {active(*chunk)[sector / kSectorsPerBlock], frozen(*chunk)[sector / kSectorsPerBlock]}) {
+    if (!id) continue;
+    const OverlayBlock& block = pool_.at(id);
+    if (!(block.present >> within & 1)) continue;
+    const OverlayBlock::Sector& found = block.sectors[within];
+    return {true, (block.zero >> within & 1) != 0, found.wal_sector, found.crc,
+            block.external >> within & 1 ? block.physical : 0};
+  }
+  return {};
+}
+
+void Overlay::drop_active(Chunk& chunk) {
+  for (uint32_t& id : active(chunk)) {
+    if (!id) continue;
+    pool_.give_back(id);
+    id = 0;
+    --active_count_;
+  }
+  chunk.blocks[active_] = 0;
+}
+
+void Overlay::drop_volume(VolumeId volume) {
+  if (!volumes_.contains(volume)) return;  // usually: it has rested before it is deleted
+  for (auto& [key, chunk] : chunks_) {
+    if (key.volume == volume) drop_active(*chunk);
+  }
+}
+
+void Overlay::drop_active() {
+  for (auto& [key, chunk] : chunks_) drop_active(*chunk);
+}
+
+void Overlay::freeze() {
+  assert(frozen_count_ == 0);
+  active_ ^= 1;
+  std::swap(active_count_, frozen_count_);
+}
+
+void Overlay::frozen_chunks(std::vector<ChunkKey>& out) const {
+  const auto first = static_cast<std::ptrdiff_t>(out.size());
+  for (const auto& [key, chunk] : chunks_) {
+    if (chunk->blocks[active_ ^ 1]) out.push_back(key);
+  }
+  std::sort(out.begin() + first, out.end());
+}
+
+void Overlay::frozen_blocks(const ChunkKey& key, std::vector<FrozenBlock>& out) const {
+  Chunk* chunk = find_chunk(key);
+  for (uint32_t block = 0; chunk && block < kBlocksPerChunk; ++block) {
+    const uint32_t id = frozen(*chunk)[block];
+    if (id) out.push_back({key, static_cast<uint16_t>(block), id});
+  }
+}
+
+bool Overlay::has_block(const ChunkKey& key, uint32_t block) const {
+  Chunk* chunk = find_chunk(key);
+  return chunk && (chunk->ids[0][block] || chunk->ids[1][block]);
+}
+
+bool Overlay::changed_since(const OverlayBlock& block, Index index) const {
+  for (uint32_t mask = block.present; mask != 0; mask &= mask - 1) {
+    const uint32_t low = block.sectors[static_cast<size_t>(std::countr_zero(mask))].index_low;
+    if (newest_ - (static_cast<uint32_t>(newest_) - low) > index) return true;
+  }
+  return false;
+}
+
+bool Overlay::changed_since(const ChunkKey& key, uint32_t block, Index index) const {
+  const Chunk* chunk = find_chunk(key);
+  for (uint32_t generation = 0; chunk && generation < 2; ++generation) {
+    const uint32_t id = chunk->ids[generation][block];
+    if (id == OverlayPool::kZeroed ? chunk->zeroed[generation] > index
+                                   : id != 0 && changed_since(pool_.at(id), index))
+      return true;
+  }
+  return false;
+}
+
+void Overlay::visit_blocks(
+    const std::function<void(const ChunkKey&, uint32_t block)>& visit) const {
+  for (const auto& [key, chunk] : chunks_) {
+    for (uint32_t block = 0; block < kBlocksPerChunk; ++block) {
+      if (chunk->ids[0][block] || chunk->ids[1][block]) visit(key, block);
+    }
+  }
+}
+
+uint16_t Overlay::zero_mask(const ChunkKey& key, uint32_t block) const {
+  const Chunk* chunk = find_chunk(key);
+  uint16_t zeros = 0;
+  for (uint32_t generation = 0; chunk && generation < 2; ++generation) {
+    if (const uint32_t id = chunk->ids[generation][block]) zeros |= pool_.at(id).zero;
+  }
+  return zeros;
+}
+
+bool Overlay::active_has_data(const ChunkKey& key, uint32_t block) const {
+  Chunk* chunk = find_chunk(key);
+  const uint32_t id = chunk ? active(*chunk)[block] : 0;
+  return id && pool_.at(id).data();
+}
+
+bool Overlay::has_only_data(const ChunkKey& key, uint32_t block) const {
+  const Chunk* chunk = find_chunk(key);
+  uint16_t data = 0, zeros = 0;
+  for (uint32_t generation = 0; chunk && generation < 2; ++generation) {
+    const uint32_t id = chunk->ids[generation][block];
+    if (!id) continue;
+    const OverlayBlock& found = pool_.at(id);
+    data |= found.data();
+    zeros |= found.zero;
+  }
+  return data && !zeros;
+}
+
+void Overlay::drop_frozen() {
+  last_ = nullptr;
+  for (auto it = chunks_.begin(); it != chunks_.end();) {
+    Chunk& chunk = *it->second;
+    if (chunk.blocks[active_ ^ 1]) {
+      for (uint32_t& id : frozen(chunk)) {
+        if (!id) continue;
+        pool_.give_back(id);
+        id = 0;
+      }
+      chunk.blocks[active_ ^ 1] = 0;
+    }
+    if (chunk.blocks[active_]) {
+      ++it;
+      continue;
+    }
+    const auto chunks = volumes_.find(it->first.volume);
+    if (--chunks->second == 0) volumes_.erase(chunks);
+    it = chunks_.erase(it);
+  }
+  frozen_count_ = 0;
+}
+
+}  // namespace curve::copyset
