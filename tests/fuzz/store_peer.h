@@ -9,6 +9,7 @@
 #include "native/copyset/repair/messages.h"
 #include "native/copyset/scrub/messages.h"
 #include "native/copyset/state/commands.h"
+#include "native/copyset/state/fences.h"
 #include "raft_peer.h"
 #include "small_cluster.h"
 
