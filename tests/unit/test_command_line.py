@@ -49,6 +49,8 @@ def test_a_command_loads_only_what_it_needs() -> None:
 def test_an_interrupt_is_quiet_while_modules_load(tmp_path: Path) -> None:
     (tmp_path / "interrupted.py").write_text("import os, signal; os.kill(os.getpid(), 2)")
     program = (
+        # A test run that a shell put in the background inherits an ignored SIGINT.
+        "import signal; signal.signal(signal.SIGINT, signal.default_int_handler);"
         f"import sys; sys.path.insert(0, {str(tmp_path)!r});"
         "from curve_py.launch import load; load('interrupted')"
     )
