@@ -44,7 +44,7 @@ _log = logging.getLogger(__name__)
 
 _GRACE_SECONDS = 5.0  # for requests in flight when an export ends
 _CLUSTER_SECONDS = 20.0  # until a metaserver has to answer
-_LOOK_SECONDS = 1.0  # between two looks whether somebody still waits for an answer
+_LOOK_SECONDS = 1.0  # between two checks that the caller still waits for an answer
 
 IsGone = Callable[[], bool]  # whether the asker has hung up
 
@@ -60,7 +60,7 @@ class Exporter:
         self._adding: set[str] = set()
         self._conversations = 0
         self._recording = asyncio.Lock()
-        self._has_changed = False  # somebody asked to add or to remove a volume
+        self._has_changed = False  # a client asked to add or to remove a volume
         self._unused = asyncio.Event()
         self._server = 0
         self._address = ""

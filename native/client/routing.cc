@@ -323,7 +323,7 @@ void VolumeClientState::changed(Copyset* copyset) {
   dispatch_waiting(copyset);
 }
 
-// Somebody wants to know where the time of this volume's writes goes
+// An operator traces where the time of this volume's writes goes
 // (native/copyset/frontend/trace.h).
 void VolumeClientState::send_trace(const Piece& piece, Link* link) {
   wire::TraceBody body;
