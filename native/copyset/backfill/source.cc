@@ -133,7 +133,7 @@ Code BackfillSource::begin_listing(Listing& listing, Copyset& copyset) {
   listing.before.pages = {};
   listing.follows = listing.before.start != 0 && asked.applied >= listing.before.start &&
                     !CURVE_MUTANT("r10_passes_do_not_shrink");
-  listing.at = {copyset.id, {0, 0}, 255};
+  listing.at = before_first_page(copyset.id);
   SyncPage* has = nullptr;  // of the last block: mostly also of the next
   copyset.overlay.visit_blocks([&](const ChunkKey& chunk, uint32_t block) {
     if (copyset.fences.deleted(chunk.volume)) return;

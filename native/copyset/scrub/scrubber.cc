@@ -5,6 +5,7 @@
 
 #include "native/base/log.h"
 #include "native/base/mutant.h"
+#include "native/copyset/sectors/lookup.h"
 
 namespace curve::copyset {
 
@@ -150,7 +151,7 @@ bool Scrubber::next_page() {
   const auto& groups = store_.replica.groups();
   for (auto it = groups.upper_bound(at_.copyset); it != groups.end(); ++it) {
     if (restorer_.is_backfilled(it->first)) continue;
-    if (const auto first = store_.chunks.next_page(it->first, {it->first, {0, 0}, 255})) {
+    if (const auto first = store_.chunks.next_page(it->first, before_first_page(it->first))) {
       at_ = *first;
       block_ = 0;
       return true;

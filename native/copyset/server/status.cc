@@ -2,6 +2,7 @@
 #include <bit>
 #include <set>
 
+#include "native/copyset/sectors/lookup.h"
 #include "native/copyset/server/parts.h"
 #include "native/raft/config.h"
 
@@ -107,7 +108,7 @@ void StoreServer::visit_sectors(
   if (!known) return;
   const Copyset& copyset = *known;
   std::set<std::pair<ChunkKey, uint32_t>> blocks;
-  chunkstore::PageId at{id, {0, 0}, 255};
+  chunkstore::PageId at = before_first_page(id);
   while (auto next = parts_->chunks->next_page(id, at)) {
     at = *next;
     for (uint64_t mapped = parts_->chunks->mapped_in_page(at); mapped != 0; mapped &= mapped - 1)
