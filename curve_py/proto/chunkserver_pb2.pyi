@@ -362,3 +362,23 @@ class CheckVolumeResponse(_message.Message):
     differences: _containers.RepeatedCompositeFieldContainer[_common_pb2.ReplicaDifference]
     error: str
     def __init__(self, led_here: _Optional[bool] = ..., leader_store_id: _Optional[bytes] = ..., chunks: _Optional[int] = ..., replicas: _Optional[int] = ..., differences: _Optional[_Iterable[_Union[_common_pb2.ReplicaDifference, _Mapping]]] = ..., error: _Optional[str] = ...) -> None: ...
+
+class OpenStoreHeadroomRequest(_message.Message):
+    __slots__ = ("header", "store_id", "volume_id", "seconds", "automatic")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    SECONDS_FIELD_NUMBER: _ClassVar[int]
+    AUTOMATIC_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    store_id: bytes
+    volume_id: int
+    seconds: int
+    automatic: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., volume_id: _Optional[int] = ..., seconds: _Optional[int] = ..., automatic: _Optional[bool] = ...) -> None: ...
+
+class StoreHeadroom(_message.Message):
+    __slots__ = ("usable_bytes",)
+    USABLE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    usable_bytes: int
+    def __init__(self, usable_bytes: _Optional[int] = ...) -> None: ...

@@ -110,6 +110,11 @@ class ChunkserverAdminStub:
                 request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.GetVolumeSpaceRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.VolumeSpace.FromString,
                 _registered_method=True)
+        self.OpenStoreHeadroom = channel.unary_unary(
+                '/curve.v1.ChunkserverAdmin/OpenStoreHeadroom',
+                request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.OpenStoreHeadroomRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.StoreHeadroom.FromString,
+                _registered_method=True)
 
 
 class ChunkserverAdminServicer:
@@ -220,6 +225,13 @@ class ChunkserverAdminServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def OpenStoreHeadroom(self, request, context):
+        """Lets one volume write into the store's headroom for a limited time. The store keeps this in memory only.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ChunkserverAdminServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -297,6 +309,11 @@ def add_ChunkserverAdminServicer_to_server(servicer, server):
                     servicer.GetVolumeSpace,
                     request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.GetVolumeSpaceRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.VolumeSpace.SerializeToString,
+            ),
+            'OpenStoreHeadroom': grpc.unary_unary_rpc_method_handler(
+                    servicer.OpenStoreHeadroom,
+                    request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.OpenStoreHeadroomRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.StoreHeadroom.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -704,6 +721,33 @@ class ChunkserverAdmin:
             '/curve.v1.ChunkserverAdmin/GetVolumeSpace',
             curve__py_dot_proto_dot_chunkserver__pb2.GetVolumeSpaceRequest.SerializeToString,
             curve__py_dot_proto_dot_chunkserver__pb2.VolumeSpace.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def OpenStoreHeadroom(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.ChunkserverAdmin/OpenStoreHeadroom',
+            curve__py_dot_proto_dot_chunkserver__pb2.OpenStoreHeadroomRequest.SerializeToString,
+            curve__py_dot_proto_dot_chunkserver__pb2.StoreHeadroom.FromString,
             options,
             channel_credentials,
             insecure,

@@ -802,6 +802,30 @@ class GetVolumeRequest(_message.Message):
     volume_id: int
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ...) -> None: ...
 
+class OpenHeadroomRequest(_message.Message):
+    __slots__ = ("header", "name", "volume_id", "seconds", "automatic")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    SECONDS_FIELD_NUMBER: _ClassVar[int]
+    AUTOMATIC_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    name: str
+    volume_id: int
+    seconds: int
+    automatic: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., seconds: _Optional[int] = ..., automatic: _Optional[bool] = ...) -> None: ...
+
+class VolumeHeadroom(_message.Message):
+    __slots__ = ("pool", "usable_bytes", "unreachable")
+    POOL_FIELD_NUMBER: _ClassVar[int]
+    USABLE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    UNREACHABLE_FIELD_NUMBER: _ClassVar[int]
+    pool: str
+    usable_bytes: int
+    unreachable: _containers.RepeatedCompositeFieldContainer[UnreachableStore]
+    def __init__(self, pool: _Optional[str] = ..., usable_bytes: _Optional[int] = ..., unreachable: _Optional[_Iterable[_Union[UnreachableStore, _Mapping]]] = ...) -> None: ...
+
 class ListVolumesRequest(_message.Message):
     __slots__ = ("header", "after_volume_id", "limit", "node_id")
     HEADER_FIELD_NUMBER: _ClassVar[int]

@@ -144,6 +144,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeUsageRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.VolumeUsage.FromString,
                 _registered_method=True)
+        self.OpenHeadroom = channel.unary_unary(
+                '/curve.v1.MetaService/OpenHeadroom',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.OpenHeadroomRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.VolumeHeadroom.FromString,
+                _registered_method=True)
         self.AttachVolume = channel.unary_unary(
                 '/curve.v1.MetaService/AttachVolume',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.AttachVolumeRequest.SerializeToString,
@@ -335,6 +340,13 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def OpenHeadroom(self, request, context):
+        """Lets the volume write into the headroom of its full pool, so that its files can be deleted. Asks the chunkservers.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def AttachVolume(self, request, context):
         """R12: answered only after every copyset of the pool has the new fence durable and applied.
         """
@@ -507,6 +519,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.GetVolumeUsage,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeUsageRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.VolumeUsage.SerializeToString,
+            ),
+            'OpenHeadroom': grpc.unary_unary_rpc_method_handler(
+                    servicer.OpenHeadroom,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.OpenHeadroomRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.VolumeHeadroom.SerializeToString,
             ),
             'AttachVolume': grpc.unary_unary_rpc_method_handler(
                     servicer.AttachVolume,
@@ -1148,6 +1165,33 @@ class MetaService:
             '/curve.v1.MetaService/GetVolumeUsage',
             curve__py_dot_proto_dot_meta__pb2.GetVolumeUsageRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.VolumeUsage.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def OpenHeadroom(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/OpenHeadroom',
+            curve__py_dot_proto_dot_meta__pb2.OpenHeadroomRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.VolumeHeadroom.FromString,
             options,
             channel_credentials,
             insecure,
