@@ -87,6 +87,14 @@ class ChunkserverSettings(ServiceSettings):
         description="How a new data file is prepared: falloc allocates its space, and full also "
         "writes zeros over it.",
     )
+    headroom_percent: int = Field(
+        1,
+        ge=0,
+        le=10,
+        description="Share of the store that is kept so that a file system on a full pool can "
+        "still be mounted and emptied. Unless it is 0, at least 32 MiB are kept, or a sixteenth "
+        "of a store smaller than 512 MiB.",
+    )
     options: dict[str, Annotated[int, Field(ge=0, lt=2**32)]] = Field(
         default_factory=dict,
         description="Tuning of the store: docs/reference/settings.md#store-options.",
