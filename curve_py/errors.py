@@ -199,3 +199,12 @@ _CLASS_OF_KIND = {cls.kind: cls for cls in _CLASSES}
 def error_of_kind(kind: ErrorKind, message: str, remedy: str = "") -> CurveError:
     """The exception for `kind`."""
     return _CLASS_OF_KIND[kind](message, remedy)
+
+
+def pool_full_error(pool: str, volume: str) -> NoSpaceError:
+    """The error for an operation on `volume` that failed because its pool has no free space."""
+    return NoSpaceError(
+        f'Pool "{pool}" is full, so volume "{volume}" cannot store more data.',
+        f"Delete volumes, add a chunkserver, or run `curve volume headroom {volume}` and then "
+        "delete files in the volume and run fstrim.",
+    )
