@@ -23,6 +23,7 @@ from dataclasses import dataclass
 
 from chunkserver.ports import NativeStatus
 from chunkserver.report import store_report
+from chunkserver.scrub_findings import ScrubFindings
 from chunkserver.store import Store
 from curve_py.errors import (
     CurveError,
@@ -30,10 +31,13 @@ from curve_py.errors import (
     ExistsError,
     FencedError,
     NotFoundError,
+    UnauthenticatedError,
     UnavailableError,
 )
 from curve_py.proto import meta_pb2 as pb
+from curve_py.service.http import Health
 from curve_py.service.meta_client import AsyncMetaClient
+from curve_py.version import VERSION
 
 _log = logging.getLogger(__name__)
 _CALL_SECONDS = 2.0
@@ -77,6 +81,9 @@ class Heartbeats:
         self._metaservers = metaservers
         self._hostname = socket.gethostname()
         self._complaint = ""
+        self._is_registered = False  # since this process started
+        self._obstacle = "no metaserver has answered yet"  # "" while heartbeats are taken
+        self._findings = ScrubFindings(store.native.look().summary())
         self._number = 0  # of the last report
         self._held: _Held | None = None
         self._may_leave_out = False  # the last one was taken
@@ -88,6 +95,19 @@ class Heartbeats:
         """Elections are about to happen: reports go at a short interval for a moment."""
         self._hurry_until = time.monotonic() + _HURRY_SECONDS
         self._woken.set()
+
+    def readiness(self, of_store: Health) -> Health:
+        """The answer of /readyz, given the readiness of the store itself.
+
+        Until this process has registered, its peers and clients may not know its address. After
+        that it stays ready without the metaservers: I/O does not need them, and their outage must
+        not turn all chunkservers unready at once.
+        """
+        if not self._is_registered:
+            return Health(False, f"not registered: {self._obstacle}")
+        if of_store.ok and self._obstacle:
+            return Health(True, f"{of_store.text}, but {self._obstacle}")
+        return of_store
 
     async def enter(self, stop: asyncio.Event) -> None:
         """Registers before the store serves. As long as the metaservers hear it from another
@@ -108,7 +128,8 @@ class Heartbeats:
                 continue
             except FencedError:
                 raise
-            except CurveError:
+            except CurveError as error:
+                self._obstacle = _obstacle(error)
                 return
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(stop.wait(), self._interval_seconds)
@@ -123,7 +144,7 @@ class Heartbeats:
                 await self.beat()
                 if self._complaint:
                     _log.info("the metaservers answer again")
-                self._complaint = ""
+                self._complaint = self._obstacle = ""
                 refused_at = 0.0
             except FencedError as removed:
                 return removed
@@ -153,10 +174,12 @@ class Heartbeats:
         if error.message != self._complaint:
             _log.warning(what, extra={"error": str(error)})
         self._complaint = error.message
+        self._obstacle = _obstacle(error)
 
     async def _register(self, seconds: float) -> None:
         await self._client.call("RegisterChunkserver", self._registration, seconds)
         self._registration.header.Clear()
+        self._is_registered, self._obstacle = True, ""
 
     async def beat(self) -> None:
         """One heartbeat. Raises CurveError."""
@@ -191,6 +214,7 @@ class Heartbeats:
         held = _Held(self._number, status, self._topology_version())
         before = since.status if since else None
         copysets = status.copysets(before)
+        summary = status.summary()
         answer = await self._client.call(
             "Heartbeat",
             pb.HeartbeatRequest(
@@ -198,12 +222,14 @@ class Heartbeats:
                 store_id=native.store_id,
                 incarnation=native.incarnation,
                 topology_version=held.topology_version,
-                report=store_report(status.summary() | {"copysets": copysets}),
+                report=store_report(summary | {"copysets": copysets}),
                 pid=os.getpid(),
                 hostname=self._hostname,
                 report_number=held.number,
                 report_since=since.number if since else 0,
                 gone_copyset_ids=status.gone(before) if before else (),
+                version=VERSION,
+                scrub_findings=self._findings.sample(summary),
             ),
             _CALL_SECONDS,
         )
@@ -216,3 +242,14 @@ class Heartbeats:
             self._whole_at = time.monotonic() + _WHOLE_SECONDS
         self._held = held
         return True
+
+
+def _obstacle(error: CurveError) -> str:
+    """For the HTTP port, which needs no secret and therefore shows no names or addresses."""
+    if isinstance(error, UnavailableError | CurveTimeoutError):
+        return "no leader of the metaservers answers"
+    if isinstance(error, UnauthenticatedError):
+        return "the metaservers refuse its secret or its clock"
+    if isinstance(error, ExistsError):
+        return "the metaservers still hear this store at another address"
+    return f"the metaservers refuse it ({error.kind}); its log has the reason"

@@ -113,7 +113,9 @@ async def serve(
     """Runs one chunkserver until `stop` is set. Raises CurveError."""
     store = Store(native)
     registry = make_registry(native)
-    http = HttpPort(registry, lambda: _health(store), lambda: _readiness(store))
+    http = HttpPort(
+        registry, lambda: _health(store), lambda: heartbeats.readiness(_readiness(store))
+    )
     server = make_server(secret, registry)
     client = AsyncMetaClient(settings.metaservers, secret)
     beating: asyncio.Task[FencedError | ExistsError] | None = None

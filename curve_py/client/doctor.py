@@ -6,7 +6,6 @@ an event loop and opens devices.
 
 from __future__ import annotations
 
-import importlib.metadata
 import os
 import platform
 import re
@@ -16,6 +15,7 @@ from curve_py.client import kernel_nbd
 from curve_py.client.native import start_node
 from curve_py.errors import CurveError
 from curve_py.service import memory
+from curve_py.version import VERSION
 
 _KERNEL_MIN = (6, 1)
 _KERNEL_RESEND = (6, 9)  # FUSE_NOTIFY_RESEND
@@ -57,14 +57,13 @@ def examine(wanted: str = "auto") -> Examination:
     """Of the machine that this runs on, with the privileges of this process."""
     needed, fuse, nbd = [_kernel(), _privilege(), _io_uring()], _fuse(), _nbd()
     choice = _choose(needed, fuse, nbd, wanted)
-    version = importlib.metadata.version("curve")
     return Examination(
         (*needed, *fuse, nbd, _memory_lock()),
         choice.chosen,
         choice.reason,
         choice.replaceable,
         choice.replaceable_detail,
-        version,
+        VERSION,
     )
 
 

@@ -137,7 +137,7 @@ class GetNodeStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
-    __slots__ = ("node_id", "role", "term", "leader_node_id", "leader_address", "cluster_id", "commit_index", "applied_index", "first_index", "last_index", "snapshot_index", "wal_bytes", "volume_count", "pid", "hostname", "grpc_address", "http_address", "members", "log_version")
+    __slots__ = ("node_id", "role", "term", "leader_node_id", "leader_address", "cluster_id", "commit_index", "applied_index", "first_index", "last_index", "snapshot_index", "wal_bytes", "volume_count", "pid", "hostname", "grpc_address", "http_address", "members", "log_version", "version")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
@@ -157,6 +157,7 @@ class NodeStatus(_message.Message):
     HTTP_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     LOG_VERSION_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
     node_id: bytes
     role: NodeRole
     term: int
@@ -176,7 +177,8 @@ class NodeStatus(_message.Message):
     http_address: str
     members: _containers.RepeatedCompositeFieldContainer[MetaserverMember]
     log_version: int
-    def __init__(self, node_id: _Optional[bytes] = ..., role: _Optional[_Union[NodeRole, str]] = ..., term: _Optional[int] = ..., leader_node_id: _Optional[bytes] = ..., leader_address: _Optional[str] = ..., cluster_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., wal_bytes: _Optional[int] = ..., volume_count: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., grpc_address: _Optional[str] = ..., http_address: _Optional[str] = ..., members: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., log_version: _Optional[int] = ...) -> None: ...
+    version: str
+    def __init__(self, node_id: _Optional[bytes] = ..., role: _Optional[_Union[NodeRole, str]] = ..., term: _Optional[int] = ..., leader_node_id: _Optional[bytes] = ..., leader_address: _Optional[str] = ..., cluster_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., wal_bytes: _Optional[int] = ..., volume_count: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., grpc_address: _Optional[str] = ..., http_address: _Optional[str] = ..., members: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., log_version: _Optional[int] = ..., version: _Optional[str] = ...) -> None: ...
 
 class MetaserverMember(_message.Message):
     __slots__ = ("node_id", "grpc_address", "peer_address", "is_leader", "lag_entries", "state")
@@ -219,7 +221,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -235,6 +237,7 @@ class ClusterStatus(_message.Message):
     COPYSETS_DEGRADED_FIELD_NUMBER: _ClassVar[int]
     COPYSETS_AT_RISK_FIELD_NUMBER: _ClassVar[int]
     RECOVERY_FIELD_NUMBER: _ClassVar[int]
+    POOL_CONDITIONS_FIELD_NUMBER: _ClassVar[int]
     cluster: ClusterInfo
     leader: NodeStatus
     chunkservers: _containers.RepeatedCompositeFieldContainer[Chunkserver]
@@ -250,10 +253,23 @@ class ClusterStatus(_message.Message):
     copysets_degraded: int
     copysets_at_risk: int
     recovery: RecoveryProgress
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ...) -> None: ...
+    pool_conditions: _containers.RepeatedCompositeFieldContainer[PoolCondition]
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ...) -> None: ...
+
+class PoolCondition(_message.Message):
+    __slots__ = ("pool_id", "copysets_degraded", "copysets_at_risk", "copysets_without_leader")
+    POOL_ID_FIELD_NUMBER: _ClassVar[int]
+    COPYSETS_DEGRADED_FIELD_NUMBER: _ClassVar[int]
+    COPYSETS_AT_RISK_FIELD_NUMBER: _ClassVar[int]
+    COPYSETS_WITHOUT_LEADER_FIELD_NUMBER: _ClassVar[int]
+    pool_id: int
+    copysets_degraded: int
+    copysets_at_risk: int
+    copysets_without_leader: int
+    def __init__(self, pool_id: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., copysets_without_leader: _Optional[int] = ...) -> None: ...
 
 class Chunkserver(_message.Message):
-    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure")
+    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings")
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ADMIN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -273,6 +289,9 @@ class Chunkserver(_message.Message):
     LIFE_FIELD_NUMBER: _ClassVar[int]
     ASSIGNED_COUNT_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_FINDINGS_FIELD_NUMBER: _ClassVar[int]
     store_id: bytes
     data_address: str
     admin_address: str
@@ -292,7 +311,22 @@ class Chunkserver(_message.Message):
     life: ChunkserverLife
     assigned_count: int
     failure: str
-    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ...) -> None: ...
+    version: str
+    damaged_count: int
+    scrub_findings: ScrubFindings
+    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ...) -> None: ...
+
+class ScrubFindings(_message.Message):
+    __slots__ = ("damaged_sectors", "repairs_failed", "damaged_pages", "chunks_differ")
+    DAMAGED_SECTORS_FIELD_NUMBER: _ClassVar[int]
+    REPAIRS_FAILED_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_PAGES_FIELD_NUMBER: _ClassVar[int]
+    CHUNKS_DIFFER_FIELD_NUMBER: _ClassVar[int]
+    damaged_sectors: int
+    repairs_failed: int
+    damaged_pages: int
+    chunks_differ: int
+    def __init__(self, damaged_sectors: _Optional[int] = ..., repairs_failed: _Optional[int] = ..., damaged_pages: _Optional[int] = ..., chunks_differ: _Optional[int] = ...) -> None: ...
 
 class DrainChunkserverRequest(_message.Message):
     __slots__ = ("header", "store_id", "undrain")
@@ -343,7 +377,7 @@ class RegisterChunkserverResponse(_message.Message):
     def __init__(self, chunkserver: _Optional[_Union[Chunkserver, _Mapping]] = ...) -> None: ...
 
 class HeartbeatRequest(_message.Message):
-    __slots__ = ("header", "cluster_id", "store_id", "incarnation", "topology_version", "report", "pid", "hostname", "report_number", "report_since", "gone_copyset_ids")
+    __slots__ = ("header", "cluster_id", "store_id", "incarnation", "topology_version", "report", "pid", "hostname", "report_number", "report_since", "gone_copyset_ids", "version", "scrub_findings")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -355,6 +389,8 @@ class HeartbeatRequest(_message.Message):
     REPORT_NUMBER_FIELD_NUMBER: _ClassVar[int]
     REPORT_SINCE_FIELD_NUMBER: _ClassVar[int]
     GONE_COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_FINDINGS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     cluster_id: bytes
     store_id: bytes
@@ -366,7 +402,9 @@ class HeartbeatRequest(_message.Message):
     report_number: int
     report_since: int
     gone_copyset_ids: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., incarnation: _Optional[int] = ..., topology_version: _Optional[int] = ..., report: _Optional[_Union[_common_pb2.StoreReport, _Mapping]] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., report_number: _Optional[int] = ..., report_since: _Optional[int] = ..., gone_copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+    version: str
+    scrub_findings: ScrubFindings
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., incarnation: _Optional[int] = ..., topology_version: _Optional[int] = ..., report: _Optional[_Union[_common_pb2.StoreReport, _Mapping]] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., report_number: _Optional[int] = ..., report_since: _Optional[int] = ..., gone_copyset_ids: _Optional[_Iterable[int]] = ..., version: _Optional[str] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
     __slots__ = ("topology_version", "report_known", "hand_overs")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
 
 from curve_py.errors import InvalidError, UnsupportedError
 from curve_py.proto import common_pb2, meta_pb2
@@ -22,10 +21,9 @@ from metaserver.domain.entities import (
 )
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.placement import Sharing, count_domains, find_sharing
-from metaserver.domain.scheduler import Tables
 from metaserver.domain.state import MetaState
-from metaserver.service.assess import assess
-from metaserver.service.health import Health, Heard
+from metaserver.service.copyset_condition import CopysetCounts
+from metaserver.service.health import Health
 from metaserver.service.maps import EncodedMap
 
 _MODES = {
@@ -218,6 +216,10 @@ def chunkserver_message(
         message.pid = heartbeat.pid
         message.hostname = heartbeat.hostname
         message.failure = heartbeat.report.failure
+        message.version = heartbeat.version
+        message.damaged_count = sum(replica.damaged for replica in replicas)
+        if heartbeat.scrub_findings is not None:
+            message.scrub_findings.CopyFrom(heartbeat.scrub_findings)
     return message
 
 
@@ -250,23 +252,10 @@ def copyset_message(state: MetaState, health: Health, copyset: Copyset) -> meta_
     return message
 
 
-@dataclass(frozen=True, slots=True)
-class CopysetCounts:
-    total: int
-    with_leader: int
-    degraded: int  # a replica does not serve, or there is no leader
-    at_risk: int  # of these: without a leader, or one more failure away from it
-
-
-def count_copysets(tables: Tables, heard: Heard) -> CopysetCounts:
-    """Tens of ms with thousands of copysets: off the loop, on copies."""
-    view = assess(tables, heard)
-    with_leader = degraded = at_risk = 0
-    for copyset in tables.copysets.values():
-        seen = view.copyset(copyset.copyset_id)
-        led, replicas = seen.leader is not None, len(copyset.replicas)
-        with_leader += led
-        if not led or len(seen.healthy) < replicas:
-            degraded += 1
-            at_risk += not led or len(seen.healthy) <= replicas // 2 + 1
-    return CopysetCounts(len(tables.copysets), with_leader, degraded, at_risk)
+def pool_condition_message(pool_id: int, counts: CopysetCounts) -> meta_pb2.PoolCondition:
+    return meta_pb2.PoolCondition(
+        pool_id=pool_id,
+        copysets_degraded=counts.degraded,
+        copysets_at_risk=counts.at_risk,
+        copysets_without_leader=counts.without_leader,
+    )

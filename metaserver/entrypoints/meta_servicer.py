@@ -15,6 +15,7 @@ from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundEr
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.meta_pb2_grpc import MetaServiceServicer
 from curve_py.types import CHUNK_BYTES, REGION_CHUNKS, TRACE_MS_MAX
+from curve_py.version import VERSION
 from metaserver.adapters import log_version
 from metaserver.bootstrap import Member
 from metaserver.domain import commands as cmd
@@ -31,6 +32,7 @@ from metaserver.domain.publications import is_first_long_name
 from metaserver.domain.scheduler import Tables
 from metaserver.domain.state import MetaState
 from metaserver.entrypoints import convert, convert_tasks
+from metaserver.service.copyset_condition import CopysetCounts, count_by_pool
 from metaserver.service.health import ReportOrder
 from metaserver.service.inspections import Inspections
 from metaserver.service.journal import Journal
@@ -106,9 +108,8 @@ class MetaServicer(MetaServiceServicer):
         state = await self._replicator.read_barrier()
         servers = self._chunkserver_messages(state)
         there = [server for server in servers if server.life != pb.CHUNKSERVER_LIFE_REMOVED]
-        counts = await asyncio.to_thread(
-            convert.count_copysets, Tables.of(state), self._health.heard()
-        )
+        by_pool = await asyncio.to_thread(count_by_pool, Tables.of(state), self._health.heard())
+        counts = sum(by_pool.values(), CopysetCounts())
         return pb.ClusterStatus(
             cluster=self._cluster_info(),
             leader=self._node_status(),
@@ -125,6 +126,7 @@ class MetaServicer(MetaServiceServicer):
             copysets_degraded=counts.degraded,
             copysets_at_risk=counts.at_risk,
             recovery=convert_tasks.progress_message(self._journal.progress()),
+            pool_conditions=[convert.pool_condition_message(*each) for each in by_pool.items()],
         )
 
     def _cluster_info(self) -> pb.ClusterInfo:
@@ -160,6 +162,7 @@ class MetaServicer(MetaServiceServicer):
             http_address=self._http_address,
             members=self._member_messages(view),
             log_version=log_version.LOG_VERSION,
+            version=VERSION,
         )
 
     def _member_messages(self, view: NodeView) -> list[pb.MetaserverMember]:
@@ -229,6 +232,8 @@ class MetaServicer(MetaServiceServicer):
             ReportOrder(
                 request.report_number, request.report_since, tuple(request.gone_copyset_ids)
             ),
+            request.version,
+            request.scrub_findings if request.HasField("scrub_findings") else None,
         )
         return pb.HeartbeatResponse(
             topology_version=state.counters.topology_version,

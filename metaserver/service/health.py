@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 
 from curve_py.errors import BusyError, NoSpaceError, UnavailableError
 from curve_py.proto import common_pb2 as pb
+from curve_py.proto.meta_pb2 import ScrubFindings
 from metaserver.domain.entities import Copyset, Silence
 from metaserver.domain.health_view import StoreState
 
@@ -62,6 +63,8 @@ class Heartbeat:
     replicas: dict[int, pb.ReplicaReport]
     pid: int
     hostname: str
+    version: str = ""  # of the program; version 0.1.0 sends neither this nor the findings
+    scrub_findings: ScrubFindings | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,6 +201,8 @@ class Health:
         pid: int,
         hostname: str,
         order: ReportOrder = WHOLE,
+        version: str = "",
+        scrub_findings: ScrubFindings | None = None,
     ) -> int:
         """The number of the report that is held afterwards: another than that of this one when it
         came late, or has differences from one that is not held. Such a one counts for nothing, and
@@ -223,6 +228,8 @@ class Health:
             replicas,
             pid,
             hostname,
+            version,
+            scrub_findings,
         )
         for replica in report.replicas:
             if replica.role == pb.REPLICA_ROLE_LEADER:

@@ -10,6 +10,7 @@ from typing import Any
 import grpc
 import httpx
 import pytest
+from metaserver_cluster import CLUSTER, SECRET
 
 from chunkserver import report
 from chunkserver.main import serve
@@ -26,14 +27,13 @@ from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminStub
 from curve_py.service.channel import AsyncSignedChannel
 from curve_py.service.rpc_errors import from_rpc_error
 
-SECRET = b"k" * 32
 STORE = b"\x01" * 16
 
 
 class Shell:
-    """One chunkserver whose metaservers do not exist."""
+    """One chunkserver, by default one whose metaservers do not exist."""
 
-    def __init__(self, native: Any, directory: Path) -> None:
+    def __init__(self, native: Any, directory: Path, metaservers: Any = ("127.0.0.1:1",)) -> None:
         import socket
 
         with socket.socket() as admin, socket.socket() as http:
@@ -49,7 +49,7 @@ class Shell:
             data_listen="127.0.0.1:9000",
             admin_listen=self.admin,
             http_listen=self.http,
-            metaservers=["127.0.0.1:1"],
+            metaservers=list(metaservers),
             heartbeat_interval_ms=50,
         )
         self.task = asyncio.create_task(
@@ -96,10 +96,53 @@ async def test_it_serves_without_any_metaserver(shell: Shell) -> None:
     assert 'curve_rpc_calls_total{method="GetStoreStatus",outcome="ok"} 1.0' in text
 
 
+async def test_it_is_ready_from_its_registration_on(cluster, make_store, eventually, tmp_path):
+    cluster.group.elect(None)
+    shell = Shell(make_store(STORE, CLUSTER), tmp_path, cluster.addresses)
+
+    async def answers(status, text):
+        async def matches():
+            answer = await http.get(f"http://{shell.http}/readyz")
+            return (answer.status_code, answer.text) == (status, f"{text}\n")
+
+        await eventually(matches)
+
+    try:
+        await shell.call("GetStoreStatus", pb.GetStoreStatusRequest())
+        async with httpx.AsyncClient() as http:
+            await answers(503, "not registered: no leader of the metaservers answers")
+            cluster.group.elect(cluster.group.nodes[0])
+            await answers(200, "serving")
+            cluster.group.elect(None)
+            await answers(200, "serving, but no leader of the metaservers answers")
+    finally:
+        await shell.close()
+
+
+async def test_one_of_another_cluster_is_never_ready(cluster, make_store, tmp_path):
+    shell = Shell(make_store(STORE, b"x" * 16), tmp_path, cluster.addresses)
+    try:
+        await shell.call("GetStoreStatus", pb.GetStoreStatusRequest())
+        async with httpx.AsyncClient() as http:
+            answer = await http.get(f"http://{shell.http}/readyz")
+        assert answer.status_code == 503
+        assert answer.text.startswith("not registered: the metaservers refuse it (conflict)")
+    finally:
+        await shell.close()
+
+
+@pytest.fixture
+async def registered(cluster, make_store, tmp_path):
+    made = Shell(make_store(STORE, CLUSTER), tmp_path, cluster.addresses)
+    yield made
+    await made.close()
+
+
 async def test_it_is_not_ready_while_a_replica_is_being_filled(
-    shell: Shell, monkeypatch: pytest.MonkeyPatch
+    registered: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whoever starts chunkservers anew, one after the other, waits for that."""
+    shell = registered
     replicas: list[dict[str, Any]] = [{"id": 5, "role": "follower", "damaged": False}]
     monkeypatch.setattr(shell.native, "status", lambda: {"copysets": replicas})
     await shell.call("GetStoreStatus", pb.GetStoreStatusRequest())
