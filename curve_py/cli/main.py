@@ -1,7 +1,8 @@
 """The console script `curve`: runs a verb (tree.py), and says how an error ends it.
 
 Invariants: an error is one sentence and a remedy, never a trace, and the exit code is 1 (2 for a
-wrong command line). Loads nothing by itself, so that Ctrl-C is quiet from the beginning.
+wrong command line, and from `curve health`, whose 1 means WARN). Loads nothing by itself, so that
+Ctrl-C is quiet from the beginning.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import sys
 from curve_py.launch import load
 
 _WRONG_COMMAND_LINE = 2
+_HEALTH_ERROR = 2
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -24,6 +26,7 @@ def main(arguments: list[str] | None = None) -> int:
     from curve_py.errors import CurveError, InvalidError
 
     output = Output(as_json="--json" in given)
+    failed = _HEALTH_ERROR if given[:1] == ["health"] else 1
     for argument in given:
         if not _is_utf8(argument):
             shown = os.fsencode(argument).decode(errors="backslashreplace")
@@ -42,17 +45,17 @@ def main(arguments: list[str] | None = None) -> int:
         return end.code if isinstance(end.code, int) else int(end.code is not None)
     except CurveError as error:
         output.error(error)
-        return 1
+        return failed
     except BrokenPipeError:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return 1
+        return failed
     except OSError as error:
         where = f": {error.filename}" if error.filename else ""
         remedy = ""
         if isinstance(error, PermissionError) and error.filename:
             remedy = "Run it as the owner of that file."
         output.error(CurveError(f"{error.strerror or error}{where}.", remedy))
-        return 1
+        return failed
 
 
 def _is_utf8(argument: str) -> bool:

@@ -4,14 +4,14 @@ or the help of its group, is asked for.
 
 from __future__ import annotations
 
-from typing import Any, ClassVar
+from typing import Annotated, Any, ClassVar
 
 import typer
 import typer.core
 import typer.main
 
 from curve_py.cli.options import of_any_cluster
-from curve_py.cli.output import PROGRAM
+from curve_py.cli.output import PROGRAM, Output
 from curve_py.launch import load
 
 
@@ -54,6 +54,7 @@ class _Root(_Group):
         "up": "cluster.up",
         "down": "cluster.down",
         "status": "cluster.status",
+        "health": "cluster.health",
     }
     local: ClassVar[frozenset[str]] = frozenset({"up", "down"})
 
@@ -66,6 +67,26 @@ app = typer.Typer(
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
 )
+
+
+def _print_version(wanted: bool) -> None:
+    if wanted:
+        Output().result({}, f"{PROGRAM} {load('curve_py.version').VERSION}")
+        raise typer.Exit
+
+
+@app.callback()
+def _options(
+    version: Annotated[
+        bool,
+        typer.Option(
+            "--version", callback=_print_version, is_eager=True, help="Print the version and exit."
+        ),
+    ] = False,
+) -> None:
+    pass
+
+
 _GROUPS = {
     "volume": _group(
         "Volumes, their devices and exports.",

@@ -14,6 +14,7 @@ An exclusive attachment that was taken over raises FencedError, for good.
 from curve_py.client.async_cluster import AsyncCluster, AsyncVolumes
 from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.cluster import Cluster, Volumes
+from curve_py.client.findings import Finding, HealthReport, Severity
 from curve_py.client.records import (
     AttachmentInfo,
     AttachMode,
@@ -42,11 +43,14 @@ __all__ = [
     "Cluster",
     "ClusterStatus",
     "CopysetInfo",
+    "Finding",
+    "HealthReport",
     "LostMajority",
     "PassInfo",
     "PoolInfo",
     "RecoveryInfo",
     "ReplicaInfo",
+    "Severity",
     "TaskInfo",
     "TaskList",
     "Volume",

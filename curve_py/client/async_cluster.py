@@ -13,10 +13,11 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from curve_py.client import attachment, inspections, operations, tracing
+from curve_py.client import attachment, health, inspections, operations, tracing
 from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.calls import run_async
 from curve_py.client.discovery import resolve
+from curve_py.client.findings import HealthReport
 from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.native import Buffer, VolumeNode, start_node
 from curve_py.client.records import (
@@ -71,6 +72,10 @@ class AsyncCluster:
     async def status(self) -> ClusterStatus:
         """Returns the state of the servers, pools and copysets."""
         return await run_async(self.client, operations.status())
+
+    async def health(self) -> HealthReport:
+        """Returns OK, WARN or ERROR with the findings. See `Cluster.health`."""
+        return await run_async(self.client, health.check(self.metaservers))
 
     async def pools(self) -> list[PoolInfo]:
         """Returns all pools."""

@@ -9,7 +9,10 @@ An interruption (Ctrl-C, a cancelled await) does not reach the operation, which 
 
 from __future__ import annotations
 
-from collections.abc import Generator
+import asyncio
+import time
+from collections.abc import Generator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple, TypeVar
 
 from curve_py.errors import CurveError
@@ -26,20 +29,37 @@ class Rpc(NamedTuple):
     timeout_seconds: float = DEFAULT_TIMEOUT_SECONDS
 
 
-Operation = Generator[Rpc, Any, Result]
+class AskEach(NamedTuple):
+    """One try of an RPC with each of these metaservers, at the same time. The operation receives a
+    list with the answer or the CurveError of each.
+    """
+
+    addresses: Sequence[str]
+    method: str
+    request_type: type
+
+
+class Pause(NamedTuple):
+    """A wait before the operation goes on."""
+
+    seconds: float
+
+
+Step = Rpc | AskEach | Pause
+Operation = Generator[Step, Any, Result]
 
 
 def run(client: MetaClient, operation: Operation[Result]) -> Result:
     """Returns the operation's result. Blocks. Raises CurveError."""
     try:
-        rpc = next(operation)
+        step = next(operation)
         while True:
             try:
-                answer = client.call(*rpc)
+                answer = _take(client, step)
             except CurveError as error:
-                rpc = operation.throw(error)
+                step = operation.throw(error)
             else:
-                rpc = operation.send(answer)
+                step = operation.send(answer)
     except StopIteration as end:
         result: Result = end.value
         return result
@@ -48,14 +68,45 @@ def run(client: MetaClient, operation: Operation[Result]) -> Result:
 async def run_async(client: AsyncMetaClient, operation: Operation[Result]) -> Result:
     """Returns the operation's result. Raises CurveError."""
     try:
-        rpc = next(operation)
+        step = next(operation)
         while True:
             try:
-                answer = await client.call(*rpc)
+                answer = await _take_async(client, step)
             except CurveError as error:
-                rpc = operation.throw(error)
+                step = operation.throw(error)
             else:
-                rpc = operation.send(answer)
+                step = operation.send(answer)
     except StopIteration as end:
         result: Result = end.value
         return result
+
+
+def _take(client: MetaClient, step: Step) -> Any:
+    if isinstance(step, Rpc):
+        return client.call(*step)
+    if isinstance(step, Pause):
+        return time.sleep(step.seconds)
+
+    def ask(address: str) -> Any:
+        try:
+            return client.ask(address, step.method, step.request_type())
+        except CurveError as error:
+            return error
+
+    with ThreadPoolExecutor(max(1, len(step.addresses))) as threads:
+        return list(threads.map(ask, step.addresses))
+
+
+async def _take_async(client: AsyncMetaClient, step: Step) -> Any:
+    if isinstance(step, Rpc):
+        return await client.call(*step)
+    if isinstance(step, Pause):
+        return await asyncio.sleep(step.seconds)
+
+    async def ask(address: str) -> Any:
+        try:
+            return await client.ask(address, step.method, step.request_type())
+        except CurveError as error:
+            return error
+
+    return await asyncio.gather(*map(ask, step.addresses))

@@ -15,9 +15,10 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from curve_py.client import attachment, inspections, operations, tracing
+from curve_py.client import attachment, health, inspections, operations, tracing
 from curve_py.client.calls import run
 from curve_py.client.discovery import resolve
+from curve_py.client.findings import HealthReport
 from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.map_watch import MapWatcher
 from curve_py.client.native import VolumeNode, start_node
@@ -77,6 +78,12 @@ class Cluster:
     def status(self) -> ClusterStatus:
         """Returns the state of the servers, pools and copysets."""
         return run(self._client, operations.status())
+
+    def health(self) -> HealthReport:
+        """Returns OK, WARN or ERROR with the findings of `curve health`. Metaservers that do not
+        answer are a finding, so the call does not raise for them.
+        """
+        return run(self._client, health.check(self.metaservers))
 
     def pools(self) -> list[PoolInfo]:
         """Returns all pools."""

@@ -11,6 +11,11 @@ _NAMES_MAX = 5
 
 def placement_warning(pool: pb.Pool) -> str:
     """Whole sentences; "" when the replicas of every copyset are apart."""
+    cause = placement_cause(pool)
+    return cause and f"{cause} {placement_remedy(pool)}"
+
+
+def placement_cause(pool: pb.Pool) -> str:
     sentences = []
     if pool.copysets_sharing_server:
         sentences.append(
@@ -18,8 +23,6 @@ def placement_warning(pool: pb.Pool) -> str:
         )
     if pool.copysets_sharing_zone:
         sentences.append(_cause(pool, pool.copysets_sharing_zone, "in one zone", pool.shared_zones))
-    if sentences:
-        sentences.append(_remedy(pool))
     return " ".join(sentences)
 
 
@@ -33,7 +36,7 @@ def _cause(pool: pb.Pool, count: int, place: str, names: Sequence[str]) -> str:
     )
 
 
-def _remedy(pool: pb.Pool) -> str:
+def placement_remedy(pool: pb.Pool) -> str:
     # A new zone brings a new server with it.
     if pool.copysets_sharing_zone and pool.zone_count < pool.replica_count:
         missing = pool.replica_count - pool.zone_count

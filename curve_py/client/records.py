@@ -143,6 +143,14 @@ class ChunkserverInfo:
     life: str  # in_service, draining, removed
     assigned_count: int  # replicas that are to be there, those on their way included
     failure: str  # why its store has failed, or ""
+    version: str = ""  # "": it was not heard, or it or the metaservers' leader is version 0.1.0
+
+    @property
+    def name(self) -> str:
+        """Its server and the start of its store id. Both are replicated, so a chunkserver keeps
+        its name while it is down, and several on one server differ.
+        """
+        return f"{self.server}-{self.store_id[:8]}"
 
     @property
     def condition(self) -> str:
@@ -341,6 +349,7 @@ def volume_usage(message: pb.VolumeUsage) -> VolumeUsage:
 
 def chunkserver_info(message: pb.Chunkserver) -> ChunkserverInfo:
     usage = message.usage
+    is_up = message.state == pb.CHUNKSERVER_STATE_UP
     return ChunkserverInfo(
         store_id=uuid_text(message.store_id),
         state=_CHUNKSERVER_STATES.get(message.state, "unknown"),
@@ -357,11 +366,12 @@ def chunkserver_info(message: pb.Chunkserver) -> ChunkserverInfo:
         wal_capacity_bytes=usage.wal_capacity_bytes,
         wal_used_bytes=usage.wal_used_bytes,
         replica_count=message.replica_count,
-        leader_count=message.leader_count,
+        leader_count=message.leader_count if is_up else 0,  # its last report is out of date
         heartbeat_age_ms=message.heartbeat_age_ms,
         life=_CHUNKSERVER_LIVES.get(message.life, "in_service"),
         assigned_count=message.assigned_count,
         failure=message.failure,
+        version=message.version,
     )
 
 
@@ -396,6 +406,8 @@ def _replica_info(message: pb.CopysetReplica) -> ReplicaInfo:
     role = "unknown"
     if message.HasField("report"):
         role = common.ReplicaRole.Name(report.role).removeprefix("REPLICA_ROLE_").lower()
+    if role == "leader" and message.state != pb.CHUNKSERVER_STATE_UP:
+        role = "unknown"  # its last report is out of date
     return ReplicaInfo(
         uuid_text(message.store_id),
         message.data_address,

@@ -143,10 +143,17 @@ def test_flipped_bits_are_repaired_and_nobody_reads_them(
     report = json.loads(curve(servers, "volume", "check", VOLUME))
     assert report["differences"] == []
     assert report["chunks"] > 0
+
+    def health_names_corruption() -> bool:
+        with servers.connect() as cluster:
+            return any(each.code == "corruption_found" for each in cluster.health().findings)
+
+    eventually(health_names_corruption, "the corruption is a finding")
     # There is nothing left for a second pass.
     again = scrub_all(servers)
     assert [info.damaged_sectors for info in again] == [info.damaged_sectors for info in infos]
     assert [info.damaged_pages for info in again] == [info.damaged_pages for info in infos]
+    eventually(lambda: not health_names_corruption(), "the clean pass clears the finding")
 
 
 def test_a_stopped_store_can_be_looked_at_and_a_running_one_not(

@@ -21,6 +21,7 @@ from curve_py.config import ServiceSettings, load_settings
 from curve_py.errors import ConfigError
 from curve_py.launch import launch
 from curve_py.native_errors import native_error
+from curve_py.version import VERSION
 
 VERBS = [[verb] for verb in tree._Root.verbs] + [
     [group, verb] for group, made in tree._GROUPS.items() for verb in made.info.cls.verbs
@@ -175,3 +176,13 @@ def test_every_service_starts_by_launch(monkeypatch: pytest.MonkeyPatch) -> None
         monkeypatch.setattr(script, "launch", launched.append)
         getattr(script, function)()
         assert [callable(importlib.import_module(each).main) for each in launched] == [True]
+
+
+def test_the_version_is_printed(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["--version"]) == 0
+    assert capsys.readouterr().out == f"curve {VERSION}\n"
+
+
+def test_health_never_fails_with_the_exit_code_of_a_warning(tmp_path: Path) -> None:
+    assert main(["health", "--dir", str(tmp_path)]) == 2
+    assert main(["health", "--metaservers", "127.0.0.1:1", "--secret", str(tmp_path / "no")]) == 2

@@ -57,9 +57,19 @@ def _blocks_of_checkout() -> dict[str, str]:
     sys.modules["curve_py._native"] = MagicMock()
     for source in (ROOT / "curve_py/_native").glob("*.pyx"):
         sys.modules[f"curve_py._native.{source.stem}"] = MagicMock()
-    from doctools.tables import chart, commands, csi, library, limits, metrics, ports, settings
+    from doctools.tables import (
+        chart,
+        commands,
+        csi,
+        health,
+        library,
+        limits,
+        metrics,
+        ports,
+        settings,
+    )
 
-    modules = (chart, commands, csi, library, limits, metrics, ports, settings)
+    modules = (chart, commands, csi, health, library, limits, metrics, ports, settings)
     return {name: text for module in modules for name, text in module.blocks().items()}
 
 

@@ -18,8 +18,12 @@ def find_chunkserver(cluster: Cluster, directory: ClusterDirectory, text: str) -
         named = {local.name: local.data_address for local in directory.load().chunkservers}
         address = named.get(text, text)
     found = [c for c in known if address == c.data_address and c.life != "removed"]
+    if not found:
+        found = [c for c in known if text == c.name]
     if not found and len(text) >= _PREFIX_CHARACTERS_MIN:
         found = [c for c in known if c.store_id.startswith(text.lower())]
+    if not found:
+        found = [c for c in known if text and text == c.hostname and c.life != "removed"]
     if not found:
         raise NotFoundError(f"There is no chunkserver '{text}'.", "See: curve chunkserver list")
     if len(found) > 1:

@@ -31,7 +31,7 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
         ),
         [
             (
-                names.of(c.data_address) or "-",
+                names.of(c),
                 c.store_id,
                 c.condition,
                 c.data_address,

@@ -1,7 +1,7 @@
-"""What chunkservers are called in the directory of their cluster, as `curve status` shows them.
+"""What chunkservers are called, as `curve status` shows them.
 
-The metaservers know addresses and store ids only. Of a cluster that `curve up` has not made there
-are no names, and everything stays as it was said.
+A chunkserver that `curve up` created has the name of its entry in the cluster directory. Any other
+has `ChunkserverInfo.name`. The metaservers' sentences name chunkservers by address.
 """
 
 from __future__ import annotations
@@ -22,22 +22,23 @@ class Names:
         known = directory.load().chunkservers if directory.exists else []
         self._names = {local.data_address: local.name for local in known}
         addresses = "|".join(map(re.escape, self._names)) or "(?!)"
-        self._address = re.compile(rf"(?<![\w.:])(?:{addresses})(?!\d)")
+        self._address = re.compile(rf"(?:\b[Cc]hunkserver )?(?<![\w.:])({addresses})(?!\d)")
 
     def __bool__(self) -> bool:
         return bool(self._names)
 
-    def of(self, address: str) -> str:
-        """ "" for one that has none."""
-        return self._names.get(address, "")
+    def of(self, chunkserver: ChunkserverInfo) -> str:
+        return self._names.get(chunkserver.data_address, chunkserver.name)
 
     def told(self, text: str) -> str:
-        """The text with the name before each address."""
-        return self._address.sub(lambda found: f"{self._names[found[0]]} ({found[0]})", text)
+        """The text with the directory's name before each address. Such a name says "chunkserver"
+        itself, so it replaces that word.
+        """
+        return self._address.sub(lambda found: f"{self._names[found[1]]} ({found[1]})", text)
 
     def fields(self, chunkserver: ChunkserverInfo) -> dict[str, Any]:
         """For JSON."""
-        return {"name": self.of(chunkserver.data_address), **asdict(chunkserver)}
+        return {"name": self.of(chunkserver), **asdict(chunkserver)}
 
 
 def check_attachable(directory: ClusterDirectory, volume: str) -> None:

@@ -40,5 +40,5 @@ def run(
     local = f"; {name} was stopped, and {directory.data_dir(name)} can be deleted" if name else ""
     output.result(
         {"chunkserver": names.fields(removed), "stopped": [name] if name else []},
-        f"Chunkserver {names.told(removed.data_address)} is removed{local}.",
+        names.told(f"Chunkserver {removed.data_address} is removed") + f"{local}.",
     )

@@ -28,5 +28,5 @@ def run(
     names = Names(directory)
     output.result(
         {"chunkserver": names.fields(changed)},
-        f"Chunkserver {names.told(changed.data_address)} is in service; replicas come back to it.",
+        names.told(f"Chunkserver {changed.data_address} is in service; replicas come back to it."),
     )

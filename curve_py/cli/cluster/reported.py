@@ -1,19 +1,21 @@
-"""The services of a cluster that was not made here, as it reports them itself."""
+"""The services of `curve status` as the cluster itself reports them. Pure."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from curve_py.client import Cluster, ClusterStatus
-from curve_py.errors import CurveError
+from curve_py.client import ChunkserverInfo
+from curve_py.client.diagnosis import Survey
+from curve_py.client.records import metaserver_info
 from curve_py.proto import meta_pb2 as pb
 
 
-def reported_services(cluster: Cluster, status: ClusterStatus) -> list[dict[str, Any]]:
-    """As `curve status` lists them, each with its host and its pid there. Blocks."""
+def reported_metaservers(survey: Survey) -> list[dict[str, Any]]:
+    """Each with its host and its pid there."""
     rows = []
-    for meta in status.metaservers:
-        node = _asked(cluster, meta.grpc_address)
+    for meta in map(metaserver_info, survey.status.leader.members):
+        answer = survey.nodes.get(meta.grpc_address)
+        node = answer if isinstance(answer, pb.NodeStatus) else None
         rows.append(
             {
                 "name": f"metaserver on {node.hostname}" if node else "metaserver",
@@ -22,28 +24,21 @@ def reported_services(cluster: Cluster, status: ClusterStatus) -> list[dict[str,
                 "pid": node.pid if node else None,
                 "address": meta.grpc_address,
                 "http_address": node.http_address if node else "",
+                "version": node.version if node else "",
+                "hostname": node.hostname if node else "",
             }
         )
-    for chunkserver in status.chunkservers:
-        if chunkserver.life != "removed":
-            rows.append(
-                {
-                    "name": f"chunkserver on {chunkserver.hostname}",
-                    "role": "chunkserver",
-                    "state": chunkserver.condition,
-                    "pid": chunkserver.pid or None,
-                    "address": chunkserver.data_address,
-                    "http_address": chunkserver.http_address,
-                }
-            )
     return rows
 
 
-def _asked(cluster: Cluster, address: str) -> pb.NodeStatus | None:
-    try:
-        status: pb.NodeStatus = cluster.client.ask(
-            address, "GetNodeStatus", pb.GetNodeStatusRequest()
-        )
-    except CurveError:
-        return None
-    return status
+def reported_chunkserver(chunkserver: ChunkserverInfo) -> dict[str, Any]:
+    return {
+        "name": chunkserver.name,
+        "role": "chunkserver",
+        "state": chunkserver.condition,
+        "pid": chunkserver.pid or None,
+        "address": chunkserver.data_address,
+        "http_address": chunkserver.http_address,
+        "version": chunkserver.version,
+        "hostname": chunkserver.hostname,
+    }

@@ -2,26 +2,38 @@
 
 from __future__ import annotations
 
+import socket
 import textwrap
 from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.cluster.reported import reported_services
+from curve_py.cli.cluster.reported import reported_chunkserver, reported_metaservers
+from curve_py.cli.cluster.verdict import finding_lines, health_fields
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.words import progress_sentence
-from curve_py.client import Cluster
+from curve_py.client import Cluster, calls, health
+from curve_py.client.agent import AgentClient
+from curve_py.client.diagnosis import Survey, diagnose
 from curve_py.client.directory import ClusterDirectory
-from curve_py.client.records import ChunkserverInfo, ClusterStatus, PoolInfo
-from curve_py.errors import UnavailableError
+from curve_py.client.records import (
+    ChunkserverInfo,
+    PoolInfo,
+    chunkserver_info,
+    cluster_status,
+    pool_info,
+)
+from curve_py.errors import CurveError, UnavailableError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.processes import Processes
 from curve_py.local.running import check_running
+from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 from curve_py.sizes import format_size
 
-_COLUMNS = ("service", "role", "state", "#pid", "address", "metrics")
+_COLUMNS = ("service", "role", "state", "#pid", "address", "metrics", "version", "host")
+_AGENT_SECONDS = 2.0
 _INDENT = " " * len("pool       ")
 _POOL_FIELDS = (
     "name",
@@ -43,14 +55,14 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
     try:
         check_running(directory)
         with Cluster.connect(directory.path) as cluster:
-            status = cluster.status()
-            pools = cluster.pools()
-            reported = reported_services(cluster, status) if elsewhere else []
+            survey = calls.run(cluster.client, health.survey(DEFAULT_TIMEOUT_SECONDS))
     except UnavailableError:
         if not (json or elsewhere):  # of an error there is one object
             output.table({}, _COLUMNS, _rows(_services(directory, None)))
         raise
-    services = reported + _agent(directory) if elsewhere else _services(directory, status)
+    status, report = cluster_status(survey.status), diagnose(survey)
+    pools = [pool_info(message) for message in survey.status.pools]
+    services, names = _services(directory, survey), Names(directory)
     output.table(
         {
             "directory": str(directory.path),
@@ -70,12 +82,12 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
             "copysets_sharing_server": sum(pool.copysets_sharing_server for pool in pools),
             "copysets_sharing_zone": sum(pool.copysets_sharing_zone for pool in pools),
             "recovery": asdict(status.recovery),
+            **health_fields(report, names),
         },
         _COLUMNS,
         _rows(services),
     )
     if not json:
-        names = Names(directory)
         output.result(
             {},
             f"copysets   {status.copysets_total}, {status.copysets_with_leader} with a leader, "
@@ -83,11 +95,12 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
             + _sharing(pools),
             *(line for pool in pools for line in _pool_lines(pool)),
             f"recovery   {progress_sentence(status.recovery)}",
-            *(f"{_INDENT}{names.told(note)}" for note in status.recovery.notes),
             f"space      {format_size(status.used_bytes)} used of "
             f"{format_size(status.capacity_bytes)}, replicas counted",
             f"volumes    {status.volume_count} of {format_size(status.volume_bytes)} in sum, "
             f"{status.attachment_count} attachments",
+            f"health     {report.health}",
+            *finding_lines(report, names),
         )
 
 
@@ -118,34 +131,41 @@ def _replicas(count: int) -> str:
 
 
 def _rows(services: list[dict[str, Any]]) -> list[tuple[object, ...]]:
-    return [
-        (s["name"], s["role"], s["state"], s["pid"] or "-", s["address"], s["http_address"])
-        for s in services
-    ]
+    fields = ("name", "role", "state", "pid", "address", "http_address", "version", "hostname")
+    return [tuple(service[field] or "-" for field in fields) for service in services]
 
 
-def _services(directory: ClusterDirectory, status: ClusterStatus | None) -> list[dict[str, Any]]:
-    """Without a status what this machine knows."""
+def _services(directory: ClusterDirectory, survey: Survey | None) -> list[dict[str, Any]]:
+    """The services of the directory, then those that only the cluster knows. Without a survey,
+    what this machine knows.
+    """
     description = directory.load()
+    metaservers = reported_metaservers(survey) if survey else []
+    known = map(chunkserver_info, survey.status.chunkservers) if survey else ()
+    chunkservers = [each for each in known if each.life != "removed"]
+    if description.elsewhere:
+        return [*metaservers, *map(reported_chunkserver, chunkservers), *_agent(directory)]
     processes = Processes(directory)
-    chunkservers = status.chunkservers if status else ()
-    up = {c.data_address: c for c in chunkservers if c.life != "removed"}
+    members = {row["address"]: row for row in metaservers}
+    up = {each.data_address: each for each in chunkservers}
     rows = []
-    roles = {meta.grpc_address: meta.state for meta in status.metaservers} if status else {}
     for meta in description.metaservers:
         pid = processes.pid(meta.name)
+        member = members.get(meta.grpc_address, {})
         rows.append(
             {
                 "name": meta.name,
-                "role": roles.get(meta.grpc_address, "no member" if status else "metaserver"),
+                "role": member.get("role", "no member" if survey else "metaserver"),
                 "state": "up" if pid else "down",
                 "pid": pid,
                 "address": meta.grpc_address,
                 "http_address": meta.http_address,
+                "version": member.get("version", ""),
+                "hostname": socket.gethostname(),
             }
         )
     for local in description.chunkservers:
-        seen = up.get(local.data_address)
+        seen = up.pop(local.data_address, None)
         pid = processes.pid(local.name)
         rows.append(
             {
@@ -155,9 +175,11 @@ def _services(directory: ClusterDirectory, status: ClusterStatus | None) -> list
                 "pid": pid,
                 "address": local.data_address,
                 "http_address": local.http_address,
+                "version": seen.version if seen else "",
+                "hostname": socket.gethostname(),
             }
         )
-    return rows + _agent(directory)
+    return [*rows, *map(reported_chunkserver, up.values()), *_agent(directory)]
 
 
 def _agent(directory: ClusterDirectory) -> list[dict[str, Any]]:
@@ -173,8 +195,19 @@ def _agent(directory: ClusterDirectory) -> list[dict[str, Any]]:
             "pid": agent.pid,
             "address": str(agent.socket),
             "http_address": "",
+            "version": "" if state == "down" else _agent_version(agent),
+            "hostname": socket.gethostname(),
         }
     ]
+
+
+def _agent_version(agent: LocalAgent) -> str:
+    """Empty if the agent does not answer, or belongs to another user."""
+    try:
+        with AgentClient(agent.socket) as client:
+            return client.list(seconds=_AGENT_SECONDS).version
+    except (CurveError, OSError):
+        return ""
 
 
 def _state(seen: ChunkserverInfo | None, pid: int | None) -> str:

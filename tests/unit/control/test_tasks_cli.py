@@ -67,6 +67,7 @@ def tasks_message(**progress: Any) -> pb.ListTasksResponse:
 
 def chunkserver(number: int, **fields: Any) -> pb.Chunkserver:
     fields.setdefault("state", pb.CHUNKSERVER_STATE_UP)
+    fields.setdefault("server", "s")
     return pb.Chunkserver(store_id=STORES[number], data_address=f"10.0.0.{number + 1}:1", **fields)
 
 
@@ -315,7 +316,9 @@ def test_chunkservers_have_their_names_everywhere(
         assert "chunkserver-9 (10.0.0.2:1)" in capsys.readouterr().out
     assert main(["chunkserver", "list", "--json"]) == 0
     listed = json.loads(capsys.readouterr().out)["chunkservers"]
-    assert [each["name"] for each in listed] == ["", "chunkserver-9", ""]
+    assert [each["name"] for each in listed] == ["s-abababab", "chunkserver-9", "s-01010101"]
+    told = Names(ClusterDirectory(tmp_path)).told("Copyset 1.4: chunkserver 10.0.0.2:1 is gone")
+    assert told == "Copyset 1.4: chunkserver-9 (10.0.0.2:1) is gone"
     assert Names(ClusterDirectory(tmp_path)).told("10.0.0.2:11 110.0.0.2:1") == (
         "10.0.0.2:11 110.0.0.2:1"
     )

@@ -1,0 +1,24 @@
+"""curve health: one verdict for monitoring programs, with its reasons."""
+
+from __future__ import annotations
+
+import typer
+
+from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.cluster.verdict import finding_lines, health_fields
+from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster, Severity
+from curve_py.client.directory import ClusterDirectory
+
+_EXIT_CODES = {Severity.OK: 0, Severity.WARN: 1, Severity.ERROR: 2}
+
+
+def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+    """Say OK, WARN or ERROR, with each finding and its remedy; exit with 0, 1 or 2."""
+    directory = ClusterDirectory(dir)
+    with Cluster.connect(directory.path) as cluster:
+        report = cluster.health()
+    names = Names(directory)
+    Output(json).result(health_fields(report, names), report.health, *finding_lines(report, names))
+    raise typer.Exit(_EXIT_CODES[report.health])

@@ -1,0 +1,357 @@
+"""Turns the answers of the metaservers into the findings of `curve health`.
+
+Owns: the conditions and the wording of each finding. The metaservers classify the copysets
+(metaserver/service/copyset_condition.py). A field that version 0.1.0 lacks must never cause a
+finding. Does no I/O; any thread.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from curve_py.client.findings import NEARLY_FULL_PERCENT, Finding, HealthReport, finding, report_of
+from curve_py.client.placement_warning import placement_cause, placement_remedy
+from curve_py.client.records import metaserver_info
+from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
+from curve_py.proto import common_pb2
+from curve_py.proto import meta_pb2 as pb
+from curve_py.types import copyset_text, uuid_text
+
+_RELEASE_WITHOUT_VERSION = "0.1.0"
+# A store of version 0.1.0 does not say that it is full. It refuses writes at about 98 %.
+_RELEASE_FULL_PERCENT = 97
+_STALLED_SECONDS = 300
+_NAMES_MAX = 5
+_SILENT = (UnavailableError, CurveTimeoutError)
+_ADD_SPACE = "Add a chunkserver, delete volumes, or run fstrim where files were deleted."
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """What the metaservers answered (health.py)."""
+
+    status: pb.ClusterStatus
+    nodes: Mapping[str, pb.NodeStatus | CurveError] = field(default_factory=dict)  # by address
+    idle_tasks: Sequence[pb.Task] = ()  # the running moves, if none has copied anything lately
+    copysets: Sequence[pb.Copyset] = ()  # of the pools that have a full store, if they came in time
+    scrubs: Mapping[bytes, common_pb2.ScrubStatus] = field(default_factory=dict)  # of 0.1.0
+
+
+def diagnose(survey: Survey) -> HealthReport:
+    status = survey.status
+    found = [*_metaservers(survey), *_copysets(status), *_recovery(survey), *_versions(survey)]
+    for chunkserver in status.chunkservers:
+        if chunkserver.life == pb.CHUNKSERVER_LIFE_REMOVED:
+            continue
+        if chunkserver.state != pb.CHUNKSERVER_STATE_UP:
+            found.append(_not_up(chunkserver))
+            continue
+        found += _store(chunkserver)
+        found += _corruption(chunkserver, survey.scrubs.get(chunkserver.store_id))
+    for pool in status.pools:
+        found += _pool_space(pool, survey)
+        found += _pool_layout(pool)
+    if not status.pools:
+        remedy = "Start all chunkservers, then run `curve pool create`."
+        found.append(finding("no_pool", "", "The cluster has no pool.", remedy))
+    return report_of(found)
+
+
+def is_early(status: pb.ClusterStatus) -> bool:
+    """Whether the leader is so new that it has not heard every chunkserver yet."""
+    return any(
+        each.state == pb.CHUNKSERVER_STATE_UNSPECIFIED and each.life != pb.CHUNKSERVER_LIFE_REMOVED
+        for each in status.chunkservers
+    )
+
+
+def is_full(chunkserver: pb.Chunkserver) -> bool:
+    if chunkserver.state != pb.CHUNKSERVER_STATE_UP:
+        return False
+    return chunkserver.usage.full or (
+        not chunkserver.version and _percent(chunkserver) >= _RELEASE_FULL_PERCENT
+    )
+
+
+# --- Metaservers --------------------------------------------------------------------------------
+
+
+def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError]) -> Finding:
+    """Explains why a request failed with `error`, given what each metaserver said afterwards."""
+    silent = [address for address, node in nodes.items() if isinstance(node, _SILENT)]
+    refusals = [n for n in (error, *nodes.values()) if isinstance(n, CurveError)]
+    if refusal := next((each for each in refusals if not isinstance(each, _SILENT)), None):
+        remedy = refusal.remedy or "See the log of the metaservers."
+        return finding("metaservers_refuse", "", refusal.message, remedy)
+    if len(silent) == len(nodes):
+        return finding(
+            "metaservers_unreachable",
+            "",
+            f"No metaserver answers: {_some(silent)}. Attached volumes keep working, but nothing "
+            "can be attached, changed or rebuilt.",
+            "Start the metaservers (on one machine: `curve up`), or check their addresses and the "
+            "network.",
+        )
+    detail = f"no answer from {_some(silent)}" if silent else "they answer, but no leader does"
+    return finding(
+        "metaservers_no_quorum",
+        "",
+        f"The metaservers have no quorum: {detail}. Attached volumes keep working, but nothing can "
+        "be attached, changed or rebuilt.",
+        "Start a majority of the metaservers, and check that they reach each other's peer address.",
+    )
+
+
+def _metaservers(survey: Survey) -> Iterator[Finding]:
+    for member in map(metaserver_info, survey.status.leader.members):
+        address = member.grpc_address or member.node_id
+        node = survey.nodes.get(address)
+        if isinstance(node, CurveError) and member.state != "leaving":
+            why = "does not answer" if isinstance(node, _SILENT) else f"refuses: {node.message}"
+            yield finding(
+                "metaserver_down",
+                address,
+                f"Metaserver {address} {why.rstrip('.')}.",
+                "Start it, or check its log, clock and network. If its disk is lost, replace it.",
+            )
+        elif member.state not in ("leader", "follower"):
+            yield finding(
+                "metaserver_changing",
+                address,
+                f"Metaserver {address} is {member.state}.",
+                "Wait. If it lasts, check that all metaservers have the same list of members.",
+            )
+        elif isinstance(node, pb.NodeStatus) and not node.leader_node_id:
+            yield finding(
+                "metaserver_cut_off",
+                address,
+                f"Metaserver {address} runs, but knows no leader.",
+                "Check that it and the other metaservers reach each other's peer address.",
+            )
+
+
+def _versions(survey: Survey) -> Iterator[Finding]:
+    running: defaultdict[str, list[str]] = defaultdict(list)
+    for address, node in survey.nodes.items():
+        if isinstance(node, pb.NodeStatus):
+            running[node.version or _RELEASE_WITHOUT_VERSION].append(f"metaserver {address}")
+    if survey.status.leader.version:  # an older leader drops the versions of chunkservers
+        for each in survey.status.chunkservers:
+            if each.state == pb.CHUNKSERVER_STATE_UP:
+                version = each.version or _RELEASE_WITHOUT_VERSION
+                running[version].append(f"chunkserver {each.data_address}")
+    if len(running) > 1:
+        parts = (f"{version} on {_some(names)}" for version, names in sorted(running.items()))
+        yield finding(
+            "mixed_versions",
+            "",
+            f"The servers run different versions: {'; '.join(parts)}.",
+            "Finish the upgrade: restart the older metaservers, then the older chunkservers, one "
+            "at a time.",
+        )
+
+
+# --- Chunkservers -------------------------------------------------------------------------------
+
+
+def _about(chunkserver: pb.Chunkserver, code: str, predicate: str, remedy: str) -> Finding:
+    message = f"Chunkserver {chunkserver.data_address} on {chunkserver.server} {predicate}."
+    return finding(code, uuid_text(chunkserver.store_id), message, remedy)
+
+
+def _short_id(chunkserver: pb.Chunkserver) -> str:
+    return uuid_text(chunkserver.store_id)[:8]
+
+
+def _not_up(chunkserver: pb.Chunkserver) -> Finding:
+    remove = f"`curve chunkserver remove --lost {_short_id(chunkserver)}`"
+    restart = f"Start it, or check its log, clock and network. If its disk is lost, run {remove}."
+    match chunkserver.state:
+        case pb.CHUNKSERVER_STATE_FAILED:
+            predicate = f"is out of service: {chunkserver.failure.rstrip('.')}"
+            remedy = f"Check its disk. Restart it if the fault is gone; else run {remove} and "
+            return _about(
+                chunkserver, "chunkserver_failed", predicate, remedy + "replace the disk."
+            )
+        case pb.CHUNKSERVER_STATE_GONE:
+            predicate = "is gone: it has been silent for too long, and counts as lost"
+            return _about(chunkserver, "chunkserver_gone", predicate, restart)
+        case pb.CHUNKSERVER_STATE_DOWN:
+            return _about(chunkserver, "chunkserver_down", "is down", restart)
+    predicate = "has not reported to the new leader of the metaservers yet"
+    return _about(chunkserver, "chunkserver_unknown", predicate, "Ask again in five seconds.")
+
+
+def _percent(chunkserver: pb.Chunkserver) -> int:
+    usage = chunkserver.usage
+    if not usage.capacity_bytes:
+        return 0
+    return min(100, 100 * (usage.used_bytes + usage.reserved_bytes) // usage.capacity_bytes)
+
+
+def _store(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
+    percent = _percent(chunkserver)
+    if is_full(chunkserver):
+        yield _about(chunkserver, "store_full", "is full", _ADD_SPACE)
+    elif percent >= NEARLY_FULL_PERCENT:
+        yield _about(chunkserver, "store_nearly_full", f"is {percent} % full", _ADD_SPACE)
+    if chunkserver.damaged_count:
+        yield _about(
+            chunkserver,
+            "chunkserver_damaged",
+            f"has {_count(chunkserver.damaged_count, 'damaged replica')}",
+            "Keep the other chunkservers up, so that they can restore the data. Check its disk.",
+        )
+
+
+def _corruption(
+    chunkserver: pb.Chunkserver, of_release: common_pb2.ScrubStatus | None
+) -> Iterator[Finding]:
+    found = of_release or chunkserver.scrub_findings
+    scrub = f"`curve scrub start --store {uuid_text(chunkserver.store_id)}`"
+    if found.repairs_failed:
+        yield _about(
+            chunkserver,
+            "corruption_not_repaired",
+            f"could not repair {_count(found.repairs_failed, 'corrupt sector')}",
+            f"Bring all chunkservers up, then run {scrub}. If that fails too, its log names the "
+            "volumes to restore from a backup.",
+        )
+    counts = ((found.damaged_sectors, "corrupt sector"), (found.damaged_pages, "corrupt map page"))
+    if corrupt := [_count(count, noun) for count, noun in counts if count]:
+        yield _about(
+            chunkserver,
+            "corruption_found",
+            f"has found {' and '.join(corrupt)}",
+            f"Run {scrub}; a clean pass clears this finding. If it returns, replace the disk.",
+        )
+    if found.chunks_differ:
+        yield _about(
+            chunkserver,
+            "replicas_differ",
+            f"has found {_count(found.chunks_differ, 'chunk')} whose replicas differ",
+            "Its log names the volume and the store that differed. Check that host's memory, run "
+            f"`curve volume check NAME`, then {scrub}.",
+        )
+
+
+# --- Copysets and pools -------------------------------------------------------------------------
+
+
+def _copysets(status: pb.ClusterStatus) -> Iterator[Finding]:
+    if is_early(status):
+        return
+    pools = {pool.id: pool for pool in status.pools}
+    conditions = status.pool_conditions or [  # version 0.1.0 counts only the whole cluster
+        pb.PoolCondition(
+            pool_id=status.pools[0].id if len(pools) == 1 else 0,
+            copysets_degraded=status.copysets_degraded,
+            copysets_at_risk=status.copysets_at_risk,
+            copysets_without_leader=status.copysets_total - status.copysets_with_leader,
+        )
+    ]
+    for condition in conditions:
+        pool = pools.get(condition.pool_id, pb.Pool(copyset_count=status.copysets_total))
+        among = f"of {pool.copyset_count} copysets" + (pool.name and f" of pool '{pool.name}'")
+        if count := condition.copysets_without_leader:
+            yield finding(
+                "copysets_without_leader",
+                pool.name,
+                f"{count} {among} have no leader. Their I/O waits, and attaching a volume fails.",
+                "Start the chunkservers that are down. If their disks are lost, see "
+                "`curve copyset recover --help`.",
+            )
+        if count := condition.copysets_at_risk:
+            yield finding(
+                "copysets_at_risk",
+                pool.name,
+                f"{count} {among} are at risk: they cannot bear another failure.",
+                "Stop no other chunkserver until the missing replicas are back or rebuilt.",
+            )
+        if count := condition.copysets_degraded:
+            yield finding(
+                "copysets_degraded",
+                pool.name,
+                f"{count} {among} are degraded.",
+                "Start or replace the chunkservers that are not up. `curve task list` shows the "
+                "rebuild.",
+            )
+
+
+def _recovery(survey: Survey) -> Iterator[Finding]:
+    for note in survey.status.recovery.notes:
+        yield finding(
+            "recovery_stalled",
+            "",
+            note[:1].upper() + note[1:],
+            "Remove that obstacle, and recovery continues by itself. See `curve task list`.",
+        )
+    started_before_ms = 1000 * (time.time() - _STALLED_SECONDS)
+    stalled = [task for task in survey.idle_tasks if task.started_at_ms < started_before_ms]
+    if stalled:
+        names = _some([copyset_text(task.copyset_id) for task in stalled])
+        yield finding(
+            "recovery_stalled",
+            "",
+            f"The moves of these copysets began more than {_STALLED_SECONDS // 60} minutes ago, "
+            f"and copy nothing: {names}.",
+            "`curve task list` shows what each move waits for.",
+        )
+
+
+def _pool_space(pool: pb.Pool, survey: Survey) -> Iterator[Finding]:
+    members = set(pool.store_ids)
+    stores = [
+        each
+        for each in survey.status.chunkservers
+        if each.store_id in members and each.state == pb.CHUNKSERVER_STATE_UP
+    ]
+    full = {each.store_id for each in stores if is_full(each)}
+    copysets = [each for each in survey.copysets if each.pool_id == pool.id]
+    refusing = sum(_refuses(each, full) for each in copysets)
+    percent = 100 if full else max(map(_percent, stores), default=0)
+    if refusing or (not copysets and 2 * len(full) > pool.replica_count):
+        yield finding(
+            "pool_full",
+            pool.name,
+            f"Pool '{pool.name}' is full: {refusing or 'some'} of its {pool.copyset_count} "
+            "copysets refuse writes that need new space.",
+            "Delete volumes, add a chunkserver, or run `curve volume headroom NAME` and then "
+            "delete files on that volume and run fstrim.",
+        )
+    elif percent >= NEARLY_FULL_PERCENT:
+        message = f"Pool '{pool.name}' is nearly full: its fullest store is at {percent} %."
+        yield finding("pool_nearly_full", pool.name, message, _ADD_SPACE)
+
+
+def _refuses(copyset: pb.Copyset, full: set[bytes]) -> bool:
+    """Whether a majority of its replicas is up, but no majority has space."""
+    up = {each.store_id for each in copyset.replicas if each.state == pb.CHUNKSERVER_STATE_UP}
+    return len(up - full) <= len(copyset.replicas) // 2 < len(up)
+
+
+def _pool_layout(pool: pb.Pool) -> Iterator[Finding]:
+    if pool.state == pb.POOL_STATE_FORMING:
+        yield finding(
+            "pool_forming",
+            pool.name,
+            f"Pool '{pool.name}' is not formed yet.",
+            "Wait. If it lasts, check that its chunkservers are up and that the metaservers reach "
+            "their admin addresses.",
+        )
+    # A pool that was created on one machine was promised no more than different chunkservers.
+    if pool.failure_domain in ("server", "zone") and (cause := placement_cause(pool)):
+        message = f"In pool '{pool.name}', {cause}"
+        yield finding("failure_domain_shared", pool.name, message, placement_remedy(pool))
+
+
+def _count(count: int, noun: str) -> str:
+    return f"{count} {noun}{'' if count == 1 else 's'}"
+
+
+def _some(names: Sequence[str]) -> str:
+    more = len(names) - _NAMES_MAX
+    return ", ".join(names[:_NAMES_MAX]) + (f" and {more} more" if more > 0 else "")

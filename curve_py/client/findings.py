@@ -1,0 +1,102 @@
+"""The vocabulary of `curve health`: severities, the codes of findings, and the report.
+
+Invariant: a released code keeps its meaning. docs/reference/health.md is generated from `CODES`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+
+NEARLY_FULL_PERCENT = 85
+
+
+class Severity(StrEnum):
+    """The verdict on a cluster, and the weight of one finding."""
+
+    OK = "OK"
+    WARN = "WARN"  # I/O works, and something needs attention
+    ERROR = "ERROR"  # some I/O or management fails or waits now
+
+
+_WARN, _ERROR = Severity.WARN, Severity.ERROR
+
+# The severity and the meaning of each code. A report lists its findings in this order.
+CODES: dict[str, tuple[Severity, str]] = {
+    "metaservers_unreachable": (_ERROR, "No metaserver answers."),
+    "metaservers_no_quorum": (_ERROR, "Some metaservers answer, but no leader serves requests."),
+    "metaservers_refuse": (
+        _ERROR,
+        "The metaservers refuse the request, usually because of the secret or the clock.",
+    ),
+    "copysets_without_leader": (_ERROR, "Copysets have no leader, so their I/O waits."),
+    "pool_full": (_ERROR, "Copysets of the pool refuse writes that need new space."),
+    "corruption_not_repaired": (_ERROR, "No replica could supply a corrupt sector."),
+    "metaserver_down": (_WARN, "A metaserver does not answer this client."),
+    "metaserver_cut_off": (_WARN, "A metaserver answers, but knows no leader."),
+    "metaserver_changing": (_WARN, "A metaserver is joining, catching up or leaving."),
+    "chunkserver_failed": (_WARN, "A store has taken itself out of service."),
+    "chunkserver_gone": (
+        _WARN,
+        "A chunkserver has been silent for so long that its replicas are rebuilt elsewhere.",
+    ),
+    "chunkserver_down": (_WARN, "A chunkserver has sent no heartbeat for 5 s."),
+    "chunkserver_unknown": (
+        _WARN,
+        "A new leader of the metaservers has not heard a chunkserver yet. For these few seconds, "
+        "copysets are not judged.",
+    ),
+    "chunkserver_damaged": (
+        _WARN,
+        "Replicas on a chunkserver may have lost writes, and wait for their peers to restore them.",
+    ),
+    "copysets_at_risk": (
+        _WARN,
+        "Degraded copysets have at most a bare majority left, or no leader.",
+    ),
+    "copysets_degraded": (
+        _WARN,
+        "Copysets have fewer healthy replicas than their pool wants, or no leader.",
+    ),
+    "recovery_stalled": (_WARN, "Replicas should move, and cannot or make no progress."),
+    "store_full": (_WARN, "A store refuses writes that need new space."),
+    "pool_nearly_full": (_WARN, f"A store of the pool is at least {NEARLY_FULL_PERCENT} % full."),
+    "store_nearly_full": (_WARN, f"A store is at least {NEARLY_FULL_PERCENT} % full."),
+    "corruption_found": (_WARN, "Scrub or a read has found corrupt data on a store."),
+    "replicas_differ": (_WARN, "Scrub has found replicas that differ despite valid checksums."),
+    "failure_domain_shared": (
+        _WARN,
+        "Replicas share a server or a zone, although their pool was created to keep them apart.",
+    ),
+    "pool_forming": (_WARN, "A chunkserver has not created its replicas of a new pool yet."),
+    "no_pool": (_WARN, "The cluster has no pool, so no volume can be created."),
+    "mixed_versions": (_WARN, "The servers run different versions."),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """One thing that needs attention. Programs match `code`; the sentences may change."""
+
+    code: str
+    severity: Severity
+    subject: str  # a store id, a pool's name or a metaserver's address; "": the whole cluster
+    message: str
+    remedy: str
+
+
+@dataclass(frozen=True, slots=True)
+class HealthReport:
+    health: Severity  # that of the worst finding
+    findings: tuple[Finding, ...]  # the worst first
+
+
+def finding(code: str, subject: str, message: str, remedy: str) -> Finding:
+    return Finding(code, CODES[code][0], subject, message, remedy)
+
+
+def report_of(findings: Iterable[Finding]) -> HealthReport:
+    order = list(CODES)
+    found = tuple(sorted(findings, key=lambda each: order.index(each.code)))
+    return HealthReport(found[0].severity if found else Severity.OK, found)

@@ -1,0 +1,94 @@
+"""The operations (calls.py) that collect what `curve health` and `curve status` judge.
+
+They use only RPCs that version 0.1.0 has. diagnosis.py turns the answers into findings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from curve_py.client import diagnosis
+from curve_py.client.calls import AskEach, Operation, Pause, Rpc
+from curve_py.client.diagnosis import Survey
+from curve_py.client.findings import HealthReport, report_of
+from curve_py.errors import CurveError
+from curve_py.proto import common_pb2
+from curve_py.proto import meta_pb2 as pb
+
+# Long enough for an election, and to get past two metaservers that hang.
+_ANSWER_SECONDS = 6.0
+# The metaservers learn of a change of leader from heartbeats, a second or two late. A copyset
+# therefore counts as leaderless only if some copyset still is after these further looks.
+_LOOKS_AGAIN = 6
+_LOOK_PAUSE_SECONDS = 0.5
+
+
+def check(addresses: Sequence[str]) -> Operation[HealthReport]:
+    """`addresses` are those of the metaservers that the client knows."""
+    try:
+        found = yield from survey(_ANSWER_SECONDS)
+    except CurveError as error:
+        nodes = yield from _ask_nodes(addresses)
+        return report_of([diagnosis.not_served(error, nodes)])
+    return diagnosis.diagnose(found)
+
+
+def survey(timeout_seconds: float) -> Operation[Survey]:
+    """Raises CurveError if no leader of the metaservers answers in time."""
+    status = yield Rpc("GetClusterStatus", pb.GetClusterStatusRequest(), timeout_seconds)
+    for _ in range(_LOOKS_AGAIN):
+        if status.copysets_with_leader == status.copysets_total and not diagnosis.is_early(status):
+            break
+        yield Pause(_LOOK_PAUSE_SECONDS)
+        status = yield Rpc("GetClusterStatus", pb.GetClusterStatusRequest(), timeout_seconds)
+    leader = status.leader
+    others = [m.grpc_address for m in leader.members if m.grpc_address and not m.is_leader]
+    nodes = yield from _ask_nodes(others)
+    nodes |= {member.grpc_address: leader for member in leader.members if member.is_leader}
+    tasks = []
+    if status.recovery.running and not status.recovery.bytes_per_second:
+        listed = yield from _detail("ListTasks", pb.ListTasksRequest(), pb.ListTasksResponse())
+        tasks = list(listed.running)
+    copysets = yield from _copysets_on_full_stores(status)
+    scrubs = yield from _scrubs_of_release(status)
+    return Survey(status, nodes, tasks, copysets, scrubs)
+
+
+def _ask_nodes(addresses: Sequence[str]) -> Operation[dict[str, pb.NodeStatus | CurveError]]:
+    answers = yield AskEach(addresses, "GetNodeStatus", pb.GetNodeStatusRequest)
+    return dict(zip(addresses, answers, strict=True))
+
+
+def _detail(method: str, request: Any, empty: Any) -> Operation[Any]:
+    """Returns the answer, or `empty`: a detail that is missing must not hide the other findings."""
+    try:
+        return (yield Rpc(method, request, _ANSWER_SECONDS))
+    except CurveError:
+        return empty
+
+
+def _copysets_on_full_stores(status: pb.ClusterStatus) -> Operation[list[pb.Copyset]]:
+    """Returns all copysets of the pools that have a full store."""
+    full = {each.store_id for each in status.chunkservers if diagnosis.is_full(each)}
+    copysets: list[pb.Copyset] = []
+    for pool in status.pools:
+        if full.intersection(pool.store_ids):
+            request = pb.ListCopysetsRequest(pool_id=pool.id)
+            answer = yield from _detail("ListCopysets", request, pb.ListCopysetsResponse())
+            copysets += answer.copysets
+    return copysets
+
+
+def _scrubs_of_release(status: pb.ClusterStatus) -> Operation[dict[bytes, common_pb2.ScrubStatus]]:
+    """Heartbeats of version 0.1.0 carry no scrub findings, so those stores are asked."""
+    stores = [
+        each.store_id
+        for each in status.chunkservers
+        if each.state == pb.CHUNKSERVER_STATE_UP and not each.HasField("scrub_findings")
+    ]
+    if not stores:
+        return {}
+    request = pb.ScrubStoresRequest(store_ids=stores)
+    answer = yield from _detail("ScrubStores", request, pb.ScrubStoresResponse())
+    return {scrub.store_id: scrub for scrub in answer.stores}

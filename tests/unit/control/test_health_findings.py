@@ -1,0 +1,188 @@
+"""The findings of `curve health` for states that are slow to reach with real servers."""
+
+import time
+
+import pytest
+
+from chunkserver.scrub_findings import ScrubFindings
+from curve_py.client import health, records
+from curve_py.client.calls import AskEach, Pause
+from curve_py.client.diagnosis import Survey, diagnose
+from curve_py.errors import UnavailableError
+from curve_py.proto import common_pb2
+from curve_py.proto import meta_pb2 as pb
+from metaserver.service.copyset_condition import CopysetCounts, classify
+
+STORES = [bytes([number]) * 16 for number in range(1, 5)]
+UP = pb.CHUNKSERVER_STATE_UP
+
+
+def healthy(version="0.2.0"):
+    """Four stores, of which the first three hold the pool's one copyset."""
+    status = pb.ClusterStatus(copysets_total=1, copysets_with_leader=1)
+    status.leader.version, status.leader.leader_node_id = version, b"m" * 16
+    status.leader.members.add(node_id=b"m" * 16, grpc_address="m:1", is_leader=True)
+    status.pools.add(id=1, name="fast", copyset_count=1, replica_count=3, store_ids=STORES)
+    for store in STORES:
+        added = status.chunkservers.add(store_id=store, state=UP, version=version, server="s")
+        added.usage.capacity_bytes = 100
+    return status
+
+
+def survey_of(status, **more):
+    replicas = [pb.CopysetReplica(store_id=store, state=UP) for store in STORES[:3]]
+    more.setdefault("copysets", [pb.Copyset(pool_id=1, replicas=replicas)])
+    return Survey(status, **{"nodes": {"m:1": status.leader}, **more})
+
+
+def codes(status, **more):
+    return [each.code for each in diagnose(survey_of(status, **more)).findings]
+
+
+@pytest.mark.parametrize(
+    ("wanted", "healthy_count", "has_leader", "counts"),
+    [
+        (3, 3, True, (0, 0, 0)),
+        (3, 2, True, (1, 1, 0)),
+        (5, 4, True, (1, 0, 0)),
+        (5, 3, True, (1, 1, 0)),
+        (3, 3, False, (1, 1, 1)),
+        (1, 1, True, (0, 0, 0)),
+    ],
+)
+def test_copysets_are_classified(wanted, healthy_count, has_leader, counts):
+    assert classify(wanted, healthy_count, has_leader) == CopysetCounts(1, *counts)
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({}, []),
+        ({"life": pb.CHUNKSERVER_LIFE_DRAINING}, []),
+        ({"life": pb.CHUNKSERVER_LIFE_REMOVED, "state": pb.CHUNKSERVER_STATE_GONE}, []),
+        ({"state": pb.CHUNKSERVER_STATE_GONE}, ["chunkserver_gone"]),
+        ({"state": pb.CHUNKSERVER_STATE_FAILED, "failure": "EIO."}, ["chunkserver_failed"]),
+        ({"damaged_count": 2}, ["chunkserver_damaged"]),
+        ({"usage": {"used_bytes": 84}}, []),
+        (
+            {"usage": {"used_bytes": 80, "reserved_bytes": 5}},
+            ["pool_nearly_full", "store_nearly_full"],
+        ),
+        ({"usage": {"used_bytes": 12, "full": True}}, ["store_full", "pool_nearly_full"]),
+        ({"scrub_findings": {"damaged_pages": 1}}, ["corruption_found"]),
+        ({"scrub_findings": {"repairs_failed": 1}}, ["corruption_not_repaired"]),
+        ({"scrub_findings": {"chunks_differ": 1}}, ["replicas_differ"]),
+        ({"version": "0.3.0"}, ["mixed_versions"]),
+    ],
+)
+def test_one_chunkserver(fields, expected):
+    status = healthy()
+    status.chunkservers[0].MergeFrom(pb.Chunkserver(**fields))
+    assert codes(status) == expected
+
+
+def test_a_pool_is_full_when_a_copyset_has_no_majority_with_space():
+    status = healthy()
+    status.chunkservers[0].usage.full = status.chunkservers[3].usage.full = True
+    assert "pool_full" not in codes(status)
+    assert "pool_full" in codes(status, copysets=[])  # without the list, it may be
+    status.chunkservers[1].usage.full = True
+    report = diagnose(survey_of(status))
+    worst = report.findings[0]
+    assert (report.health, worst.code, worst.subject) == ("ERROR", "pool_full", "fast")
+    assert "curve volume headroom NAME" in worst.remedy
+
+
+def test_only_a_promised_failure_domain_is_missed():
+    status = healthy()
+    status.pools[0].copysets_sharing_server = 1
+    status.pools[0].failure_domain = "chunkserver"
+    assert codes(status) == []
+    status.pools[0].failure_domain, status.pools[0].state = "server", pb.POOL_STATE_FORMING
+    assert codes(status) == ["failure_domain_shared", "pool_forming"]
+
+
+def test_recovery_is_stalled_by_an_obstacle_or_an_old_idle_move():
+    status = healthy()
+    assert codes(status, idle_tasks=[pb.Task(started_at_ms=int(1000 * time.time()))]) == []
+    assert codes(status, idle_tasks=[pb.Task(started_at_ms=1)]) == ["recovery_stalled"]
+    status.recovery.notes.append("Copyset 1.0: there is no other chunkserver.")
+    assert codes(status) == ["recovery_stalled"]
+
+
+def test_metaservers_that_answer_and_do_not_vote():
+    status = healthy()
+    status.leader.members.add(node_id=b"a" * 16, grpc_address="a:1")
+    status.leader.members.add(node_id=b"b" * 16, grpc_address="b:1", state=pb.MEMBER_STATE_JOINING)
+    alone = pb.NodeStatus(version="0.2.0")
+    found = codes(status, nodes={"a:1": alone, "b:1": alone})
+    assert found == ["metaserver_cut_off", "metaserver_changing"]
+
+
+def test_a_new_leader_does_not_judge_copysets():
+    status = healthy()
+    status.copysets_with_leader = 0
+    status.chunkservers[0].state = pb.CHUNKSERVER_STATE_UNSPECIFIED
+    assert codes(status) == ["chunkserver_unknown"]
+
+
+def check(*statuses, **answers):
+    """Runs the operation with these answers; an RPC that has none fails."""
+    operation, statuses = health.check(["m:1"]), list(statuses)
+    try:
+        step = next(operation)
+        while True:
+            if isinstance(step, Pause | AskEach):
+                step = operation.send([])
+            elif step.method == "GetClusterStatus":
+                step = operation.send(statuses.pop(0))
+            elif step.method in answers:
+                step = operation.send(answers[step.method])
+            else:
+                step = operation.throw(UnavailableError("It took too long."))
+    except StopIteration as end:
+        return [each.code for each in end.value.findings]
+
+
+def test_a_change_of_leader_is_no_finding():
+    changing = healthy()
+    changing.copysets_with_leader = 0
+    assert check(changing, healthy()) == []
+
+
+def test_a_cluster_of_the_first_release():
+    status = healthy(version="")
+    assert check(status) == []
+    status.copysets_degraded = 1
+    for chunkserver in status.chunkservers[:2]:
+        chunkserver.usage.used_bytes = 98
+    scrubs = [common_pb2.ScrubStatus(store_id=STORES[2], damaged_sectors=1)]
+    assert check(status, ScrubStores=pb.ScrubStoresResponse(stores=scrubs)) == [
+        *("pool_full", "copysets_degraded", "store_full", "store_full", "corruption_found")
+    ]
+
+
+def test_a_chunkserver_that_is_down_leads_nothing():
+    down = pb.CHUNKSERVER_STATE_DOWN
+    assert records.chunkserver_info(pb.Chunkserver(state=down, leader_count=7)).leader_count == 0
+    replica = pb.CopysetReplica(state=down, report={"role": common_pb2.REPLICA_ROLE_LEADER})
+    assert records.copyset_info(pb.Copyset(replicas=[replica])).replicas[0].role == "unknown"
+
+
+def test_only_a_whole_later_scrub_clears_a_finding():
+    def summary(started, passes, running, sectors):
+        scrub = {"started_at_ms": started, "passes": passes, "running": running, "chunks_differ": 9}
+        return {"scrub": scrub, "counters": {"damaged_sectors": sectors}}
+
+    findings = ScrubFindings(summary(1, 1, False, 0))
+    for *state, expected in (
+        (1, 1, False, 0, 0),
+        (2, 1, True, 3, 3),  # a pass finds three sectors
+        (2, 2, False, 3, 3),
+        (3, 2, True, 3, 3),
+        (3, 3, False, 3, 0),  # the next pass is clean
+        (4, 4, False, 4, 1),  # a whole pass between two samples finds one
+        (5, 4, True, 6, 3),
+        (6, 5, True, 6, 2),  # that pass has found two more, and another has begun
+    ):
+        assert findings.sample(summary(*state)) == pb.ScrubFindings(damaged_sectors=expected), state
