@@ -61,6 +61,7 @@ class Fio:
     program: Path
     volumes: Sequence[Sequence[str]]
     environment: dict[str, str] = field(default_factory=dict)
+    servers: Sequence[int] = ()  # pids of the exporter or agent between fio and the cluster
 
 
 def job_file(job: Job, volumes: Sequence[Sequence[str]], size_bytes: int, seconds: float) -> str:

@@ -15,6 +15,7 @@ from curve_py.bench.report import (
     Sample,
     limit_rows,
     median,
+    path_sentence,
     result_row,
 )
 from curve_py.bench.suites import ENGINE, FLOOR
@@ -76,6 +77,8 @@ def page(reports: Sequence[Report]) -> str:
 def label(reports: Sequence[Report]) -> list[str]:
     """Names that differ."""
     names = [f"{report.system} {report.version}".strip() for report in reports]
+    if len({report.path for report in reports} - {""}) > 1:
+        names = [f"{name} through {r.path}" for name, r in zip(names, reports, strict=True)]
     if len(set(names)) == len(names):
         return names
     return [f"{name} ({chr(ord('A') + number)})" for number, name in enumerate(names)]
@@ -86,6 +89,8 @@ def _report(report: Report, name: str) -> list[str]:
     host = ", ".join(f"{key} {value}" for key, value in report.host.items())
     parts = [f"<h2>{escape(name)}, {when} UTC</h2>"]
     parts.append(f"<p>{escape(host)}<br>curve {escape(' '.join(report.command))}</p>")
+    if sentence := path_sentence(report):
+        parts.append(f"<p>{escape(sentence)}</p>")
     jobs = [result for result in report.results if "iops" in result.median]
     if jobs:
         parts.append(_table(RESULT_COLUMNS, [result_row(r) for r in jobs]))
@@ -127,7 +132,7 @@ def _kind(result: Result) -> tuple[str, str, int]:
 
 
 def _plain(results: Iterable[Result]) -> list[Result]:
-    """One volume through the system's own engine."""
+    """One volume through the path of the whole run."""
     return [r for r in results if r.options.get("volumes", 1) == 1 and not r.options.get("export")]
 
 

@@ -18,8 +18,8 @@ from curve_py.bench.floor import Floor
 from curve_py.bench.host import Usage, Watch
 from curve_py.bench.report import Result, Sample, summarise
 from curve_py.bench.space import share, volume_counts
-from curve_py.bench.suites import ENGINE, FLOOR, STOLEN, Job, Limit, Suite
-from curve_py.bench.systems import CurveSystem, System
+from curve_py.bench.suites import ENGINE, FLOOR, STOLEN, IoPath, Job, Limit, Suite
+from curve_py.bench.systems import System
 from curve_py.errors import UnsupportedError
 
 _BEFORE_SECONDS = 1.0  # what the machine does beside
@@ -36,6 +36,7 @@ class Settings:
     drain: bool = True  # wait until the logs are empty
     budget: bool = False  # say where processor time goes
     limits: list[tuple[str, Limit]] = field(default_factory=list)  # given by the caller
+    path: IoPath = IoPath.ENGINE  # of every job that names no export
 
     def volume_of(self, suite: Suite) -> int:
         return self.volume_bytes or suite.volume_bytes
@@ -91,6 +92,16 @@ class Bench:
     def _job(self, suite: Suite, job: Job, groups: dict[int, list[str]], size: int) -> Result:
         runs = self.settings.runs or job.runs or suite.runs
         seconds = self.settings.seconds or job.seconds or suite.seconds
+        path = job.export or self.settings.path
+        if job.copies > 1 and not job.export and path == IoPath.NBD:
+            raise UnsupportedError(
+                f"It has numjobs={job.copies}, but an NBD export serves one connection at a time.",
+                "Run as root with --through device, or raise iodepth instead.",
+            )
+        has_baseline = job.beside == ENGINE
+        if has_baseline and job.export and self.settings.path != IoPath.ENGINE:
+            has_baseline = False
+            self.note(f"{job.title}: there is no baseline without Curve's fio engine.")
         result = Result(suite.name, job.name, job.title, [])
         result.options = {
             "rw": job.options["rw"],
@@ -99,21 +110,22 @@ class Bench:
             "volumes": job.volumes,
             "volume_bytes": share(size, job.volumes),
             "export": job.export,
+            "path": str(path),
             "seconds": seconds,
             "fio": job.options,
         }
-        one = Job(job.name, options=job.options)  # through the engine, on one volume
+        one = Job(job.name, options=job.options)  # the baseline: on one volume, without the export
         warm_seconds = min(_WARM_SECONDS, seconds)
         if self.floor and job.floor:
             self.floor.run(job, warm_seconds)
         elif self.floor and not job.beside:
             self.note(f"{job.title}: there is no floor for rw={job.options['rw']}.")
-        if job.beside == ENGINE:
+        if has_baseline:
             self._warm(one, groups, size, warm_seconds)
         self._warm(job, groups, size, warm_seconds)
         for number in range(runs):
             result.runs.append(self._fio(job, groups, size, seconds, job.export))
-            if job.beside == ENGINE:
+            if has_baseline:
                 side = self._fio(one, groups, size, seconds, "")
                 result.beside.setdefault(ENGINE, []).append(side)
             if self.floor and job.floor:
@@ -140,8 +152,8 @@ class Bench:
         ):
             for role, pids in self.system.processes().items():
                 watch.follow(role, *pids)
-            if export and isinstance(self.system, CurveSystem):
-                watch.follow("export", *self.system.exporter_pids())
+            if reached.servers:
+                watch.follow("export", *reached.servers)
             begin_ns = time.time_ns()
             time.sleep(_BEFORE_SECONDS)
             quiet_ns = time.time_ns()
@@ -247,7 +259,8 @@ def _drained(
 
 def _words(result: Result) -> str:
     """The last run of each side, in a few words."""
-    sides = [("", result.runs), *((f"{base} ", side) for base, side in result.beside.items())]
+    titles = {FLOOR: "floor ", ENGINE: "baseline "}  # it takes the path of the run, whichever it is
+    sides = [("", result.runs), *((titles[base], side) for base, side in result.beside.items())]
     large = result.options["block_bytes"] >= 1024**2
     words = []
     for title, samples in sides:

@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-from curve_py.bench.suites import ENGINE, FLOOR, STOLEN, Limit
+from curve_py.bench.suites import ENGINE, FLOOR, STOLEN, IoPath, Limit
 from curve_py.errors import InvalidError, NotFoundError
 
 VERSION = 1
@@ -74,6 +74,8 @@ class Report:
     results: list[Result] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)  # which suite or scenario was ended, and why
     format: int = VERSION
+    # An IoPath, or empty if fio did not run. Reports of version 0.1.0 lack the field.
+    path: str = IoPath.ENGINE
 
 
 def median(samples: Sequence[Sample], measure: str) -> float | None:
@@ -232,6 +234,23 @@ def format_measure(measure: str, value: float | None) -> str:
     return f"{value:.3g}"
 
 
+_PATH_WORDS: dict[str, str] = {
+    IoPath.ENGINE: "the system's own fio engine, without the kernel's block layer",
+    IoPath.NBD: "an NBD export on a unix socket",
+    IoPath.DEVICE: "a block device of the node agent, with direct I/O",
+}
+
+
+def path_sentence(report: Report) -> str:
+    """Says what fio measured. Empty if fio did not run."""
+    if report.path not in _PATH_WORDS:
+        return ""
+    sentence = f"Measured through {_PATH_WORDS[report.path]} (path: {report.path})."
+    if report.path != IoPath.ENGINE:
+        sentence += " The limits of Curve's suites are set for its fio engine, which is faster."
+    return sentence
+
+
 RESULT_COLUMNS = (
     "workload",
     "#IOPS",
@@ -248,6 +267,7 @@ RESULT_COLUMNS = (
     "#dev/user",
     "#left in WAL",
     "#drain",
+    "path",
 )
 
 
@@ -270,6 +290,7 @@ def result_row(result: Result) -> tuple[str, ...]:
         show("device_bytes_per_byte"),
         show("wal_left_bytes"),
         show("drain_seconds"),
+        result.options.get("path") or result.options.get("export") or IoPath.ENGINE,
     )
 
 

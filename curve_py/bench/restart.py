@@ -14,7 +14,6 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import replace
 from pathlib import Path
 
 from curve_py.bench import fio
@@ -45,16 +44,17 @@ def run(observer: Observer, settings: Settings) -> list[Sample]:
         temporary_cluster(observer, 1, size * 5 // 4, options=_SLOW_DRAINING) as local,
         tempfile.TemporaryDirectory(prefix="curve-bench-work-") as work,
     ):
-        system = CurveSystem(local)
-        with system.volumes(1, size) as [name], system.reach([name], "") as reached:
+        system = CurveSystem(local, settings.path)
+        with system.volumes(1, size) as [name]:
             observer.note(f"restart: filling {size / _GIB:.0f} GiB")
-            fio.run(reached, fio.fill_job(), size, 0, Path(work))
-            shared = replace(reached, volumes=[[*reached.volumes[0], "shared=1"]])
+            with system.reach([name], "") as reached:
+                fio.run(reached, fio.fill_job(), size, 0, Path(work))
             samples = []
             for _ in range(settings.runs or 1):
                 with (
                     Cluster.connect(system.directory) as cluster,
                     cluster.volumes().open(name, AttachMode.SHARED) as volume,
+                    system.reach([name], "", shared=True) as shared,
                     fio.running(shared, _WRITES, size, seconds, Path(work)) as writes_go_on,
                 ):
                     volume.read(0, 4096)

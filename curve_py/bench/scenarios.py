@@ -35,6 +35,7 @@ class Scenario:
     run: Callable[[Observer, Settings], list[Sample]]
     limits: Sequence[Limit]
     measures: Sequence[str]  # what a limit may be for
+    uses_fio: bool = False
 
 
 def _idle(observer: Observer, settings: Settings) -> list[Sample]:
@@ -127,6 +128,7 @@ SCENARIOS = (
         restart.run,
         [Limit("serving_seconds", "", True, 5.0, 2.0), Limit("wal_used_percent", "", False, 80.0)],
         ("serving_seconds", "mapped_bytes", "wal_used_bytes", "wal_used_percent"),
+        uses_fio=True,
     ),
 )
 
@@ -139,6 +141,10 @@ def checked(step: str) -> str:
 
 def measures(step: str) -> Sequence[str]:
     return _find(step).measures
+
+
+def uses_fio(step: str) -> bool:
+    return _find(step).uses_fio
 
 
 def _find(step: str) -> Scenario:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from enum import StrEnum
 from fnmatch import fnmatchcase
 from importlib import resources
 from pathlib import Path
@@ -37,6 +38,14 @@ _NUMBER = r"[0-9]*\.?[0-9]+"
 _LIMIT = re.compile(rf"^([a-z0-9_]+)(?:/([a-z0-9_]+))?\s*(<=|>=)\s*({_NUMBER})$")
 _OPERATIONS = {"randwrite": "write", "write": "write", "randread": "read", "read": "readers"}
 _FLOOR_OPERATIONS = ("write", "read", "readers", "writers")
+
+
+class IoPath(StrEnum):
+    """How fio reaches a volume."""
+
+    ENGINE = "engine"
+    NBD = "nbd"
+    DEVICE = "device"
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,8 +75,8 @@ class Job:
     seconds: float | None = None
     runs: int | None = None
     volumes: int = 1
-    export: str = ""  # how the volume is reached: "" the fio engine, nbd
-    beside: str = ""  # engine: the same job through the fio engine on one volume
+    export: str = ""  # how the volume is reached: "" the path of the whole run, nbd
+    beside: str = ""  # engine: the same job on one volume, through the path of the whole run
     floor: str = ""  # operation of the floor; "" none
     floor_share: float = 1.0  # of the floor's rate
     floor_seconds: float | None = None
@@ -79,7 +88,12 @@ class Job:
     @property
     def depth(self) -> int:
         """Requests at once to one volume."""
-        return _count(self.options.get("iodepth", "1")) * _count(self.options.get("numjobs", "1"))
+        return _count(self.options.get("iodepth", "1")) * self.copies
+
+    @property
+    def copies(self) -> int:
+        """fio jobs that use one volume at once."""
+        return _count(self.options.get("numjobs", "1"))
 
     @property
     def block_bytes(self) -> int:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import shutil
 import time
 import urllib.request
 from collections.abc import Iterator, Sequence
@@ -19,9 +18,10 @@ from typing import Any, Protocol
 
 from curve_py.bench.ending import run_program
 from curve_py.bench.fio import Fio
-from curve_py.client import AttachMode, Cluster
+from curve_py.bench.paths import open_path
+from curve_py.bench.suites import IoPath
+from curve_py.client import Cluster
 from curve_py.errors import (
-    ConfigError,
     CurveError,
     CurveTimeoutError,
     InvalidError,
@@ -30,8 +30,6 @@ from curve_py.errors import (
     UnsupportedError,
 )
 from curve_py.local.cluster import LocalCluster, service_names
-from curve_py.local.exports import Exports
-from curve_py.local.processes import console_script
 
 _COMMAND_SECONDS = 300.0
 _DRAIN_SECONDS = 600.0
@@ -54,36 +52,12 @@ class System(Protocol):
 
     @contextlib.contextmanager
     def reach(self, volumes: Sequence[str], export: str) -> Iterator[Fio]:
-        """How fio gets to them; export: "" the system's own engine, or nbd."""
+        """How fio gets to them; export: "" the path of the whole run, or nbd."""
 
     def undrained_bytes(self) -> float | None:
         """What waits in the logs of all stores; None: not known."""
 
     def wait_drained(self) -> None: ...
-
-
-def find_program(variable: str, candidates: Sequence[Path | str], what: str) -> Path:
-    """From the environment, else the first candidate that is there. Raises ConfigError."""
-    given = os.environ.get(variable)
-    for candidate in [given] if given else candidates:
-        found = shutil.which(str(candidate)) or (
-            str(candidate) if Path(candidate).exists() else None
-        )
-        if found:
-            return Path(found).absolute()
-    raise ConfigError(
-        f"There is no {what}{f' at {given}' if given else ''}.",
-        f"Start with tools/bench/run, which builds it, or set {variable}.",
-    )
-
-
-def find_fio() -> tuple[Path, Path]:
-    """The program, and its engine for volumes. Raises ConfigError."""
-    engine = ("build/native/fio/fio-curve.so",)
-    return (
-        find_program("CURVE_FIO", ("build/fio/fio",), "fio of the pinned version"),
-        find_program("CURVE_FIO_ENGINE", engine, "fio engine of curve"),
-    )
 
 
 def parse_gauge(text: str, name: str) -> float:
@@ -99,6 +73,7 @@ class CurveSystem:
     """A cluster that runs on this machine."""
 
     local: LocalCluster
+    path: IoPath = IoPath.ENGINE
     name: str = "curve"
     _numbers: Iterator[int] = field(default_factory=lambda: iter(range(1, 1_000_000)))
 
@@ -128,33 +103,9 @@ class CurveSystem:
                         cluster.volumes().delete(name, force=True)
 
     @contextlib.contextmanager
-    def reach(self, volumes: Sequence[str], export: str) -> Iterator[Fio]:
-        if export == "nbd":
-            with self._exported(volumes) as uris:
-                program = find_program("CURVE_FIO_NBD", ("/usr/bin/fio", "fio"), "fio with NBD")
-                yield Fio(program, [["ioengine=nbd", f"uri={uri}"] for uri in uris])
-            return
-        program, engine = find_fio()
-        options = [f"ioengine=external:{engine}", f"cluster={self.directory}"]
-        environment = {"CURVE": os.environ.get("CURVE") or console_script("curve")}
-        yield Fio(program, [[*options, f"volume={name}"] for name in volumes], environment)
-
-    @contextlib.contextmanager
-    def _exported(self, volumes: Sequence[str]) -> Iterator[list[str]]:
-        exports = Exports(self.local.directory)
-        address = f"unix:{self.directory / 'run' / 'bench.sock'}"
-        try:
-            yield [
-                exports.add(name, address, str(AttachMode.EXCLUSIVE), "", False)[0].uri
-                for name in volumes
-            ]
-        finally:
-            for name in volumes:
-                with contextlib.suppress(CurveError):
-                    exports.remove(name)
-
-    def exporter_pids(self) -> list[int]:
-        return sorted({export.pid for export in Exports(self.local.directory).list()})
+    def reach(self, volumes: Sequence[str], export: str, *, shared: bool = False) -> Iterator[Fio]:
+        with open_path(IoPath(export or self.path), self.local.directory, volumes, shared) as fio:
+            yield fio
 
     def metrics(self, name: str) -> list[float]:
         """One figure of every chunkserver. Raises UnavailableError."""

@@ -10,7 +10,8 @@ from collections.abc import Iterator
 
 from curve_py.bench.observer import Observer
 from curve_py.client.directory import ClusterDirectory
-from curve_py.errors import NoSpaceError
+from curve_py.errors import CurveError, NoSpaceError
+from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import COPYSETS, LocalCluster
 from curve_py.sizes import format_size
 
@@ -69,6 +70,8 @@ def temporary_cluster(
         yield local
     finally:
         if description is not None:
+            with contextlib.suppress(CurveError):
+                LocalAgent(local.directory, own=True).stop()
             local.stop(description)
         shutil.rmtree(made, ignore_errors=True)
         os.sync()  # ext4 gives the space to others only once the removal is on the disk

@@ -34,6 +34,8 @@ def run(
         write_html(html, reports)
     names = label(reports)
     output = Output(json)
+    if len({report.path for report in reports} - {""}) > 1:
+        output.note("The reports measured different paths, which explains part of any difference.")
     output.table(
         {"first": names[0], "second": names[1], "figures": rows},
         ("workload", "measure", f"#{names[0]}", f"#{names[1]}", "#ratio", "#floors", "change"),

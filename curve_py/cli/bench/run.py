@@ -21,6 +21,7 @@ from curve_py.bench.floor import Floor
 from curve_py.bench.host import describe
 from curve_py.bench.html import write_html
 from curve_py.bench.measure import Bench, Settings, without_runs
+from curve_py.bench.paths import choose_path, find_program
 from curve_py.bench.report import (
     BUDGET_COLUMNS,
     LIMIT_COLUMNS,
@@ -31,6 +32,7 @@ from curve_py.bench.report import (
     disturbances,
     limit_rows,
     missed,
+    path_sentence,
     result_row,
     to_json,
 )
@@ -38,6 +40,7 @@ from curve_py.bench.space import CHUNKSERVERS, disk_bytes, store_bytes
 from curve_py.bench.suites import (
     MEASURES,
     SCENARIO,
+    IoPath,
     Suite,
     check_figure,
     load_suite,
@@ -46,7 +49,7 @@ from curve_py.bench.suites import (
     suite_directory,
     suite_names,
 )
-from curve_py.bench.systems import CurveSystem, OtherSystem, System, find_fio, find_program
+from curve_py.bench.systems import CurveSystem, OtherSystem, System
 from curve_py.bench.temporary import check_space, temporary_cluster
 from curve_py.cli.options import finite_seconds
 from curve_py.cli.output import Output
@@ -129,12 +132,22 @@ def run(
         Path | None, typer.Option("--html", metavar="FILE", help="A report with plots, one file.")
     ] = None,
     list_: Annotated[bool, typer.Option("--list", help="Name the suites, and end.")] = False,
+    through: Annotated[
+        IoPath | None,
+        typer.Option(
+            metavar="engine|nbd|device",
+            help="The path from fio to the volumes. By default Curve's fio engine where it is "
+            "built, else NBD, else a block device, which needs root.",
+            show_default=False,
+        ),
+    ] = None,
 ) -> None:
     """Measure with fio: rates, latencies, processor time and bytes written per I/O, what is left to
     drain, and the limits of the suite.
 
     Volumes are filled before, runs alternate with those of the floor. Do nothing else on the
-    machine meanwhile. fio, its engine and the floor are found by tools/bench/run.
+    machine meanwhile. An installed package measures with the distribution's fio. In the checkout,
+    tools/bench/run builds Curve's fio engine and the floor.
     """
     output = Output(json is not None and str(json) == "-")
     directory = suite_directory()
@@ -164,10 +177,16 @@ def run(
     own_clusters = not (other or dir)
     if own_clusters:
         _check_space(plan, floor, settings)
-    if not other and any(isinstance(step, Suite) for step in plan):
-        find_fio()
+    if other and through not in (None, IoPath.ENGINE):
+        raise InvalidError(
+            f"{other.name} is measured with the fio options in its file.", "Leave out --through."
+        )
+    uses_fio = any(isinstance(s, Suite) or (own_clusters and scenarios.uses_fio(s)) for s in plan)
+    if uses_fio and not other:
+        jobs = [job for step in plan if isinstance(step, Suite) for job in step.jobs]
+        settings.path = choose_path(through, parallel_jobs=any(job.copies > 1 for job in jobs))
     floor_program = _find_floor() if floor else None
-    report = _new_report(other)
+    report = _new_report(other, settings.path if uses_fio else "")
     for step in plan:
         done = len(report.results)
         try:
@@ -253,7 +272,7 @@ def _check_writable(path: Path) -> None:
         ) from None
 
 
-def _new_report(other: System | None) -> Report:
+def _new_report(other: System | None, path: str) -> Report:
     where = other.directory if other else Path(tempfile.gettempdir())
     return Report(
         system=other.name if other else "curve",
@@ -261,6 +280,7 @@ def _new_report(other: System | None) -> Report:
         started_at_ms=time.time_ns() // 1_000_000,
         command=sys.argv[1:],
         host=describe(where),
+        path=path,
     )
 
 
@@ -288,7 +308,8 @@ def _measure(
 
 
 def _find_floor() -> Path:
-    return find_program("CURVE_FLOOR", ("build/tools/bench/floor/curve_floor",), "floor")
+    remedy = "Leave out --floor, start with tools/bench/run, which builds it"
+    return find_program("CURVE_FLOOR", ("build/tools/bench/floor/curve_floor",), "floor", remedy)
 
 
 def _is_end(error: BaseException | None) -> bool:
@@ -309,7 +330,7 @@ def _cluster(
     suite: Suite, directory: Path | None, settings: Settings, output: Output
 ) -> Iterator[System]:
     if directory:
-        yield CurveSystem(LocalCluster(ClusterDirectory(directory)))
+        yield CurveSystem(LocalCluster(ClusterDirectory(directory)), settings.path)
         return
     # As a store is once each block was written: a file system is slower where a file is new, and
     # the files of the floor are written before, too.
@@ -320,7 +341,7 @@ def _cluster(
         wal_bytes=suite.wal_bytes,
         preallocation="full",
     ) as local:
-        yield CurveSystem(local)
+        yield CurveSystem(local, settings.path)
 
 
 def _add(report: Report, result: Result, json: Path | None) -> None:
@@ -342,6 +363,8 @@ def _print(output: Output, report: Report) -> None:
     if output.as_json:
         print(to_json(report), end="", flush=True)
         return
+    if sentence := path_sentence(report):
+        output.result({}, sentence)
     runs = [result for result in report.results if "iops" in result.median]
     if runs:
         output.table({}, RESULT_COLUMNS, [result_row(r) for r in runs], title="Medians")

@@ -10,9 +10,10 @@ import pytest
 
 from curve_py.bench import scenarios
 from curve_py.bench.load import Latencies, series
+from curve_py.bench.paths import find_program
 from curve_py.bench.slow_follower import _percentile
 from curve_py.bench.suites import SCENARIO, members, suite_directory
-from curve_py.bench.systems import OtherSystem, find_program
+from curve_py.bench.systems import OtherSystem
 from curve_py.errors import ConfigError, CurveError, InvalidError, NotFoundError, UnsupportedError
 
 
@@ -83,12 +84,14 @@ def test_a_program_that_is_not_there_is_an_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("CURVE_FLOOR", raising=False)
-    assert find_program("CURVE_FLOOR", [tmp_path / "x", sys.executable], "floor").is_file()
+    assert find_program(
+        "CURVE_FLOOR", [tmp_path / "x", sys.executable], "floor", "Build it"
+    ).is_file()
     with pytest.raises(ConfigError, match="There is no floor"):
-        find_program("CURVE_FLOOR", [tmp_path / "x"], "floor")
+        find_program("CURVE_FLOOR", [tmp_path / "x"], "floor", "Build it")
     monkeypatch.setenv("CURVE_FLOOR", str(tmp_path / "y"))
     with pytest.raises(ConfigError, match=r"There is no floor at .*y"):
-        find_program("CURVE_FLOOR", [sys.executable], "floor")
+        find_program("CURVE_FLOOR", [sys.executable], "floor", "Build it")
 
 
 def test_percentiles() -> None:

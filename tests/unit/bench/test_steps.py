@@ -14,10 +14,15 @@ import pytest
 from curve_py.bench import fio, scenarios
 from curve_py.bench.measure import Bench, Settings
 from curve_py.bench.report import Result, Sample, load
-from curve_py.bench.suites import load_suite, suite_directory
+from curve_py.bench.suites import IoPath, load_suite, suite_directory
 from curve_py.cli.bench import run
 from curve_py.cli.main import main
 from curve_py.errors import CurveTimeoutError, NoSpaceError, UnavailableError, UnsupportedError
+
+
+@pytest.fixture(autouse=True)
+def no_fio_is_needed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(run, "choose_path", lambda *_, **__: IoPath.ENGINE)
 
 
 def scenario(name: str, does: Any) -> scenarios.Scenario:
@@ -41,7 +46,6 @@ def test_what_was_measured_is_told_though_other_steps_fail(
     )
     monkeypatch.setattr(scenarios, "SCENARIOS", made)
     monkeypatch.setattr(run, "temporary_cluster", full)
-    monkeypatch.setattr(run, "find_fio", lambda: None)
     monkeypatch.setattr(run, "check_space", lambda *_: None)
     report, page = tmp_path / "a.json", tmp_path / "a.html"
     steps = ["scenario:slow-follower", "gate", "scenario:restart"]

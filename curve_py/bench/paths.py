@@ -1,0 +1,160 @@
+"""The paths from fio to a volume, which of them this machine has, and how each is opened.
+
+Curve's fio engine needs a fio that was built in the checkout. An installed package has neither, so
+it measures with the distribution's fio through NBD or a block device. Both add a process and its
+cost to every I/O, so each report names its path. May block.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from curve_py.bench.ending import run_program
+from curve_py.bench.fio import Fio
+from curve_py.bench.suites import IoPath
+from curve_py.client import AttachMode
+from curve_py.client.directory import ClusterDirectory
+from curve_py.errors import ConfigError, CurveError, UnsupportedError
+from curve_py.local.agent import LocalAgent
+from curve_py.local.exports import Exports
+from curve_py.local.processes import console_script
+from curve_py.service.memory import may_make_devices
+
+_BUILT_FIO, _BUILT_ENGINE = "build/fio/fio", "build/native/fio/fio-curve.so"
+_ANSWER_SECONDS = 60.0
+
+
+def find_program(variable: str, candidates: Sequence[Path | str], what: str, remedy: str) -> Path:
+    """From the environment, else the first candidate that is there. Raises ConfigError."""
+    given = os.environ.get(variable)
+    for candidate in [given] if given else candidates:
+        found = shutil.which(str(candidate)) or (
+            str(candidate) if Path(candidate).exists() else None
+        )
+        if found:
+            return Path(found).absolute()
+    raise ConfigError(
+        f"There is no {what}{f' at {given}' if given else ''}.", f"{remedy}, or set {variable}."
+    )
+
+
+def choose_path(wanted: IoPath | None, *, parallel_jobs: bool = False) -> IoPath:
+    """Returns `wanted`, or else the cheapest path that this machine has.
+
+    `parallel_jobs` says that several fio jobs share a volume, which NBD cannot serve. Raises
+    ConfigError or UnsupportedError if the path cannot be used, before anything has started.
+    """
+    is_built = Path(_BUILT_FIO).exists() and Path(_BUILT_ENGINE).exists()
+    if wanted is None and (is_built or os.environ.get("CURVE_FIO_ENGINE")):
+        wanted = IoPath.ENGINE
+    if wanted is IoPath.ENGINE:
+        _fio_with_engine()
+        return wanted
+    program = _plain_fio()
+    has_nbd = "nbd" in run_program([str(program), "--enghelp"], _ANSWER_SECONDS).stdout.split()
+    if wanted is None:
+        prefers_device = parallel_jobs and may_make_devices()
+        wanted = IoPath.NBD if has_nbd and not prefers_device else IoPath.DEVICE
+    if wanted is IoPath.NBD and not has_nbd:
+        raise UnsupportedError(
+            f"{program} was built without NBD.",
+            "Name another fio in CURVE_FIO_NBD, or run as root with --through device.",
+        )
+    if wanted is IoPath.DEVICE and not may_make_devices():
+        other = "use --through nbd" if has_nbd else "name a fio with NBD in CURVE_FIO_NBD"
+        raise UnsupportedError(
+            "A block device needs root: CAP_SYS_ADMIN is missing.", f"Run as root, or {other}."
+        )
+    return wanted
+
+
+def _fio_with_engine() -> tuple[Path, Path]:
+    remedy = "Measure --through nbd or device, start with tools/bench/run, which builds it"
+    return (
+        find_program("CURVE_FIO", (_BUILT_FIO,), "fio of the pinned version", remedy),
+        find_program("CURVE_FIO_ENGINE", (_BUILT_ENGINE,), "fio engine of curve", remedy),
+    )
+
+
+def _plain_fio() -> Path:
+    # CURVE_FIO comes last, because the fio that the checkout builds has no NBD.
+    candidates = ("/usr/bin/fio", os.environ.get("CURVE_FIO") or "fio")
+    return find_program("CURVE_FIO_NBD", candidates, "fio", "Install it (apt install fio)")
+
+
+@contextlib.contextmanager
+def open_path(
+    path: IoPath, directory: ClusterDirectory, volumes: Sequence[str], shared: bool
+) -> Iterator[Fio]:
+    """Lets fio reach the volumes, and removes the exports or devices afterwards.
+
+    With `shared`, other shared attachments may use the volumes meanwhile. Raises CurveError.
+    """
+    opens = {IoPath.ENGINE: _engine, IoPath.NBD: _exports, IoPath.DEVICE: _devices}[path]
+    with contextlib.ExitStack() as stack:
+        yield opens(stack, directory, volumes, shared)
+
+
+def _engine(
+    _: contextlib.ExitStack, directory: ClusterDirectory, volumes: Sequence[str], shared: bool
+) -> Fio:
+    program, engine = _fio_with_engine()
+    options = [f"ioengine=external:{engine}", f"cluster={directory.path}"]
+    options += ["shared=1"] if shared else []
+    environment = {"CURVE": os.environ.get("CURVE") or console_script("curve")}
+    return Fio(program, [[*options, f"volume={name}"] for name in volumes], environment)
+
+
+def _exports(
+    stack: contextlib.ExitStack, directory: ClusterDirectory, volumes: Sequence[str], shared: bool
+) -> Fio:
+    program, exports = _plain_fio(), Exports(directory)
+    address = f"unix:{directory.run_dir / 'bench.sock'}"
+    mode = str(AttachMode.SHARED if shared else AttachMode.EXCLUSIVE)
+
+    def remove(name: str) -> None:
+        with contextlib.suppress(CurveError):
+            exports.remove(name)
+
+    added = []
+    for name in volumes:
+        stack.callback(remove, name)
+        added.append(exports.add(name, address, mode, "", False)[0])
+    options = [["ioengine=nbd", f"uri={export.uri}"] for export in added]
+    return Fio(program, options, servers=sorted({export.pid for export in added}))
+
+
+def _devices(
+    stack: contextlib.ExitStack, directory: ClusterDirectory, volumes: Sequence[str], shared: bool
+) -> Fio:
+    # The host's agent, which CURVE_AGENT may name, belongs to another cluster.
+    program, local = _plain_fio(), LocalAgent(directory, own=True)
+    agent = stack.enter_context(local.ensure("bench", "run"))
+
+    def remove(name: str) -> None:
+        with contextlib.suppress(CurveError):
+            agent.detach(volume_name=name, force=True)
+
+    options = []
+    for name in volumes:
+        stack.callback(remove, name)
+        device = agent.attach(volume_name=name, shared=shared).device
+        # Without allow_file_create=0, fio would replace a missing device with a file in /dev.
+        options.append(
+            ["ioengine=io_uring", "direct=1", "allow_file_create=0", f"filename={device}"]
+        )
+    return Fio(program, options, servers=_with_children(local.pid))
+
+
+def _with_children(pid: int | None) -> list[int]:
+    """The agent's I/O is done by its worker, which is a child of the holder."""
+    if pid is None:
+        return []
+    try:
+        return [pid, *map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())]
+    except OSError:
+        return [pid]
