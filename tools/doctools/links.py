@@ -26,7 +26,7 @@ from doctools import ROOT
 _PARSER = MarkdownIt("commonmark").enable("table")
 _DESIGN_NOTES = re.compile(r"\bDESIGN\b")
 _PAGE_IN_CODE = re.compile(r"(?<![\w/.-])(docs/[\w/-]+\.md)(?:#([\w-]+))?")
-_WORD = re.compile(r"[\w./*<>{},#-]+")
+_WORD = re.compile(r"[\w./*<>{},#@-]+")
 _PLACEHOLDER = re.compile(r"<\w+>|\{[^}]*\}|\b[A-Z]+\b|\.\.\.")
 # These two files have to spell out what they look for.
 _EXEMPT = ("tools/doctools/links.py", "tests/unit/test_check_links.py")
