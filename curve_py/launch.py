@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import gc
 import importlib
+import os
 import signal
 import threading
 from types import ModuleType
@@ -38,5 +39,7 @@ def load(name: str) -> ModuleType:
 
 def launch(module: str) -> int:
     """Loads a service's module and runs its `main`. Returns the exit code."""
+    # Without this, a child that runs as `python -m` imports from the current directory first.
+    os.environ["PYTHONSAFEPATH"] = "1"
     code: int = load(module).main()
     return code
