@@ -11,7 +11,6 @@ import asyncio
 import contextlib
 import ipaddress
 import logging
-import socket
 from collections.abc import Sequence
 
 import grpc
@@ -23,6 +22,7 @@ from chunkserver.metrics import make_registry
 from chunkserver.ports import NativeStore
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import Store, format_store, open_store, was_complete
+from curve_py.addresses import numeric_address
 from curve_py.config import load_settings
 from curve_py.errors import ConfigError, CorruptError, CurveError, ExistsError, FencedError
 from curve_py.proto import meta_pb2 as pb
@@ -38,6 +38,7 @@ from curve_py.types import uuid_text
 from curve_py.volume_map import split_address
 
 PROGRAM = "curve-chunkserver"
+_OWN_NAME_LOOPBACK = "127.0.1.1:"  # what /etc/hosts of Debian gives for the machine's own name
 _log = logging.getLogger(__name__)
 
 
@@ -48,8 +49,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
             ChunkserverSettings, PROGRAM, "One chunkserver of a Curve cluster.", arguments
         )
         secret = load_secret(settings.secret_file)
-        advertised = numeric_address(settings.data_advertise or settings.data_listen)
+        advertised = advertised_address(settings)
+        for address in filter(None, (settings.admin_listen, settings.http_listen)):
+            numeric_address(address)  # A mistyped name is found before anything is formatted.
         set_up_logging("chunkserver", settings.log_level)
+        if advertised.startswith(_OWN_NAME_LOOPBACK):
+            _log.warning(
+                "other machines cannot reach this address; write an IP address for data_listen",
+                extra={"data": advertised},
+            )
         if settings.format or (settings.format_once and not was_complete(settings)):
             store_id = format_store(settings)
             _log.info(
@@ -69,19 +77,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return run_service(PROGRAM, lambda stop: serve(settings, secret, native, advertised, stop))
 
 
-def numeric_address(address: str) -> str:
-    """IP:PORT of HOST:PORT, as volume maps need it. Raises ConfigError. Blocks (name service)."""
-    host, port = split_address(address)
-    try:
-        found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0][4][0]
-        number = ipaddress.ip_address(found)
-    except (OSError, ValueError):
-        raise ConfigError(f"The address {address} cannot be resolved.") from None
-    if number.is_unspecified:
+def advertised_address(settings: ChunkserverSettings) -> str:
+    """IP:PORT of the data port for volume maps. Raises ConfigError. Blocks (name service)."""
+    given = settings.data_advertise or settings.data_listen
+    address = numeric_address(given, prefer_ipv4=not settings.data_listen.startswith("["))
+    if ipaddress.ip_address(split_address(address)[0]).is_unspecified:
         raise ConfigError(
-            f"{address} is no address that others can use.", "Set data_advertise to IP:PORT."
+            f"{given} is no address that others can use.", "Set data_advertise to IP:PORT."
         )
-    return f"[{number}]:{port}" if number.version == 6 else f"{number}:{port}"
+    return address
 
 
 def _health(store: Store) -> Health:

@@ -9,10 +9,21 @@ import socket
 from pathlib import Path
 from typing import Annotated, Literal
 
-from pydantic import Field, model_validator
+from pydantic import BeforeValidator, Field, model_validator
 
-from curve_py.config import Address, OptionalAddress, ServiceSettings, SizeBytes, Uuid
-from curve_py.types import LOG_BYTES_MAX, log_bytes
+from chunkserver.store_options import parse_store_options
+from curve_py.config import (
+    Address,
+    Addresses,
+    NumericAddress,
+    OptionalAddress,
+    SectorBytes,
+    ServiceSettings,
+    SizeBytes,
+    UserPath,
+    Uuid,
+)
+from curve_py.types import LOG_BYTES_MAX, NODE_CHARACTERS_MAX, log_bytes
 
 _MIB = 1024**2
 _GIB = 1024**3
@@ -22,20 +33,20 @@ _DATA_BYTES = 10 * _GIB
 class ChunkserverSettings(ServiceSettings):
     """Of one process, which owns one store."""
 
-    store_path: Path = Field(
+    store_path: UserPath = Field(
         description="Directory of the store. It holds the files wal and data, the table of "
         "peers and identity.json."
     )
-    wal_device: Path | None = Field(
+    wal_device: UserPath | None = Field(
         None, description="Block device that holds the WAL instead of the file."
     )
-    data_device: Path | None = Field(
+    data_device: UserPath | None = Field(
         None, description="Block device that holds the data instead of the file."
     )
-    data_listen: Address = Field(description="HOST:PORT for clients and other chunkservers.")
+    data_listen: NumericAddress = Field(description="HOST:PORT for clients and other chunkservers.")
     data_advertise: OptionalAddress = Field(
         "",
-        description="IP:PORT that clients and other chunkservers connect to. Default: "
+        description="HOST:PORT that clients and other chunkservers connect to. Default: "
         "data_listen. Required if that is a wildcard address.",
     )
     admin_listen: Address = Field(description="HOST:PORT for the metaservers (gRPC).")
@@ -44,19 +55,25 @@ class ChunkserverSettings(ServiceSettings):
         description="HOST:PORT that the metaservers connect to. Default: admin_listen. Required "
         "if that is a wildcard address.",
     )
-    metaservers: list[Address] = Field(description="gRPC addresses of all metaservers.")
+    metaservers: Addresses = Field(description="gRPC addresses of all metaservers.")
     zone: str = Field(
-        "default", description="The wider failure domain, such as a rack, a room or a building."
+        "default",
+        min_length=1,
+        max_length=NODE_CHARACTERS_MAX,
+        description="The wider failure domain, such as a rack, a room or a building.",
     )
     server: str = Field(
-        default_factory=socket.gethostname, description="The narrower failure domain: the machine."
+        default_factory=socket.gethostname,
+        min_length=1,
+        max_length=NODE_CHARACTERS_MAX,
+        description="The narrower failure domain: the machine.",
     )
     heartbeat_interval_ms: int = Field(
         1000,
         ge=50,
-        le=60_000,
-        description="Time between two reports to the metaservers. Keep it at 4000 or less: a "
-        "chunkserver counts as down after 5 s without a report.",
+        le=4000,
+        description="Time between two reports to the metaservers. A chunkserver "
+        "counts as down after 5 s without a report.",
     )
     format: bool = Field(
         False, description="Create a new store before starting. Fails if there is one."
@@ -77,7 +94,7 @@ class ChunkserverSettings(ServiceSettings):
     data_bytes: SizeBytes = Field(
         0, description="Size of a new store's data. 0: 10 GiB, or all of data_device."
     )
-    wal_bytes: SizeBytes = Field(
+    wal_bytes: SectorBytes = Field(
         0,
         description="Size of a new store's WAL. 0: a tenth of the data (256 MiB to 16 GiB), or "
         "all of wal_device up to 16 GiB.",
@@ -95,15 +112,13 @@ class ChunkserverSettings(ServiceSettings):
         "still be mounted and emptied. Unless it is 0, at least 32 MiB are kept, or a sixteenth "
         "of a store smaller than 512 MiB.",
     )
-    options: dict[str, Annotated[int, Field(ge=0, lt=2**32)]] = Field(
+    options: Annotated[dict[str, int], BeforeValidator(parse_store_options)] = Field(
         default_factory=dict,
         description="Tuning of the store: docs/reference/settings.md#store-options.",
     )
 
     @model_validator(mode="after")
     def _check(self) -> ChunkserverSettings:
-        if not self.metaservers:
-            raise ValueError("The list of metaservers is empty.")
         if (self.format or self.format_once) and not self.cluster_id:
             raise ValueError("Formatting needs the cluster_id that the store will belong to.")
         if self.force and not self.format:

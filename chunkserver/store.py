@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import importlib
 import logging
+from pathlib import Path
 from typing import Any
 
 from chunkserver.devices import check_block_device, check_empty, device_bytes
@@ -37,8 +38,13 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.service.native_events import NativeEvents
-from curve_py.types import new_uuid
+from curve_py.sizes import format_size
+from curve_py.types import BLOCK_BYTES, LOG_BYTES_MAX, new_uuid
 
+# The limits of native/chunkstore/layout.cc and native/wal/wal.cc.
+_DATA_BYTES_MIN = 16 * 1024**2
+_DATA_BYTES_MAX = (2**32 - 2) * BLOCK_BYTES
+_WAL_BYTES_MIN = 64 * 1024**2
 _EVENTS_PER_TURN = 64
 _ORDER_SECONDS = 5.0
 _CHECK_SECONDS = 24 * 3600.0
@@ -76,16 +82,22 @@ def format_store(settings: ChunkserverSettings) -> bytes:
         check_block_device(device)
         if not settings.force:
             check_empty(device)
+    data_bytes, wal_bytes = settings.sizes(
+        device_bytes(settings.data_device) if settings.data_device else 0,
+        device_bytes(settings.wal_device) if settings.wal_device else 0,
+    )
+    _check_size("data_bytes", data_bytes, settings.data_device, _DATA_BYTES_MIN, _DATA_BYTES_MAX)
+    _check_size("wal_bytes", wal_bytes, settings.wal_device, _WAL_BYTES_MIN, None)
+    if wal_bytes > LOG_BYTES_MAX:
+        _log.warning(
+            "a WAL above 16 GiB costs memory and start-up time", extra={"bytes": wal_bytes}
+        )
     try:
         settings.store_path.mkdir(parents=True, exist_ok=True, mode=0o700)
     except OSError as error:
         raise ConfigError(
             f"The directory {settings.store_path} cannot be made: {error.strerror}."
         ) from None
-    data_bytes, wal_bytes = settings.sizes(
-        device_bytes(settings.data_device) if settings.data_device else 0,
-        device_bytes(settings.wal_device) if settings.wal_device else 0,
-    )
     store_id = new_uuid()
     _native().format(
         str(settings.wal),
@@ -98,6 +110,28 @@ def format_store(settings: ChunkserverSettings) -> bytes:
         settings.force,
     )
     return store_id
+
+
+def _check_size(key: str, given: int, device: Path | None, least: int, most: int | None) -> None:
+    """The native code finds a wrong size only after it has erased an old store. 0: the device's."""
+    size = given
+    if device is not None:
+        available = device_bytes(device)
+        size = given or available
+        if size > available:
+            raise ConfigError(
+                f"{key} is {format_size(size)}, but {device} has only {available} bytes.",
+                f"Lower {key}, or leave it out.",
+            )
+    what = key if given else f"The device {device}"
+    if size < least:
+        raise ConfigError(
+            f"{what} is too small: {format_size(size)}.", f"It needs at least {format_size(least)}."
+        )
+    if most is not None and size > most:
+        raise ConfigError(
+            f"{what} is too large: {format_size(size)}.", f"Set {key} to at most {most}."
+        )
 
 
 def was_complete(settings: ChunkserverSettings) -> bool:

@@ -19,14 +19,13 @@ from csi_driver.capabilities import parse_file_system
 from csi_driver.failures import invalid
 from csi_driver.mkfs_options import split_mkfs_options
 from curve_py.errors import CurveError
-from curve_py.sizes import parse_size
+from curve_py.sizes import exact_size, parse_size
 from curve_py.types import VOLUME_BYTES_MAX
 
 KUBERNETES_PREFIX = "csi.storage.k8s.io/"
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-_QUANTITY = re.compile(r"\s*\+?([0-9]{1,24}\.?[0-9]{0,24}|\.[0-9]{1,24})\s*(\S*)\s*")
-_EXPONENT = re.compile(r"[eE][+-]?[0-9]{1,2}")
-_LARGE_UNITS = {"E": 10**18, "Ei": 2**60}  # Kubernetes has them, `parse_size` does not
+# The sizes that nodes of version 0.1.0 read, if they come to whole bytes.
+_PLAIN_SIZE = re.compile(r"\s*[0-9]+(\.[0-9]+)?\s*([kmgtp]?b?|[kmgtp]ib?)\s*", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,9 +175,8 @@ def _step(text: str) -> str:
     size_bytes = _size("autoGrowStep", text)
     if not size_bytes:
         raise invalid("autoGrowStep is more than nothing.")
-    with contextlib.suppress(CurveError):
-        if parse_size(text) == size_bytes:
-            return text
+    if _PLAIN_SIZE.fullmatch(text) and exact_size(text) == size_bytes:
+        return text
     return str(size_bytes)
 
 
@@ -186,15 +184,11 @@ def _size(key: str, text: str) -> int:
     """Bytes of a size of Curve or of a Kubernetes quantity; a fraction of a byte is rounded up.
     Where the two differ, as in "1G", Curve's meaning holds.
     """
-    found = _QUANTITY.fullmatch(text)
     with contextlib.suppress(CurveError):
-        if found is not None:
-            number, unit = Fraction(found[1]), found[2]
-            if _EXPONENT.fullmatch(unit):
-                number *= Fraction(f"1{unit}")
-            elif unit == "m" and number * 2**20 > VOLUME_BYTES_MAX:
-                number /= 1000  # too much for MiB: Kubernetes prints 1.2Gi as 1288490188800m
-            else:
-                number *= _LARGE_UNITS.get(unit) or parse_size(f"1 {unit}")
-            return parse_size(str(math.ceil(number)))
+        size = exact_size(text)
+        if text.rstrip().endswith("m") and size > VOLUME_BYTES_MAX:
+            size /= 1000 * 2**20  # too much for MiB: Kubernetes prints 1.2Gi as 1288490188800m
+        elif text.rstrip().endswith("E"):
+            size *= Fraction(10**18, 2**60)  # as version 0.1.0 read it, and Kubernetes does
+        return parse_size(math.ceil(size))
     raise invalid(f"{key} is a size below 16 EiB, like 10Gi, 1.2Gi or 4096, not '{text}'.")

@@ -11,7 +11,7 @@ from typing import Literal
 
 from pydantic import Field, field_validator, model_validator
 
-from curve_py.config import Address, ServiceSettings
+from curve_py.config import Addresses, ServiceSettings, UserPath
 from curve_py.types import NODE_CHARACTERS_MAX
 
 _NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")
@@ -24,7 +24,7 @@ class CsiSettings(ServiceSettings):
     mode: Literal["controller", "node", "all"] = Field(
         "all", description="Which CSI services run: controller, node or all."
     )
-    metaservers: list[Address] = Field(description="gRPC addresses of all metaservers.")
+    metaservers: Addresses = Field(description="gRPC addresses of all metaservers.")
     node_id: str = Field(
         "",
         max_length=NODE_CHARACTERS_MAX,
@@ -37,7 +37,7 @@ class CsiSettings(ServiceSettings):
         description="Zone of this node, reported as the topology segment "
         "topology.DRIVER_NAME/zone.",
     )
-    agent_socket: Path = Field(
+    agent_socket: UserPath = Field(
         Path("/var/lib/curve-agent/agent.sock"), description="Control socket of the node agent."
     )
     driver_name: str = Field(
@@ -88,8 +88,6 @@ class CsiSettings(ServiceSettings):
     def _check(self) -> CsiSettings:
         if not self.endpoint.startswith("unix:") or not self.socket.is_absolute():
             raise ValueError("The endpoint is unix:///PATH.")
-        if not self.metaservers:
-            raise ValueError("The list of metaservers is empty.")
         if not _NAME.fullmatch(self.driver_name):
             raise ValueError("The driver_name is a domain name.")
         if self.mode != "controller" and not self.node_id:

@@ -1,23 +1,30 @@
 """Configuration of services: a TOML file, the environment (CURVE_*), flags; the later wins.
 
 Owns: where settings come from and the sentence when one is wrong. Each service declares its keys as
-a subclass of ServiceSettings; every key is a TOML key, CURVE_<KEY> and --<key>. Keys of tables and
-lists come from the file, or as JSON from the environment; a list of words also with commas between.
+a subclass of ServiceSettings; every key is a TOML key, CURVE_<KEY> and --<key>. Tables come from
+the file, or as JSON from the environment. The types below read a value alike from every source.
 """
 
 from __future__ import annotations
 
 import argparse
-import ipaddress
+import difflib
 import json
-import os
-import tomllib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Annotated, Any, Literal, TypeVar, get_args
+from typing import Annotated, Any, Literal, TypeVar, get_args, get_origin
 
-from pydantic import BaseModel, BeforeValidator, Field, ValidationError
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    BeforeValidator,
+    Field,
+    ValidationError,
+    ValidationInfo,
+    field_validator,
+)
 from pydantic.fields import FieldInfo
+from pydantic_core import ErrorDetails
 from pydantic_settings import (
     BaseSettings,
     EnvSettingsSource,
@@ -26,35 +33,38 @@ from pydantic_settings import (
     SettingsConfigDict,
 )
 
-from curve_py.errors import ConfigError
-from curve_py.sizes import parse_size
+from curve_py.addresses import numeric_address, parse_address, parse_addresses
+from curve_py.errors import ConfigError, CurveError
+from curve_py.sizes import parse_rate, parse_sector_size, parse_size
 from curve_py.types import ENV_PREFIX, uuid_bytes
-from curve_py.volume_map import split_address
+from curve_py.user_files import expand_home, read_toml
 
 
-def _size(value: Any) -> int:
-    try:
-        return parse_size(value)
-    except Exception as error:
-        raise ValueError(str(error)) from None
+def for_pydantic(parse: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """The parser with ValueError in place of CurveError, so that pydantic adds the key's name."""
+
+    def validate(value: Any) -> Any:
+        try:
+            return parse(value)
+        except CurveError as error:
+            raise ValueError(str(error)) from None
+
+    return validate
 
 
 def _address(value: Any) -> str:
-    """An IPv6 address gets its brackets: "$POD_IP:7401" has none, and the port is never absent."""
-    try:
-        host, port = split_address(str(value))
-        if ":" not in host:
-            return str(value)
-        ipaddress.IPv6Address(host)
-    except ipaddress.AddressValueError:
-        raise ValueError(f"'{value}' is not an address. Write it like [fd00::5]:7000.") from None
-    except Exception as error:
-        raise ValueError(str(error)) from None
-    return f"[{host}]:{port}"
+    return parse_address(str(value))
 
 
 def _address_or_none(value: Any) -> str:
     return _address(value) if value else ""
+
+
+def _addresses(value: Any) -> list[str]:
+    addresses = parse_addresses(value if isinstance(value, list | tuple) else str(value))
+    if not addresses:
+        raise ValueError("The list is empty.")
+    return addresses
 
 
 def _uuid(value: Any) -> bytes:
@@ -63,24 +73,30 @@ def _uuid(value: Any) -> bytes:
     if not value:
         return b""
     try:
-        return uuid_bytes(str(value))
+        return uuid_bytes(str(value).strip())
     except ValueError:
         raise ValueError(f"'{value}' is not a UUID.") from None
 
 
-SizeBytes = Annotated[int, BeforeValidator(_size)]
-Address = Annotated[str, BeforeValidator(_address)]
-OptionalAddress = Annotated[str, BeforeValidator(_address_or_none)]
+SizeBytes = Annotated[int, BeforeValidator(for_pydantic(parse_size))]
+SectorBytes = Annotated[int, BeforeValidator(for_pydantic(parse_sector_size))]
+BytesPerSecond = Annotated[int, BeforeValidator(for_pydantic(parse_rate))]
+Address = Annotated[str, BeforeValidator(for_pydantic(_address))]
+OptionalAddress = Annotated[str, BeforeValidator(for_pydantic(_address_or_none))]
+# For the native code, which resolves no names.
+NumericAddress = Annotated[Address, AfterValidator(for_pydantic(numeric_address))]
+Addresses = Annotated[list[str], BeforeValidator(for_pydantic(_addresses))]
+UserPath = Annotated[Path, AfterValidator(for_pydantic(expand_home))]
 Uuid = Annotated[bytes, BeforeValidator(_uuid)]
 
 
 class _Environment(EnvSettingsSource):
     def decode_complex_value(self, field_name: str, field: FieldInfo, value: Any) -> Any:
+        if _is_list_of_words(field.annotation):
+            return value
         try:
             return json.loads(value)
         except ValueError as error:
-            if _is_list_of_words(field.annotation):
-                return [word.strip() for word in value.split(",")]
             raise ConfigError(
                 f"{ENV_PREFIX}{field_name.upper()} in the environment is not JSON: {error}.",
                 "Write it as JSON, or set the key in the configuration file.",
@@ -94,13 +110,24 @@ class ServiceSettings(BaseSettings):
         env_prefix=ENV_PREFIX, env_nested_delimiter="__", extra="forbid"
     )
 
-    secret_file: Path = Field(description="File with the cluster's secret, mode 0600.")
+    secret_file: UserPath = Field(description="File with the cluster's secret, mode 0600.")
     http_listen: OptionalAddress = Field(
         "", description="HOST:PORT for /metrics, /healthz and /readyz. Empty: no HTTP port."
     )
     log_level: Literal["DEBUG", "INFO", "WARNING", "ERROR"] = Field(
         "INFO", description="Lowest level that is logged: DEBUG, INFO, WARNING or ERROR."
     )
+
+    @field_validator("*", mode="before")
+    @classmethod
+    def _as_declared(cls, value: Any, info: ValidationInfo) -> Any:
+        """Takes a choice in any letter case, and a name such as zone = 1 without its quotes."""
+        kind = cls.model_fields[info.field_name or ""].annotation
+        if get_origin(kind) is Literal and isinstance(value, str):
+            choices = {choice.lower(): choice for choice in get_args(kind)}
+            word = value.strip().lower()
+            return choices.get("warning" if word == "warn" else word, value)
+        return str(value) if kind is str and type(value) is int else value
 
     @classmethod
     def settings_customise_sources(
@@ -132,14 +159,16 @@ def load_settings(
     given = vars(parser.parse_args(arguments))
     path: Path | None = given.pop("config")
     flags = {name: value for name, value in given.items() if value is not None}
-    in_file = _read_toml(path) if path else {}
+    in_file = read_toml(expand_home(path)) if path else {}
     unknown = sorted(in_file.keys() - cls.model_fields.keys())
     if unknown:
-        raise ConfigError(f"{path} has the unknown key '{unknown[0]}'.", f"See {program} --help.")
+        close = difflib.get_close_matches(unknown[0].lower(), cls.model_fields, 1)
+        remedy = f"Did you mean '{close[0]}'?" if close else f"See {program} --help."
+        raise ConfigError(f"{path} has the unknown key '{unknown[0]}'.", remedy)
     try:
         return cls(**flags, from_file=in_file)  # type: ignore[call-arg]
     except ValidationError as error:
-        raise ConfigError(_sentence(error, path), _remedy(error, program)) from None
+        raise ConfigError(_sentence(error, path), _remedy(error, cls, program)) from None
 
 
 def _add_flag(parser: argparse.ArgumentParser, name: str, annotation: Any, about: str) -> None:
@@ -168,21 +197,18 @@ def _is_list_of_words(annotation: Any) -> bool:
     return getattr(annotation, "__origin__", None) in (list, tuple) and not is_table
 
 
-def _read_toml(path: Path) -> dict[str, Any]:
-    try:
-        with open(path, "rb") as file:
-            return tomllib.load(file)
-    except FileNotFoundError:
-        raise ConfigError(f"There is no configuration file {path}.") from None
-    except OSError as error:
-        raise ConfigError(f"{path} cannot be read: {os.strerror(error.errno or 0)}.") from None
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise ConfigError(f"{path} is not TOML: {error}.") from None
+def _first(error: ValidationError) -> ErrorDetails:
+    """An unknown key comes first: it is usually the reason why another one is missing."""
+    return min(error.errors(), key=lambda each: each["type"] != "extra_forbidden")
 
 
-def _remedy(error: ValidationError, program: str) -> str:
-    first = error.errors()[0]
-    if first["type"] != "missing":
+def _remedy(error: ValidationError, cls: type[ServiceSettings], program: str) -> str:
+    first = _first(error)
+    if first["type"] == "extra_forbidden":
+        if first["loc"][-1] in cls.model_fields:
+            return f"Move {first['loc'][-1]} above the first table of the file."
+        return "docs/reference/settings.md lists the keys."
+    if first["type"] != "missing" or len(first["loc"]) > 1:
         return ""
     key = str(first["loc"][0])
     return (
@@ -192,10 +218,14 @@ def _remedy(error: ValidationError, program: str) -> str:
 
 
 def _sentence(error: ValidationError, path: Path | None) -> str:
-    first = error.errors()[0]
+    first = _first(error)
     key = ".".join(str(part) for part in first["loc"])
     where = f" (in {path}, the environment or the flags)" if path else ""
     if first["type"] == "missing":
         return f"The setting '{key}' is missing{where}."
+    if first["type"] == "extra_forbidden":
+        return f"There is no setting '{key}'{where}."
     text = first["msg"].removeprefix("Value error, ").rstrip(".")
+    if not key:
+        return f"The settings are wrong{where}: {text}."
     return f"The setting '{key}' is wrong{where}: {text}."

@@ -1,37 +1,64 @@
 """Sizes as people write them: "10GiB", "1.5T", "4096". Bytes inside. Pure functions, any thread.
 
 Units without "i" and with "B" (kB, MB) are decimal; a bare letter (K, M, G, T, P) is binary, as fio
-and qemu take it, and so is Gi, as Kubernetes writes it.
+and qemu take it, and so is Gi, as Kubernetes writes it. A fraction of a byte is rounded up.
 """
 
 from __future__ import annotations
 
+import math
 import re
-from decimal import Decimal
+from fractions import Fraction
 
 from curve_py.errors import InvalidError
+from curve_py.types import SECTOR_BYTES
 
-_PATTERN = re.compile(r"^\s*([0-9]+(?:\.[0-9]+)?)\s*([A-Za-z]*)\s*$")
-_POWERS = {"k": 1, "m": 2, "g": 3, "t": 4, "p": 5}
+_PATTERN = re.compile(
+    r"\s*\+?(?P<number>(?:[0-9]{1,64}(?:\.[0-9]{0,64})?|\.[0-9]{1,64})(?:[eE][+-]?[0-9]{1,2})?)"
+    r"\s*(?P<unit>[A-Za-z]*)\s*"
+)
+_POWERS = {"k": 1, "m": 2, "g": 3, "t": 4, "p": 5, "e": 6}
 _BINARY_NAMES = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
+
+
+def exact_size(text: str | int) -> Fraction:
+    """Bytes before any rounding. Raises InvalidError with an example."""
+    if isinstance(text, int) and text < 0:
+        raise InvalidError(f"A size cannot be negative: {text}.")
+    match = _PATTERN.fullmatch(str(text))
+    factor = _factor(match["unit"]) if match else None
+    if match is None or factor is None:
+        comma = " Use no comma." if "," in str(text) else ""
+        raise InvalidError(f"'{text}' is not a size.", f"Write it like 10GiB, 1.5T or 4096.{comma}")
+    return Fraction(match["number"]) * factor
 
 
 def parse_size(text: str | int) -> int:
     """Bytes of "10GiB", "1.5T", "512". Raises InvalidError with an example."""
-    if isinstance(text, int) and not isinstance(text, bool):
-        if text < 0:
-            raise InvalidError(f"A size cannot be negative: {text}.")
-        return text
-    match = _PATTERN.match(str(text))
-    factor = _factor(match.group(2)) if match else None
-    if match is None or factor is None:
-        raise InvalidError(f"'{text}' is not a size.", "Write it like 10GiB, 1.5T or 4096.")
-    value = Decimal(match.group(1)) * factor
-    if value != int(value):
-        raise InvalidError(f"'{text}' is not a whole number of bytes.", "Use a smaller unit.")
-    if value >= 2**64:
+    exact = exact_size(text)
+    size_bytes = math.ceil(exact)
+    if size_bytes != exact and str(text).rstrip()[-1].isdigit():
+        raise InvalidError(f"'{text}' is not a whole number of bytes.", "Add a unit, as in 1.5GiB.")
+    if size_bytes >= 2**64:
         raise InvalidError(f"'{text}' is too large: sizes end below 16 EiB.")
-    return int(value)
+    return size_bytes
+
+
+def parse_rate(text: str | int) -> int:
+    """Bytes per second of a size, with or without "/s" after it. Raises InvalidError."""
+    return parse_size(text.rstrip().removesuffix("/s") if isinstance(text, str) else text)
+
+
+def parse_sector_size(text: str | int) -> int:
+    """Bytes of a size, rounded up to whole sectors, as volumes and WALs need it.
+
+    Less than one sector stays as it is, to be refused: "20" is far more likely to lack its unit
+    than to mean 4 KiB. Raises InvalidError.
+    """
+    size_bytes = parse_size(text)
+    if size_bytes < SECTOR_BYTES:
+        return size_bytes
+    return min(size_bytes + -size_bytes % SECTOR_BYTES, 2**64 - SECTOR_BYTES)
 
 
 def _factor(unit: str) -> int | None:

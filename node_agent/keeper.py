@@ -138,6 +138,8 @@ def keep(arguments: Sequence[str]) -> int:
         help="how long a keeper that is to stop waits for an agent; default: 60",
     )
     given = parser.parse_args(arguments)
+    if not os.path.lexists(given.keep):  # as curve_py/user_files.py, which is not loaded here
+        given.keep = Path(os.path.expanduser(given.keep))
     signals, held = Signals(), Descriptors()
     try:
         given.keep.mkdir(parents=True, exist_ok=True, mode=0o700)

@@ -11,7 +11,7 @@ from typing import Literal
 
 from pydantic import Field, model_validator
 
-from curve_py.config import Address, ServiceSettings
+from curve_py.config import Addresses, ServiceSettings, UserPath
 from curve_py.types import NODE_CHARACTERS_MAX
 
 _SOCKET_BYTES_MAX = 107
@@ -20,15 +20,15 @@ _SOCKET_BYTES_MAX = 107
 class AgentSettings(ServiceSettings):
     """Of the one agent of a node."""
 
-    directory: Path = Field(
+    directory: UserPath = Field(
         description="Directory for the agent's device records, device links and sockets."
     )
-    socket: Path | None = Field(
+    socket: UserPath | None = Field(
         None,
         description="Path of the control socket, at most 107 bytes. Default: agent.sock in the "
         "directory.",
     )
-    metaservers: list[Address] = Field(description="gRPC addresses of all metaservers.")
+    metaservers: Addresses = Field(description="gRPC addresses of all metaservers.")
     node_id: str = Field(
         default_factory=socket_module.gethostname,
         min_length=1,
@@ -53,7 +53,7 @@ class AgentSettings(ServiceSettings):
         "running agent. Without it, a second agent of a directory exits with an "
         "error.",
     )
-    ready_file: Path | None = Field(
+    ready_file: UserPath | None = Field(
         None,
         description="File that the agent creates once it serves all devices, for a readiness "
         "probe.",
@@ -61,8 +61,6 @@ class AgentSettings(ServiceSettings):
 
     @model_validator(mode="after")
     def _check(self) -> AgentSettings:
-        if not self.metaservers:
-            raise ValueError("The list of metaservers is empty.")
         if len(str(self.control_socket).encode()) > _SOCKET_BYTES_MAX:
             raise ValueError(
                 f"The path {self.control_socket} is longer than {_SOCKET_BYTES_MAX} bytes; set "

@@ -30,7 +30,7 @@ SharedOption = Annotated[
 ]
 ReadOnlyOption = Annotated[bool, typer.Option("--read-only", help="Attach for reading only.")]
 MetaserversOption = Annotated[
-    str,
+    list[str] | None,
     typer.Option(
         "--metaservers",
         metavar="HOST:PORT,...",
@@ -64,10 +64,11 @@ def of_any_cluster(run: Callable[..., None]) -> Callable[..., None]:
     wants_running = own.parameters["dir"].annotation is DirOption
 
     @functools.wraps(run)
-    def verb(metaservers: str, secret: Path | None, **others: Any) -> None:
+    def verb(metaservers: list[str] | None, secret: Path | None, **others: Any) -> None:
         from curve_py.local.elsewhere import find_directory  # not for a --help
 
-        others["dir"] = find_directory(others["dir"], metaservers, secret)
+        listed = [text for text in metaservers or () if text]
+        others["dir"] = find_directory(others["dir"], listed, secret)
         if wants_running:
             from curve_py.client.directory import ClusterDirectory
             from curve_py.local.running import check_running
@@ -78,7 +79,9 @@ def of_any_cluster(run: Callable[..., None]) -> Callable[..., None]:
     parameters = list(own.parameters.values())
     place = list(own.parameters).index("dir") + 1
     parameters[place:place] = [
-        parameters[place - 1].replace(name="metaservers", default="", annotation=MetaserversOption),
+        parameters[place - 1].replace(
+            name="metaservers", default=None, annotation=MetaserversOption
+        ),
         parameters[place - 1].replace(name="secret", annotation=SecretOption),
     ]
     verb.__signature__ = own.replace(parameters=parameters)  # type: ignore[attr-defined]

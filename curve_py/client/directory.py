@@ -15,6 +15,7 @@ from typing import Any
 
 from curve_py.errors import ConfigError, NotFoundError
 from curve_py.files import write_durably
+from curve_py.user_files import expand_home
 
 DESCRIPTION_VERSION = 1
 ENV_DIRECTORY = "CURVE_DIR"
@@ -81,7 +82,7 @@ class ClusterDirectory:
     """Paths below one directory, and its description."""
 
     def __init__(self, path: Path | str | None = None) -> None:
-        self.path = Path(path).absolute() if path else default_directory().absolute()
+        self.path = expand_home(path or default_directory()).absolute()
 
     @property
     def secret_file(self) -> Path:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py.addresses import parse_addresses
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.origin import check_not_displaced
 from curve_py.errors import InvalidError
 from curve_py.service.secret import load_secret
-from curve_py.volume_map import split_address
 
 
 def resolve(
@@ -25,11 +25,7 @@ def resolve(
                 "Pass the bytes or the path of the secret file.",
             )
         key = secret if isinstance(secret, bytes) else load_secret(Path(secret))
-        if isinstance(metaservers, str):
-            metaservers = metaservers.replace(" ", "").split(",")
-        for address in metaservers:
-            split_address(address)
-        return list(metaservers), key
+        return parse_addresses(metaservers), key
     directory = ClusterDirectory(dir)
     check_not_displaced(directory)
     addresses = [metaserver.grpc_address for metaserver in directory.load().metaservers]

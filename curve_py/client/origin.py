@@ -14,12 +14,12 @@ import json
 import os
 import shlex
 import struct
-import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError
+from curve_py.user_files import expand_home, read_toml
 
 _FLOCK = struct.Struct("hhqqi4x")  # struct flock: type, whence, start, length, pid
 
@@ -103,10 +103,10 @@ def _is_locked(path: Path) -> bool:
 def _written_for(directory: ClusterDirectory, config: Path) -> Path | None:
     """The directory for which `curve up` wrote a server's file, as far as its paths still tell."""
     try:
-        settings = tomllib.loads(config.read_bytes().decode())
-        store = Path(settings.get("data_dir") or settings["store_path"])
-        secret = Path(settings["secret_file"])
-    except (OSError, ValueError, KeyError, TypeError):
+        settings = read_toml(config)
+        store = expand_home(settings.get("data_dir") or settings["store_path"])
+        secret = expand_home(settings["secret_file"])
+    except (CurveError, KeyError, TypeError):
         return None
     home = store.parent.parent
     is_usual_store = store == ClusterDirectory(home).data_dir(config.stem)

@@ -30,7 +30,9 @@ from curve_py.errors import (
 )
 from curve_py.local.processes import AGENT, AGENT_SECONDS, Processes, console_script
 from curve_py.local.relocation import check_agent_config
+from curve_py.local.siblings import find_siblings, record_cluster_id
 from curve_py.service import memory
+from curve_py.user_files import expand_home
 
 ENV_SOCKET = "CURVE_AGENT"
 START_SECONDS = 30.0
@@ -44,11 +46,14 @@ class LocalAgent:
     """The agent that the command talks to; `own`: the directory's, whatever CURVE_AGENT says."""
 
     def __init__(self, directory: ClusterDirectory, *, own: bool = False) -> None:
+        given = None if own else os.environ.get(ENV_SOCKET)
+        if not (own or given or LocalAgent(directory, own=True).is_running):
+            # The agent of the same cluster may have been started with another list of metaservers.
+            directory = next(find_siblings(directory, _has_devices), directory)
         self._directory = directory
         self._processes = Processes(directory)
-        given = None if own else os.environ.get(ENV_SOCKET)
         self._foreign = bool(given)
-        self.socket = Path(given) if given else directory.path / "agent" / "agent.sock"
+        self.socket = expand_home(given) if given else directory.path / "agent" / "agent.sock"
 
     @property
     def is_running(self) -> bool:
@@ -233,6 +238,7 @@ class LocalAgent:
             if is_new:  # one that has never run is not started again by `curve up`
                 config.unlink()
             raise
+        record_cluster_id(self._directory)
 
     def _start_process(self, config: Path) -> None:
         self.socket.unlink(missing_ok=True)
@@ -252,6 +258,14 @@ class LocalAgent:
                     f"See {self._directory.log_file(AGENT)}.",
                 )
             time.sleep(_POLL_SECONDS)
+
+
+def _has_devices(directory: ClusterDirectory) -> bool:
+    try:
+        with LocalAgent(directory, own=True).client() as agent:
+            return bool(agent.list(seconds=_ANSWER_SECONDS).devices)
+    except CurveError:
+        return False
 
 
 def _may_make_devices(pid: int | None = None) -> bool:

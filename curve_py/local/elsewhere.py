@@ -1,7 +1,8 @@
 """A cluster that was not made by `curve up`, and is named by its metaservers and its secret.
 
 Owns: the directory in which its exports and its node agent on this machine are kept, like those of
-any other cluster. It has no services of its own there, and the secret stays where it is. May block.
+any other cluster. It has no services of its own there, and the secret stays where it is. Each
+list of metaservers has its own directory; siblings.py finds the others of a cluster. May block.
 """
 
 from __future__ import annotations
@@ -9,8 +10,10 @@ from __future__ import annotations
 import fcntl
 import hashlib
 import os
+from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py.addresses import parse_addresses
 from curve_py.client.directory import (
     ClusterDirectory,
     Description,
@@ -22,13 +25,15 @@ from curve_py.errors import InvalidError
 from curve_py.files import write_durably
 from curve_py.local.relocation import relocate
 from curve_py.service.secret import load_secret
-from curve_py.volume_map import split_address
+from curve_py.user_files import expand_home
 
 ENV_METASERVERS = "CURVE_METASERVERS"
 ENV_SECRET = "CURVE_SECRET_FILE"
 
 
-def find_directory(directory: Path | None, metaservers: str, secret: Path | None) -> Path | None:
+def find_directory(
+    directory: Path | None, metaservers: Sequence[str], secret: Path | None
+) -> Path | None:
     """Of the cluster that is meant by --dir, --metaservers and --secret; without them by the
     environment; None: of the default one. Raises CurveError.
     """
@@ -39,8 +44,8 @@ def find_directory(directory: Path | None, metaservers: str, secret: Path | None
                 "Give either.",
             )
         return directory
-    metaservers = metaservers or os.environ.get(ENV_METASERVERS, "")
-    if not metaservers:
+    listed = metaservers or os.environ.get(ENV_METASERVERS, "")
+    if not listed:
         if secret:
             raise InvalidError("--secret is of no use without --metaservers.", "Give both.")
         return None
@@ -51,9 +56,10 @@ def find_directory(directory: Path | None, metaservers: str, secret: Path | None
                 f"Give the cluster's secret file with --secret, or in {ENV_SECRET}.",
             )
         secret = Path(given)
-    addresses = [word.strip() for word in metaservers.split(",") if word.strip()]
-    for address in addresses:
-        split_address(address)
+    addresses = parse_addresses(listed)
+    if not addresses:
+        raise InvalidError("The list of metaservers is empty.", "Write it like 10.0.0.1:7101.")
+    secret = expand_home(secret)
     load_secret(secret)  # else it is missed only when somebody is asked
     return _made(addresses, secret.absolute()).path
 

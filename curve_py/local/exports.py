@@ -18,10 +18,12 @@ import socket
 import time
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from curve_py.addresses import parse_address
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import (
@@ -34,8 +36,9 @@ from curve_py.errors import (
     error_of_kind,
 )
 from curve_py.local.processes import EXPORTER_PROGRAM, Processes, console_script
+from curve_py.local.siblings import find_siblings, record_cluster_id
 from curve_py.proto import meta_pb2 as pb
-from curve_py.volume_map import split_address
+from curve_py.user_files import expand_home
 
 START_SECONDS = 30.0
 CALL_SECONDS = 90.0  # an attach may wait for a majority of each copyset
@@ -77,23 +80,31 @@ def parse_nbd_address(text: str) -> str:
     """unix:/absolute/path or HOST:PORT, of unix:PATH or tcp:HOST:PORT. Raises InvalidError."""
     kind, _, rest = text.partition(":")
     if kind == "unix" and rest:
-        path = os.path.abspath(rest)
+        path = os.path.abspath(expand_home(rest))
         if len(os.fsencode(path)) > 107:
             raise InvalidError(f"The socket path {path} is longer than 107 bytes.")
         return f"unix:{path}"
     if kind == "tcp" and rest:
-        split_address(rest)
-        return rest
+        return parse_address(rest)
     raise InvalidError(f"'{text}' is no NBD address.", "Write unix:PATH or tcp:HOST:PORT.")
 
 
 class Exports:
-    """The exporters of one cluster directory."""
+    """The exporters of one cluster directory, and those that its siblings have started."""
 
     def __init__(self, directory: ClusterDirectory) -> None:
         self._directory = directory
         self._processes = Processes(directory)
         self.folder = directory.run_dir / "exports"
+
+    @cached_property
+    def _places(self) -> builtins.list[Exports]:
+        """This directory's exporters first, then each sibling's."""
+        siblings = find_siblings(self._directory, lambda other: Exports(other)._has_any())
+        return [self, *map(Exports, siblings)]
+
+    def _has_any(self) -> bool:
+        return bool(self._running() or self._ended())
 
     def name_of(self, address: str) -> str:
         """The process that serves the address."""
@@ -108,10 +119,18 @@ class Exports:
         """Exports the volume at the address; starts the process if there is none. Returns also who
         was fenced by it. Raises CurveError.
         """
-        self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         self.release(volume)
         name = self.name_of(address)
         request = {"verb": "add", "volume": volume, "mode": mode, "refuse_when_attached": refuse}
+        place = next((each for each in self._places if name in each._running()), self)
+        added = place._add(name, address, http_address, request)
+        record_cluster_id(self._directory)
+        return added
+
+    def _add(
+        self, name: str, address: str, http_address: str, request: dict[str, Any]
+    ) -> tuple[Export, builtins.list[str]]:
+        self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         while True:
             with self._processes.alone():
                 self._settle(name)
@@ -133,12 +152,12 @@ class Exports:
         """
         removed: builtins.list[Export] = []
         cut_off = 0
-        for name in self._running():
-            answer = self._call(name, {"verb": "remove", "volume": volume})
+        for place, name in self._running_anywhere():
+            answer = place._call(name, {"verb": "remove", "volume": volume})
             removed += [Export(**export) for export in answer["removed"]]
             cut_off += answer["requests_cut_off"]
             if answer["removed"] and not answer["left"]:
-                self._processes.stop([name])
+                place._processes.stop([name])
         removed += self.release(volume)
         if not removed:
             raise NotFoundError(
@@ -148,9 +167,9 @@ class Exports:
 
     def list(self) -> list[Export]:
         found: list[Export] = []
-        for name in self._running():
+        for place, name in self._running_anywhere():
             with contextlib.suppress(UnavailableError):
-                found += [Export(**e) for e in self._call(name, {"verb": "list"})["exports"]]
+                found += [Export(**e) for e in place._call(name, {"verb": "list"})["exports"]]
         return found
 
     def record(self, name: str, exports: builtins.list[Export]) -> None:
@@ -165,7 +184,7 @@ class Exports:
 
     def ended(self) -> builtins.list[Export]:
         """Exports whose process is gone, though nobody ended them: `curve down`, a crash."""
-        return [export for exports in self._ended().values() for export in exports]
+        return [e for place in self._places for exports in place._ended().values() for e in exports]
 
     def release(self, volume: str) -> builtins.list[Export]:
         """Ends the attachments of exports whose process is gone: nobody holds them, which the
@@ -189,8 +208,9 @@ class Exports:
 
     def forget(self, volume: str) -> None:
         """Ended exports of the volume are nobody's concern any more."""
-        for name, exports in self._ended().items():
-            self.record(name, [export for export in exports if export.volume != volume])
+        for place in self._places:
+            for name, exports in place._ended().items():
+                place.record(name, [export for export in exports if export.volume != volume])
 
     def _ended(self) -> dict[str, builtins.list[Export]]:
         found: dict[str, builtins.list[Export]] = {}
@@ -201,8 +221,11 @@ class Exports:
         return found
 
     def stop_all(self) -> builtins.list[str]:
-        """Ends all exporter processes; returns who ran."""
+        """Ends the exporter processes of this directory alone; returns who ran."""
         return self._processes.stop(self._running())
+
+    def _running_anywhere(self) -> builtins.list[tuple[Exports, str]]:
+        return [(place, name) for place in self._places for name in place._running()]
 
     def _running(self) -> builtins.list[str]:
         records = sorted(self._directory.run_dir.glob("exporter-*.pid"))

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import re
 import shlex
 import shutil
@@ -30,9 +31,11 @@ from curve_py.client.origin import (
 )
 from curve_py.errors import ConfigError, ConflictError, CurveError
 from curve_py.files import sync_folder, write_durably
+from curve_py.lists import split_list
 from curve_py.local.ports import free_addresses, is_free
 from curve_py.local.processes import AGENT, Processes
 from curve_py.service.secret import create_secret
+from curve_py.user_files import decode_text, expand_home, read_toml
 from curve_py.volume_map import split_address
 
 _PLACE_KEYS = ("data_dir", "store_path", "wal_device", "data_device", "directory", "socket")
@@ -105,8 +108,8 @@ def check_agent_config(directory: ClusterDirectory) -> None:
     """Raises ConflictError where the agent of a running cluster would start at its old place."""
     origin = find_origin(directory)
     if origin is not None:
-        folder = _settings(directory.config_file(AGENT)).get("directory", "")
-        if not is_same_file(Path(folder).parent, directory.path):
+        folder = read_toml(directory.config_file(AGENT)).get("directory", "")
+        if not is_same_file(expand_home(folder).parent, directory.path):
             raise _still_running(directory, origin)
 
 
@@ -159,10 +162,11 @@ def _places(directory: ClusterDirectory, replacer: _Replacer | None) -> Iterator
         yield f"the link {path}", path.resolve()
     removed = directory.load().removed
     for config in _configs(directory):
-        settings = {} if config.stem in removed else _settings(config)
+        settings = {} if config.stem in removed else read_toml(config)
         for key in _PLACE_KEYS:
             if isinstance(value := settings.get(key), str):
-                path = Path("/", replacer.value(value) if replacer else value)  # services run in /
+                text = replacer.value(value) if replacer else value
+                path = Path("/", expand_home(text))  # services run in /
                 yield f"{key} in {config}", path.resolve()
 
 
@@ -172,16 +176,6 @@ def _folders(directory: ClusterDirectory) -> list[Path]:
 
 def _configs(directory: ClusterDirectory) -> list[Path]:
     return sorted(directory.path.glob("etc/*.toml"))
-
-
-def _settings(config: Path) -> dict[str, Any]:
-    """Raises ConfigError."""
-    try:
-        return tomllib.loads(config.read_bytes().decode())
-    except OSError as error:
-        raise ConfigError(f"{config} cannot be read: {error.strerror}.") from None
-    except ValueError as error:
-        raise ConfigError(f"{config} is not TOML: {error}.", "Correct it.") from None
 
 
 # --- New values ---------------------------------------------------------------------------------
@@ -194,7 +188,7 @@ def _new_ports(directory: ClusterDirectory, origin: Origin) -> dict[int, int]:
         return {}
     addresses = description.addresses()
     for config in _configs(directory):
-        addresses |= {str(v) for key, v in _settings(config).items() if key.endswith("_listen")}
+        addresses |= {str(v) for key, v in read_toml(config).items() if key.endswith("_listen")}
     ports = sorted({port for address in addresses if (port := _port_of(address))})
     if not origin.paths and all(map(is_free, ports)):
         return {}
@@ -221,19 +215,22 @@ class _Replacer:
         self._ports = ports
 
     def value(self, text: str) -> str:
+        if len(words := split_list(text)) > 1 and all(map(_port_of, words)):
+            return ",".join(map(self.value, words))
         if (port := _port_of(text)) in self._ports:
             return f"{text.rpartition(':')[0]}:{self._ports[port]}"
-        path = text.removeprefix("unix:")
+        written = text.removeprefix("unix:")
+        path = os.path.expanduser(written)
         # Of nested directories the inner one counts.
         homes = [home for home in self._homes if Path(path).is_relative_to(home)]
         if not homes:
             return text
         inside = Path(path).relative_to(max(homes, key=lambda home: len(home.parts)))
-        return text.removesuffix(path) + str(self._directory.path / inside)
+        return text.removesuffix(written) + str(self._directory.path / inside)
 
     def toml(self, config: Path) -> str:
         # The new secret is also for a service that had its own copy of the old one.
-        secret = _settings(config).get("secret_file") if self._ports else None
+        secret = read_toml(config).get("secret_file") if self._ports else None
 
         def replace(token: re.Match[str]) -> str:
             if token[0].startswith("#"):
@@ -242,7 +239,7 @@ class _Replacer:
             new = str(self._directory.secret_file) if old == secret else self.value(old)
             return token[0] if new == old else json.dumps(new, ensure_ascii=False)
 
-        return _TOKEN.sub(replace, config.read_bytes().decode())
+        return _TOKEN.sub(replace, decode_text(config.read_bytes()))
 
     def json(self, file: Path) -> str:
         def replace(fields: dict[str, Any]) -> dict[str, Any]:

@@ -11,6 +11,7 @@ import stat
 from pathlib import Path
 
 from curve_py.errors import ConfigError
+from curve_py.user_files import decode_text, expand_home
 
 SECRET_BYTES = 32
 
@@ -28,10 +29,11 @@ def create_secret(path: Path) -> bytes:
 
 def load_secret(path: Path) -> bytes:
     """Raises ConfigError, which says what is wrong with the file."""
+    path = expand_home(path)
     try:
-        with open(path) as file:
+        with open(path, "rb") as file:
             mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
-            text = file.read(4096).strip()
+            text = decode_text(file.read(4096)).strip()
     except FileNotFoundError:
         raise ConfigError(
             f"There is no secret file {path}.",
@@ -54,5 +56,8 @@ def load_secret(path: Path) -> bytes:
     except ValueError:
         secret = b""
     if len(secret) != SECRET_BYTES:
-        raise ConfigError(f"The secret file {path} does not hold {SECRET_BYTES * 2} hex digits.")
+        raise ConfigError(
+            f"The secret file {path} does not hold {SECRET_BYTES * 2} hex digits.",
+            "Copy the file again from a machine of the cluster; it holds nothing else.",
+        )
     return secret

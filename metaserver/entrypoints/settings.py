@@ -5,11 +5,20 @@ Every key is a TOML key, CURVE_<KEY> and --<key>; docs/reference/settings.md.
 
 from __future__ import annotations
 
-from pathlib import Path
+from pydantic import BaseModel, ConfigDict, Field, model_validator
 
-from pydantic import BaseModel, Field, model_validator
-
-from curve_py.config import Address, OptionalAddress, ServiceSettings, SizeBytes, Uuid
+from curve_py.addresses import numeric_address
+from curve_py.config import (
+    Address,
+    BytesPerSecond,
+    NumericAddress,
+    OptionalAddress,
+    SectorBytes,
+    ServiceSettings,
+    UserPath,
+    Uuid,
+    for_pydantic,
+)
 from metaserver.domain.recovery_plan import Limits
 from metaserver.service.recovery import RecoverySettings
 
@@ -17,16 +26,28 @@ from metaserver.service.recovery import RecoverySettings
 class MemberSettings(BaseModel):
     """One metaserver of the cluster; a table [[members]] in the file."""
 
+    model_config = ConfigDict(extra="forbid")
+
     node_id: Uuid = Field(description="UUID of that metaserver.")
     peer_address: Address = Field(description="Where the other metaservers reach it.")
     grpc_address: Address = Field(description="Where clients and chunkservers reach it.")
     leaving: bool = Field(False, description="Removes this metaserver from the cluster.")
 
+    @model_validator(mode="after")
+    def _resolve(self) -> MemberSettings:
+        """The native code resolves no names. A member that leaves may have lost its name."""
+        try:
+            self.peer_address = for_pydantic(numeric_address)(self.peer_address)
+        except ValueError:
+            if not self.leaving:
+                raise
+        return self
+
 
 class MetaserverSettings(ServiceSettings):
     """Of one process."""
 
-    data_dir: Path = Field(
+    data_dir: UserPath = Field(
         description="Directory for the WAL and the snapshots. It must hold nothing else."
     )
     node_id: Uuid = Field(description="UUID of this metaserver. It must be one of the members.")
@@ -35,7 +56,7 @@ class MetaserverSettings(ServiceSettings):
         "The list must be the same on all of them."
     )
     grpc_listen: Address = Field(description="HOST:PORT for clients and chunkservers.")
-    peer_listen: Address = Field(description="HOST:PORT for the other metaservers.")
+    peer_listen: NumericAddress = Field(description="HOST:PORT for the other metaservers.")
     grpc_advertise: OptionalAddress = Field(
         "",
         description="gRPC address that this metaserver reports as its own. Default: its "
@@ -60,7 +81,7 @@ class MetaserverSettings(ServiceSettings):
         b"", description="UUID of the cluster. Only the bootstrap reads it. Default: a new one."
     )
     cluster_name: str = Field("curve", description="Display name of the cluster.")
-    wal_bytes: SizeBytes = Field(256 * 1024 * 1024, description="Size of the WAL on disk.")
+    wal_bytes: SectorBytes = Field(256 * 1024 * 1024, description="Size of the WAL on disk.")
 
     gone_after_seconds: float = Field(
         600.0,
@@ -68,7 +89,7 @@ class MetaserverSettings(ServiceSettings):
         description="After a chunkserver has missed its heartbeats for this long, its replicas "
         "are rebuilt elsewhere.",
     )
-    sync_bytes_per_second: SizeBytes = Field(
+    sync_bytes_per_second: BytesPerSecond = Field(
         64 * 1024 * 1024,
         description="Backfill rate that each chunkserver may receive. 0: no limit.",
     )

@@ -25,6 +25,7 @@ from running_cluster import RunningCluster
 from curve_py.client import AttachmentInfo, AttachMode, kernel_nbd
 from curve_py.client.agent import AgentClient
 from curve_py.client.attachment import attach_request
+from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -559,6 +560,23 @@ def test_the_command_line_makes_devices(cluster: RunningCluster, volume: str) ->
         assert cluster.curve("volume", "detach", volume) == {"detached": volume}
     assert cluster.run("volume", "detach", volume).returncode == 1
     assert cluster.curve("node", "doctor")["chosen"] == "fuse"
+
+
+def test_a_device_is_found_after_the_list_of_metaservers_has_changed(
+    cluster: RunningCluster, volume: str, tmp_path_factory, monkeypatch
+) -> None:
+    state = tmp_path_factory.mktemp("s")
+    monkeypatch.setenv("XDG_STATE_HOME", str(state))
+    address = ClusterDirectory(cluster.directory).load().metaservers[0].grpc_address
+    secret = f"--secret={cluster.directory / 'secret'}"
+    try:
+        cluster.curve("volume", "attach", volume, secret, "--metaservers", address)
+        renamed = address.replace("127.0.0.1", "localhost")
+        cluster.curve("volume", "detach", volume, secret, "--metaservers", renamed)
+        assert not attachments(cluster, volume)
+    finally:
+        for directory in state.glob("curve/elsewhere/*"):
+            cluster.run("down", "--dir", str(directory))
 
 
 def test_an_agent_without_its_holder_is_seen_and_used_and_replaced_when_it_has_no_device(

@@ -13,7 +13,8 @@ from curve_py.cli.output import Output
 from curve_py.cli.scrub.status import show_scrub
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
-from curve_py.sizes import parse_size
+from curve_py.lists import split_list
+from curve_py.sizes import parse_rate
 
 StoreOption = Annotated[
     list[str] | None,
@@ -33,10 +34,13 @@ def run(
 
     The exit code is 1 if a store could not be reached.
     """
-    bytes_per_second = parse_size(rate) if rate else 0
+    bytes_per_second = parse_rate(rate) if rate else 0
     directory = ClusterDirectory(dir)
     with Cluster.connect(directory.path) as cluster:
-        stores = [find_chunkserver(cluster, directory, each).store_id for each in store or ()]
+        stores = [
+            find_chunkserver(cluster, directory, each).store_id
+            for each in split_list(store or ()) or store or ()
+        ]
         report = cluster.scrub(stores, start=True, bytes_per_second=bytes_per_second)
         known = [] if json else cluster.chunkservers()
     show_scrub(Output(json), report, Names(directory), known)

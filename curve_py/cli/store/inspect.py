@@ -13,6 +13,7 @@ from curve_py.cli.output import Output
 from curve_py.errors import ConfigError, NotFoundError
 from curve_py.sizes import format_size
 from curve_py.types import copyset_text
+from curve_py.user_files import expand_home
 
 _BLOCK_BYTES = 65536
 
@@ -36,7 +37,7 @@ DataOption = Annotated[
 
 def store_files(directory: Path, wal: Path | None, data: Path | None) -> tuple[str, str]:
     """Log and data. Raises NotFoundError."""
-    files = wal or directory / "wal", data or directory / "data"
+    files = expand_home(wal or directory / "wal"), expand_home(data or directory / "data")
     for file in files:
         if not file.exists():
             raise NotFoundError(

@@ -21,7 +21,7 @@ DIFFERENCES_EXIT = 3
 
 
 def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
-    """Read every replica of every chunk of a volume and compare them, also while it is in use.
+    """Read the written data of a volume from every replica and compare it, also while it is in use.
 
     Exit code 3 when replicas differ, are damaged or do not answer, or a copyset cannot be checked.
     """
@@ -32,6 +32,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
     found = [difference for check in checks for difference in check.differences]
     unchecked = [check for check in checks if check.error]
     chunks = sum(check.chunks for check in checks)
+    compared = f"{chunks} chunks were compared, empty ones included"
     data = {
         "volume": name,
         "copysets": len(checks) - len(unchecked),
@@ -40,7 +41,10 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
         "unchecked": [{"copyset_id": c.copyset_id, "message": c.error} for c in unchecked],
     }
     if not found and not unchecked:
-        output.result(data, f"All replicas of {name} agree: {chunks} chunks were read.")
+        output.result(
+            data,
+            f"All replicas of {name} agree: {compared}.",
+        )
         return
     for error, same in groupby(sorted(unchecked, key=attrgetter("error")), attrgetter("error")):
         ids = [copyset_text(check.copyset_id) for check in same]
@@ -50,7 +54,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
         data,
         ("copyset", "#chunk", "store", "what"),
         [(each.copyset_id, each.chunk, each.store_id, _what(each)) for each in found],
-        empty=f"What could be compared of {name} agrees: {chunks} chunks were read."
+        empty=f"What could be compared of {name} agrees: {compared}."
         if chunks
         else f"Nothing of {name} could be compared.",
     )

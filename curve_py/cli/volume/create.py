@@ -9,13 +9,14 @@ import typer
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
+from curve_py.cli.volume.size import rounding_lines
 from curve_py.client import Cluster
-from curve_py.sizes import format_size, parse_size
+from curve_py.sizes import format_size, parse_sector_size, parse_size
 
 
 def run(
     name: str,
-    size: Annotated[str, typer.Argument(help="Like 10GiB or 1.5T.")],
+    size: Annotated[str, typer.Argument(help="Like 10GiB, 500MB or 1.5T; rounded up to 4 KiB.")],
     stripe_unit: Annotated[
         str, typer.Option(metavar="S", help="Bytes in a row on one copyset, like 64KiB.")
     ] = "16MiB",
@@ -30,7 +31,7 @@ def run(
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().create(
             name,
-            size,
+            parse_sector_size(size),
             stripe_unit_bytes=parse_size(stripe_unit),
             stripe_count=stripe_count,
             pool=pool,
@@ -38,4 +39,5 @@ def run(
     Output(json).result(
         {"volume": volume_fields(volume)},
         f"Volume '{volume.name}' of {format_size(volume.size_bytes)} is made.",
+        *rounding_lines(size, volume.size_bytes),
     )

@@ -62,16 +62,21 @@ async def test_a_cluster_started_by_hand_is_used(
 
 
 async def test_its_volumes_are_exported_from_here(
-    chunkservers: Any, environment: dict[str, str], tmp_path: Path
+    servers: Any, chunkservers: Any, environment: dict[str, str], tmp_path: Path
 ) -> None:
     await curve(environment, "pool", "create", "--copysets", "4")
-    await curve(environment, "volume", "create", "a", "64MiB")
+    created = await curve(environment, "volume", "create", "a", "50MB")
+    assert created["volume"]["size_bytes"] == 50_003_968
     socket = tmp_path / "a.sock"
     await curve(environment, "volume", "export", "a", "--nbd", f"unix:{socket}")
     try:
+        # The list has changed: first to a part of it, then to other names for the same servers.
+        environment["CURVE_METASERVERS"] = ",".join(servers.addresses[1:])
         (volume,) = (await curve(environment, "volume", "list"))["volumes"]
         assert [export["address"] for export in volume["exports"]] == [f"unix:{socket}"]
         assert socket.is_socket()
     finally:
+        renamed = ",".join(servers.addresses).replace("127.0.0.1", "localhost")
+        environment["CURVE_METASERVERS"] = renamed
         ended = await curve(environment, "volume", "unexport", "a")
     assert len(ended["removed"]) == 1

@@ -16,7 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from chunkserver import main as chunkserver_main
-from chunkserver.main import numeric_address
+from chunkserver.main import advertised_address
 from chunkserver.settings import ChunkserverSettings
 from curve_py import volume_map
 from curve_py.config import load_settings
@@ -50,7 +50,7 @@ def test_sizes_as_people_write_them(text: str, size: int) -> None:
     assert parse_size(text) == size
 
 
-@pytest.mark.parametrize("text", ["", "ten", "-1", "1X", "1.0001", "1 GiBs", "1e3", "99999P", "G"])
+@pytest.mark.parametrize("text", ["", "ten", "-1", "1X", "1.0001", "1 GiBs", "1,5G", "99999P", "G"])
 def test_what_is_no_size_is_refused(text: str) -> None:
     with pytest.raises(InvalidError):
         parse_size(text)
@@ -231,7 +231,7 @@ def test_flags_win_over_environment_over_file(
         (('store_path = "/nowhere"', ""), "'store_path' is missing"),
         (('metaservers = ["127.0.0.1:7101", "127.0.0.1:7102"]', "metaservers = []"), "is empty"),
         (("[options]", 'preallocation = "some"\n[options]'), "'falloc' or 'full'"),
-        (("beat_ms = 20", "beat_ms = -1"), "greater than or equal to 0"),
+        (("beat_ms = 20", "beat_ms = -1"), "greater than or equal to 1"),
     ],
 )
 def test_a_wrong_setting_is_one_sentence(
@@ -263,7 +263,7 @@ def test_formatting_needs_to_know_the_cluster(config: Path) -> None:
 def metaserver_toml(directory: Path, members: int = 3) -> str:
     ids = [uuid.UUID(int=n + 1) for n in range(members)]
     tables = "".join(
-        f'[[members]]\nnode_id = "{each}"\npeer_address = "h:1"\ngrpc_address = "h:{n}"\n'
+        f'[[members]]\nnode_id = "{each}"\npeer_address = "[::1]:1"\ngrpc_address = "h:{n}"\n'
         for n, each in enumerate(ids, 1)
     )
     return (
@@ -332,11 +332,15 @@ def test_services_fail_with_a_sentence(config: Path, capsys: pytest.CaptureFixtu
     assert "chmod 600" in error
 
 
-def test_addresses_for_maps_are_numbers() -> None:
-    assert numeric_address("127.0.0.1:5") == "127.0.0.1:5"
-    assert numeric_address("[::1]:5") == "[::1]:5"
+def test_addresses_for_maps_are_numbers(config: Path) -> None:
+    def advertised(*flags: str) -> str:
+        return advertised_address(load("--config", str(config), *flags))
+
+    assert advertised("--data-listen=localhost:5") == "127.0.0.1:5"
+    assert advertised("--data-listen=[::1]:5") == "[::1]:5"
+    assert advertised("--data-listen=0.0.0.0:5", "--data-advertise=localhost:6") == "127.0.0.1:6"
     with pytest.raises(ConfigError, match="data_advertise"):
-        numeric_address("0.0.0.0:5")
+        advertised("--data-listen=0.0.0.0:5")
 
 
 def test_logs_are_one_object_a_line() -> None:

@@ -251,6 +251,22 @@ def test_scrub_names_those_that_do_not_answer(
     assert [each["running"] for each in told["stores"]] == [True]
 
 
+@pytest.mark.parametrize(
+    ("verb", "method"), [("create", "CreateVolume"), ("resize", "ResizeVolume")]
+)
+def test_a_size_is_rounded_up_and_the_command_says_so(
+    meta: FakeMeta, capsys: pytest.CaptureFixture[str], verb: str, method: str
+) -> None:
+    meta.answers[method] = pb.Volume(name="v", size_bytes=10_000_003_072)
+    assert main(["volume", verb, "v", "10 GB"]) == 0
+    assert meta.asked[-1][1].size_bytes == 10_000_003_072
+    assert capsys.readouterr().out.splitlines()[1:] == [
+        "10 GB was rounded up to 10000003072 bytes, a multiple of 4 KiB."
+    ]
+    assert main(["volume", verb, "v", "10000003072"]) == 0
+    assert "rounded" not in capsys.readouterr().out
+
+
 def test_a_copyset_that_could_not_be_checked_is_no_agreement(
     meta: FakeMeta, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -261,7 +277,10 @@ def test_a_copyset_that_could_not_be_checked_is_no_agreement(
         "CheckCopyset": pb.CopysetCheck(chunks=4),
     }
     assert main(["volume", "check", "v"]) == 0
-    assert capsys.readouterr().out == "All replicas of v agree: 8 chunks were read.\n"
+    assert (
+        capsys.readouterr().out
+        == "All replicas of v agree: 8 chunks were compared, empty ones included.\n"
+    )
     meta.answers["CheckCopyset"] = pb.CopysetCheck(error="It cannot be checked: nobody leads it.")
     assert main(["volume", "check", "v"]) == 3
     assert "2 copysets, as 1.0: It cannot be checked: nobody leads" in capsys.readouterr().err

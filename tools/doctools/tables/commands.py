@@ -79,7 +79,7 @@ def _spelling(parameter: Any) -> str:
 
 def _usage(parameter: Any) -> str:
     text = _spelling(parameter) if parameter.required else f"[{_spelling(parameter)}]"
-    return f"{text}..." if parameter.multiple else text
+    return f"{text}..." if parameter.multiple and ",..." not in text else text
 
 
 def _default(parameter: Any) -> str:

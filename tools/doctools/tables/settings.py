@@ -4,15 +4,26 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Container
-from pathlib import Path
 from typing import Any, Literal, get_args, get_origin, get_type_hints
 
 from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
 from chunkserver.settings import ChunkserverSettings
+from chunkserver.store_options import Count, StoreOptions
 from csi_driver.settings import CsiSettings
-from curve_py.config import Address, OptionalAddress, ServiceSettings, SizeBytes, Uuid
+from curve_py.config import (
+    Address,
+    Addresses,
+    BytesPerSecond,
+    NumericAddress,
+    OptionalAddress,
+    SectorBytes,
+    ServiceSettings,
+    SizeBytes,
+    UserPath,
+    Uuid,
+)
 from curve_py.sizes import format_size
 from curve_py.types import ENV_PREFIX
 from metaserver.entrypoints.settings import MemberSettings, MetaserverSettings
@@ -23,14 +34,18 @@ from doctools.markdown import code, codes, described, table
 _TYPE_NAMES: tuple[tuple[object, str], ...] = (
     (Address, "address"),
     (OptionalAddress, "address"),
-    (list[Address], "list of addresses"),
+    (NumericAddress, "address"),
+    (Addresses, "list of addresses"),
     (list[MemberSettings], "list of tables"),
     (SizeBytes, "size"),
+    (SectorBytes, "size"),
+    (BytesPerSecond, "rate"),
     (Uuid, "UUID"),
-    (Path, "path"),
-    (Path | None, "path"),
+    (UserPath, "path"),
+    (UserPath | None, "path"),
     (bool, "boolean"),
     (int, "integer"),
+    (Count, "integer"),
     (float, "number"),
     (str, "text"),
 )
@@ -49,6 +64,7 @@ def blocks() -> dict[str, str]:
         "settings/metaserver": _table(MetaserverSettings, shared),
         "settings/members": _table(MemberSettings, ()),
         "settings/chunkserver": _table(ChunkserverSettings, shared),
+        "settings/store-options": _table(StoreOptions, ()),
         "settings/agent": _table(AgentSettings, shared),
         "settings/csi": _table(CsiSettings, shared),
     }
@@ -72,7 +88,7 @@ def _table(model: type[BaseModel], left_out: Container[str]) -> str:
 def _type(hint: Any, field: FieldInfo) -> str:
     if get_origin(hint) is Literal:
         return codes(get_args(hint))
-    if get_origin(hint) is dict:
+    if get_origin(field.annotation) is dict:
         return "table"
     name = next((name for known, name in _TYPE_NAMES if known == hint), code(hint))
     bounds = [
@@ -94,6 +110,6 @@ def _default(hint: Any, field: FieldInfo) -> str:
         return code(str(value).lower())
     if value in (None, "", b""):
         return ""
-    if hint == SizeBytes and value:
+    if hint in (SizeBytes, SectorBytes, BytesPerSecond) and value:
         return code(format_size(value).replace(" ", ""))
     return code(f"{value:g}" if isinstance(value, float) else value)

@@ -1,0 +1,90 @@
+"""The table [options] of a chunkserver's settings: names, types and limits.
+
+The native store checks its options only when it opens, which is after formatting. This check comes
+before anything is written. The defaults repeat those of native/copyset/types.h, native/raft/host.h
+and native/wal/wal.h; only the options that were given are passed on.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+from pydantic import BaseModel, ConfigDict, Field, model_validator
+
+from curve_py.config import BytesPerSecond
+
+Count = Annotated[int, Field(ge=0, lt=2**32)]
+
+
+class StoreOptions(BaseModel):
+    """Tuning of one store."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    lease_ms: Count = Field(
+        300,
+        description="Duration of a leader's lease. Followers start no election before it has run "
+        "out.",
+    )
+    beat_ms: int = Field(
+        50,
+        ge=1,
+        description="Time between two beats, the messages with which a leader renews its lease "
+        "with the other chunkservers. An idle store may wait twice as long. Keep it "
+        "well below `lease_ms`. Reports to the metaservers follow "
+        "`heartbeat_interval_ms` instead.",
+    )
+    election_min_ms: Count = Field(
+        20, description="Shortest random delay between the end of a lease and an election."
+    )
+    election_max_ms: int = Field(170, ge=1, lt=2**32, description="Longest such delay.")
+    checkpoint_idle_ms: Count = Field(
+        2000,
+        description="The WAL is flushed to the chunk store after this long without writes. Stores "
+        "of many TiB wait longer, because their checkpoints are large.",
+    )
+    checkpoint_interval_ms: Count = Field(
+        60_000,
+        description="A write is flushed after this long at the latest. A flush also starts when "
+        "three eighths of the WAL have been written since the last one, or a quarter directly "
+        "after another flush.",
+    )
+    background_blocks_max: int = Field(
+        16,
+        ge=1,
+        lt=2**32,
+        description="Blocks that a flush has in flight. It uses fewer while clients write and the "
+        "WAL is less than half full, and none while the device stalls.",
+    )
+    wal_inflight_appends_max: int = Field(
+        2,
+        ge=1,
+        le=64,
+        description="Concurrent appends to the WAL. A second one starts only when 128 KiB are "
+        "waiting.",
+    )
+    scrub_bytes_per_second: BytesPerSecond = Field(
+        8 * 1024**2,
+        lt=2**32,
+        description="Lowest scrub rate. A large store reads faster, to finish within the interval. "
+        "0: scrub only on request.",
+    )
+    scrub_interval_s: Count = Field(7 * 24 * 3600, description="Time from one scrub to the next.")
+
+    @model_validator(mode="after")
+    def _check(self) -> StoreOptions:
+        if self.beat_ms >= self.lease_ms:
+            raise ValueError(
+                f"beat_ms ({self.beat_ms}) must be less than lease_ms ({self.lease_ms})"
+            )
+        if self.election_max_ms < self.election_min_ms:
+            raise ValueError(
+                f"election_max_ms ({self.election_max_ms}) must be at least election_min_ms "
+                f"({self.election_min_ms})"
+            )
+        return self
+
+
+def parse_store_options(given: Any) -> dict[str, int]:
+    """The options that were given, as numbers. Raises pydantic's ValidationError."""
+    return StoreOptions.model_validate(given).model_dump(exclude_unset=True)

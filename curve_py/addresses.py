@@ -1,0 +1,61 @@
+"""Network addresses as people write them: HOST:PORT, lists of them, and host names.
+
+Owns: the normal form of an address, and the choice among the IP addresses of a name. Only
+`numeric_address` may block. Any thread.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+import socket
+from collections.abc import Iterable
+
+from curve_py.errors import ConfigError, InvalidError
+from curve_py.lists import split_list
+from curve_py.volume_map import split_address
+
+_HOST_NAME = re.compile(r"[\w.-]{1,254}")
+
+
+def parse_address(text: str) -> str:
+    """HOST:PORT in its normal form. Raises InvalidError.
+
+    An IPv6 address gets its brackets: "$POD_IP:7401" has none, and the port is never absent.
+    """
+    host, port = split_address(text.strip())
+    if not _HOST_NAME.fullmatch(host):
+        try:
+            ipaddress.IPv6Address(host)
+        except ValueError:
+            raise InvalidError(
+                f"{text!r} is not an address.",
+                "Write it like 10.0.0.1:7000, host1:7000 or [fd00::5]:7000.",
+            ) from None
+    return _joined(host, port)
+
+
+def parse_addresses(given: str | Iterable[str]) -> list[str]:
+    """The addresses of a list (see `split_list`), each once. Raises InvalidError."""
+    return list(dict.fromkeys(map(parse_address, split_list(given))))
+
+
+def numeric_address(address: str, *, prefer_ipv4: bool = True) -> str:
+    """IP:PORT of HOST:PORT, as the native code needs it. Raises ConfigError. Blocks (name service).
+
+    IPv4 is preferred so that the listener and its peers agree on a name that has both kinds.
+    """
+    host, port = split_address(address)
+    try:
+        found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    except (OSError, ValueError):
+        raise ConfigError(
+            f"The host of {address} cannot be resolved.", "Correct it, or write an IP address."
+        ) from None
+    if prefer_ipv4:
+        found.sort(key=lambda each: each[0] != socket.AF_INET)
+    return _joined(str(found[0][4][0]), port)
+
+
+def _joined(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

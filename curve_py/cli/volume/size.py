@@ -1,0 +1,16 @@
+"""The SIZE argument of the verbs that create and grow a volume."""
+
+from __future__ import annotations
+
+from curve_py.sizes import exact_size, format_size
+from curve_py.types import SECTOR_BYTES
+
+
+def rounding_lines(given: str, size_bytes: int) -> list[str]:
+    """One line if the volume is larger than the user asked for, else none."""
+    if size_bytes == exact_size(given):
+        return []
+    return [
+        f"{given.strip()} was rounded up to {size_bytes} bytes, "
+        f"a multiple of {format_size(SECTOR_BYTES)}."
+    ]

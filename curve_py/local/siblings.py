@@ -1,0 +1,89 @@
+"""Finds the directories that this machine has for one cluster under other lists of metaservers.
+
+A cluster that is named by its metaservers has one directory per list (elsewhere.py). Its exports
+and its node agent stay in the directory that started them, and must be found after the list has
+changed. Two directories are siblings if their secrets do not differ, and their lists share an
+address or lead to the same cluster id. May block (disk; the network only for disjoint lists).
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator
+from functools import cache
+
+from curve_py.client.directory import ClusterDirectory
+from curve_py.errors import CurveError
+from curve_py.files import write_durably
+from curve_py.proto import meta_pb2 as pb
+from curve_py.service.meta_client import MetaClient
+from curve_py.service.secret import load_secret
+from curve_py.types import uuid_text
+
+_CLUSTER_ID_FILE = "cluster-id"
+
+
+def find_siblings(
+    directory: ClusterDirectory, is_wanted: Callable[[ClusterDirectory], bool]
+) -> Iterator[ClusterDirectory]:
+    """The siblings for which `is_wanted` holds. A directory of `curve up` has none."""
+    addresses = _addresses(directory)
+    if not addresses:
+        return
+    own_id = cache(lambda: _ask_id(directory) or _recorded_id(directory))
+    for path in sorted(directory.path.parent.iterdir()):
+        other = ClusterDirectory(path)
+        theirs = _addresses(other)
+        if path == directory.path or not theirs or _secrets_differ(directory, other):
+            continue
+        if not is_wanted(other):
+            continue
+        if set(addresses) & set(theirs) or (
+            own_id() and own_id() == (_recorded_id(other) or _ask_id(other))
+        ):
+            yield other
+
+
+def record_cluster_id(directory: ClusterDirectory) -> None:
+    """Lets siblings recognise the directory after all metaservers of its list have gone."""
+    if cluster_id := _ask_id(directory):
+        with contextlib.suppress(OSError):  # Without it, siblings ask the metaservers.
+            write_durably(directory.path / _CLUSTER_ID_FILE, cluster_id + "\n")
+
+
+def _addresses(directory: ClusterDirectory) -> list[str]:
+    """Empty unless the directory is of a cluster that is named by its metaservers."""
+    try:
+        description = directory.load()
+    except CurveError:
+        return []
+    return [each.grpc_address for each in description.metaservers if description.elsewhere]
+
+
+def _secrets_differ(one: ClusterDirectory, other: ClusterDirectory) -> bool:
+    try:
+        return load_secret(one.secret_file) != load_secret(other.secret_file)
+    except CurveError:  # The file that an old directory links to may have moved.
+        return False
+
+
+def _recorded_id(directory: ClusterDirectory) -> str:
+    try:
+        return (directory.path / _CLUSTER_ID_FILE).read_text().strip()
+    except (OSError, ValueError):
+        return ""
+
+
+def _ask_id(directory: ClusterDirectory) -> str:
+    """Asks each metaserver once, until one answers. Empty: none has."""
+    addresses = _addresses(directory)
+    with (
+        contextlib.suppress(CurveError),
+        MetaClient(addresses, load_secret(directory.secret_file)) as client,
+    ):
+        for address in addresses:
+            with contextlib.suppress(CurveError):
+                status = client.ask(address, "GetNodeStatus", pb.GetNodeStatusRequest())
+                if status.cluster_id:
+                    return uuid_text(status.cluster_id)
+    return ""

@@ -1,0 +1,66 @@
+"""Paths as people type them, and text files as their editors save them.
+
+Owns: the meaning of "~", the encodings that are read, and the reading of TOML. May block (disk).
+"""
+
+from __future__ import annotations
+
+import codecs
+import os
+import tomllib
+from pathlib import Path
+from typing import Any
+
+from curve_py.errors import ConfigError
+
+TOML_BYTES_MAX = 1 << 20
+
+
+def expand_home(path: Path | str) -> Path:
+    """The path with a leading "~" or "~user" replaced by that home directory. Raises ConfigError.
+
+    A path that exists as it is written stays as it is. Version 0.1.0 created directories named "~",
+    and a service must not leave the store that it has there for a new, empty one.
+    """
+    if os.path.lexists(path):
+        return Path(path)
+    try:
+        return Path(path).expanduser()
+    except RuntimeError:
+        raise ConfigError(
+            f"The home directory in {path} is not known.", "Write the whole path."
+        ) from None
+
+
+def decode_text(content: bytes) -> str:
+    """UTF-8, or UTF-16 with a byte order mark, as PowerShell writes it. The mark is dropped.
+
+    Raises UnicodeDecodeError.
+    """
+    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return content.decode("utf-16" if is_utf16 else "utf-8-sig")
+
+
+def read_toml(path: Path) -> dict[str, Any]:
+    """The keys of a configuration file. Raises ConfigError."""
+    try:
+        with open(path, "rb") as file:
+            content = file.read(TOML_BYTES_MAX + 1)
+    except FileNotFoundError:
+        raise ConfigError(f"There is no configuration file {path}.") from None
+    except OSError as error:
+        raise ConfigError(f"{path} cannot be read: {error.strerror}.") from None
+    if len(content) > TOML_BYTES_MAX:
+        raise ConfigError(f"{path} is larger than 1 MiB.", "Name a configuration file.")
+    try:
+        return tomllib.loads(decode_text(content))
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise ConfigError(
+            f"{path} is not TOML: line {line} is not UTF-8.", "Save the file as UTF-8."
+        ) from None
+    except ValueError as error:
+        raise ConfigError(
+            f"{path} is not TOML: {error}.",
+            'Write one key per line, and text in straight quotes: wal_bytes = "1GiB"',
+        ) from None
