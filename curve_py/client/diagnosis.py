@@ -26,6 +26,7 @@ _RELEASE_FULL_PERCENT = 97
 _STALLED_SECONDS = 300
 _NAMES_MAX = 5
 _SILENT = (UnavailableError, CurveTimeoutError)
+_WITHOUT_METASERVERS = "I/O does not need them, but nothing can be attached, changed or rebuilt."
 _ADD_SPACE = "Add a chunkserver, delete volumes, or run fstrim where files were deleted."
 
 
@@ -90,8 +91,7 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
         return finding(
             "metaservers_unreachable",
             "",
-            f"No metaserver answers: {_some(silent)}. Attached volumes keep working, but nothing "
-            "can be attached, changed or rebuilt.",
+            f"No metaserver answers: {_some(silent)}. {_WITHOUT_METASERVERS}",
             "Start the metaservers (on one machine: `curve up`), or check their addresses and the "
             "network.",
         )
@@ -99,8 +99,7 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
     return finding(
         "metaservers_no_quorum",
         "",
-        f"The metaservers have no quorum: {detail}. Attached volumes keep working, but nothing can "
-        "be attached, changed or rebuilt.",
+        f"The metaservers have no quorum: {detail}. {_WITHOUT_METASERVERS}",
         "Start a majority of the metaservers, and check that they reach each other's peer address.",
     )
 
