@@ -220,3 +220,26 @@ install_helm() {
     install_go_program "helm.sh/helm/v3/cmd/helm@v$version"
   fi
 }
+
+# Unpacks promtool from the distribution's package, which apt verifies. Installing that package
+# would start a Prometheus service on the machine. Debian 12 has promtool in the package
+# prometheus; later releases have a package of its own.
+_unpack_promtool() {
+  local directory=$CURVE_BUILD/promtool package=prometheus options=(-qq -o APT::Sandbox::User=)
+  rm -rf "$directory"
+  mkdir -p "$directory/lists/partial"
+  # The machine's package lists may be missing or stale, and only root can update them.
+  options+=(-o "Dir::State::Lists=$directory/lists" -o "Dir::Cache=$directory")
+  apt-get "${options[@]}" update || note "   some package lists could not be read"
+  [ -z "$(apt-cache "${options[@]}" madison promtool)" ] || package=promtool
+  (cd "$directory" && apt-get "${options[@]}" download "$package") ||
+    die "apt cannot download the package $package, which has promtool; check the machine's" \
+      "apt sources (Ubuntu has it in universe)"
+  dpkg-deb --fsys-tarfile "$directory"/*.deb |
+    tar -x -C "$CURVE_BUILD/bin" --strip-components=3 ./usr/bin/promtool
+  rm -rf "$directory"
+}
+install_promtool() {
+  mkdir -p "$CURVE_BUILD/bin"
+  _once "$CURVE_BUILD/bin/.promtool" "$(sha256sum </etc/os-release)" _unpack_promtool
+}
