@@ -15,14 +15,19 @@ from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from chunkserver.ports import NativeStore
+from chunkserver.report import store_report
 from curve_py.service.metric_spec import MetricSpec, declare
 
 _PREFIX = "curve_chunkserver"
-_SIZES = declare(
+# The keys are the fields of StoreUsage, which the metaservers get too.
+_USAGE = declare(
     _PREFIX,
     "gauge",
     capacity_bytes="Size of the store's data area.",
-    used_bytes="Bytes of the data area in use.",
+    used_bytes="Bytes of the data area in use. If the metadata pages run out first, their used "
+    "share of the data area.",
+    full="1 while the store refuses writes to new blocks.",
+    headroom_bytes="What is left of the space that the store keeps for emptying a full pool.",
     wal_capacity_bytes="Size of the WAL.",
     wal_used_bytes="Bytes of the WAL in use.",
 )
@@ -33,7 +38,7 @@ _GAUGES = declare(
     sessions="Open client sessions.",
     blocks_reserved="Blocks set aside for accepted writes that have not been flushed yet.",
     blocks_pending_free="Released blocks that become free with the next checkpoint.",
-    pages_total="Metadata pages that the store has space for.",
+    pages_total="The older name of `curve_chunkserver_pages_max`.",
     pages_free="Free metadata pages.",
     wal_torn_tail="1 if the WAL ended in an incomplete append at the last start, as after a crash.",
     wal_damaged="1 if the last start found corruption in the WAL.",
@@ -77,6 +82,9 @@ _COUNTERS = declare(
     scrub_chunks_compared="Chunks whose replicas scrub compared.",
     scrub_chunks_differ="Chunks whose replicas differed.",
 )
+_PAGES_MAX = MetricSpec(
+    f"{_PREFIX}_pages_max", "gauge", "Metadata pages that the store has space for."
+)
 _REPLICAS = MetricSpec(
     f"{_PREFIX}_replicas", "gauge", "Replicas on this store by their role.", ("role",)
 )
@@ -88,7 +96,14 @@ _LATENCY = MetricSpec(
     "durable.",
     ("operation",),
 )
-METRICS = (*_SIZES.values(), _REPLICAS, _LATENCY, *_GAUGES.values(), *_COUNTERS.values())
+METRICS = (
+    *_USAGE.values(),
+    _REPLICAS,
+    _LATENCY,
+    _PAGES_MAX,
+    *_GAUGES.values(),
+    *_COUNTERS.values(),
+)
 
 
 class _Store(Collector):
@@ -97,8 +112,10 @@ class _Store(Collector):
 
     def collect(self) -> Iterator[Metric]:
         status = self._native.status()
-        for key, spec in _SIZES.items():
-            yield spec.single(status.get(key, 0))
+        usage = store_report(status | {"copysets": ()}).usage
+        for key, spec in _USAGE.items():
+            yield spec.single(getattr(usage, key))
+        yield _PAGES_MAX.single(status.get("gauges", {}).get("pages_total", 0))
         for section, specs in (("gauges", _GAUGES), ("counters", _COUNTERS)):
             for key, value in status.get(section, {}).items():
                 yield specs[key].single(value)

@@ -13,6 +13,7 @@ from prometheus_client.registry import Collector
 
 from curve_py.proto import agent_pb2 as pb
 from curve_py.service.metric_spec import MetricSpec, declare
+from curve_py.service.volume_metrics import volume_metrics
 from node_agent.devices import Devices
 
 _LABELS = ("volume", "device")
@@ -42,11 +43,15 @@ class _Devices(Collector):
     def collect(self) -> Iterator[Metric]:
         states = dict.fromkeys(pb.DeviceState.values(), 0)
         exported = []
+        volumes = {}
         for served in self._devices.served():
             states[served.state] += 1
             if served.export:
                 labels = [served.record.volume_name, served.device]
                 exported.append((labels, served.kind.stats(served.export)))
+                if served.volume and served.state == pb.DEVICE_STATE_SERVING:
+                    volumes[served.record.volume_name] = served.volume.stats()
+        yield from volume_metrics(volumes)
         for key, spec in _OF_DEVICE.items():
             yield spec.family((labels, stats[key]) for labels, stats in exported)
         yield _BY_STATE.family(

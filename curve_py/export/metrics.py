@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping
 
 from prometheus_client.metrics_core import Metric
 
-from curve_py.service.metric_spec import declare
+from curve_py.service.metric_spec import MetricSpec, declare
+from curve_py.service.volume_metrics import volume_metrics
 
 _SERVER = declare("curve_nbd", "gauge", connections="Open NBD connections.") | declare(
     "curve_nbd",
@@ -16,25 +17,13 @@ _SERVER = declare("curve_nbd", "gauge", connections="Open NBD connections.") | d
     read_bytes="Bytes that NBD clients have read.",
     written_bytes="Bytes that NBD clients have written.",
 )
-_CLIENT = declare(
-    "curve_client",
-    "counter",
-    ("volume",),
-    reads="Reads of the volume.",
-    writes="Writes to the volume.",
-    read_bytes="Bytes read from the volume.",
-    written_bytes="Bytes written to the volume.",
-    retries="Requests that the client sent again.",
-    reconnects="Times that the client connected to a chunkserver again.",
-    leader_changes="Times that the client turned to another leader of a copyset.",
-) | declare(
-    "curve_client",
+_LONGEST_NS = MetricSpec(
+    "curve_client_longest_ns",
     "gauge",
+    "The older name of `curve_client_longest_seconds`, in nanoseconds.",
     ("volume",),
-    inflight="Requests in flight.",
-    longest_ns="Duration of the slowest request so far, in nanoseconds.",
 )
-METRICS = (*_SERVER.values(), *_CLIENT.values())
+METRICS = (*_SERVER.values(), _LONGEST_NS)
 
 
 def export_metrics(
@@ -43,5 +32,5 @@ def export_metrics(
     """From the native statistics of the NBD server, and of each volume by its name."""
     for key, spec in _SERVER.items():
         yield spec.single(server[key])
-    for key, spec in _CLIENT.items():
-        yield spec.family(([name], stats[key]) for name, stats in volumes.items())
+    yield from volume_metrics(volumes)
+    yield _LONGEST_NS.family(([name], stats["longest_ns"]) for name, stats in volumes.items())

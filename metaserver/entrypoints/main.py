@@ -24,8 +24,9 @@ from curve_py.service.server import GRACE_SECONDS, listen, make_server
 from curve_py.service.structured_log import set_up_logging
 from metaserver.bootstrap import Member, Parts, assemble, open_node
 from metaserver.domain.ports import DAMAGE_REMEDY, RaftNode
+from metaserver.entrypoints.cluster_metrics import ClusterMetrics
 from metaserver.entrypoints.meta_servicer import MetaServicer
-from metaserver.entrypoints.metrics import make_registry
+from metaserver.entrypoints.metrics import MetaserverHttpPort, make_registry
 from metaserver.entrypoints.settings import MetaserverSettings
 
 PROGRAM = "curve-metaserver"
@@ -109,9 +110,12 @@ async def serve(
         settings.recovery,
     )
     replicator = parts.replicator
-    registry = make_registry(replicator, node)
-    http = HttpPort(
+    cluster_metrics = ClusterMetrics(replicator, parts.metaserver.health, parts.recovery.journal)
+    replicator.duties = [*replicator.duties, cluster_metrics.while_leading]
+    registry = make_registry(replicator, node, cluster_metrics)
+    http = MetaserverHttpPort(
         registry,
+        cluster_metrics,
         lambda: HttpHealth(
             bool(replicator.leader_id), "leader known" if replicator.leader_id else "no leader"
         ),

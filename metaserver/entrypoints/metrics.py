@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
+from fastapi import Response
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from curve_py.service.http import Health, HttpPort
 from curve_py.service.metric_spec import declare
 from metaserver.domain.ports import RaftNode
+from metaserver.entrypoints.cluster_metrics import ClusterMetrics
 from metaserver.service.replicator import Replicator
 
 _GAUGES = declare(
@@ -63,9 +66,26 @@ class _Metaserver(Collector):
             yield _GAUGES[key].single(value)
 
 
-def make_registry(replicator: Replicator, node: RaftNode) -> CollectorRegistry:
+def make_registry(
+    replicator: Replicator, node: RaftNode, cluster: ClusterMetrics
+) -> CollectorRegistry:
     registry = CollectorRegistry()
     registry.register(_Metaserver(replicator, node))
+    registry.register(cluster)
     ProcessCollector(registry=registry)
     PlatformCollector(registry=registry)
     return registry
+
+
+class MetaserverHttpPort(HttpPort):
+    """Refreshes the cluster's metrics before each scrape, because a collector cannot await."""
+
+    def __init__(
+        self, registry: CollectorRegistry, cluster: ClusterMetrics, health: Callable[[], Health]
+    ) -> None:
+        super().__init__(registry, health)
+        self._cluster = cluster
+
+    async def _metrics(self) -> Response:
+        await self._cluster.refresh()
+        return await super()._metrics()

@@ -17,6 +17,7 @@ import yaml
 CHART = Path(__file__).parents[2] / "deploy/helm/curve"
 CURVE_AS_DEFAULT = [{"name": "c", "default": True, "fsType": "xfs", "reclaimPolicy": "Delete"}]
 ZONES = [{"name": name, "nodeSelector": {"zone": name}} for name in "abc"]
+MONITORED = {"podMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}
 
 
 def template(values, version="1.34.0", chart=CHART):
@@ -86,6 +87,12 @@ def test_the_servers_claims_name_the_host_class_even_if_curve_is_the_default():
         ),
         ({"hostDirectory": "relative"}, "hostDirectory"),
         ({"chunkserver": {"dataBytes": "1'; reboot; '"}}, "dataBytes"),
+        ({"monitoring": {"podMonitor": {"interval": "31s"}}}, "interval"),
+        ({"monitoring": {"job": 'a"b'}}, "job"),
+        (
+            {"monitoring": {"prometheusRule": {"enabled": True, "disabledAlerts": ["Typo"]}}},
+            "there is no alert Typo",
+        ),
     ],
 )
 def test_refused_values(values, cause):
@@ -166,3 +173,53 @@ def test_servers_listen_in_the_family_of_the_cluster(tmp_path, ip, host, anywher
     assert chunkserver["data_listen"] == f"{anywhere}:7401"
     assert chunkserver["data_advertise"] == f"{host}:7401"
     assert 256 <= int(chunkserver["data_bytes"].removesuffix("MiB")) <= 80 * 1024
+
+
+def alerts(rule_file):
+    return {rule["alert"]: rule for group in rule_file["groups"] for rule in group["rules"]}
+
+
+def test_nothing_needs_the_prometheus_operator_by_default():
+    assert "monitoring.coreos.com" not in template({}).stdout
+
+
+@pytest.mark.parametrize(("job", "expected"), [("", "curve/storage/curve"), ("mine", "mine")])
+def test_the_alerts_are_those_of_the_file_for_the_job_of_the_release(job, expected):
+    values = MONITORED | {"job": job, "labels": {"release": "prometheus"}}
+    objects = render({"monitoring": values, "csi": {"agentMetricsPort": 7801}})
+    monitor, rule = objects["PodMonitor", "curve"], objects["PrometheusRule", "curve"]
+    source = (CHART / "files/alerts.yaml").read_text()
+    assert rule["spec"] == yaml.safe_load(source.replace('job=~"curve.*"', f'job="{expected}"'))
+    for name, alert in alerts(rule["spec"]).items():
+        for matchers in re.findall(r"\b(?:up|curve_\w+)\b(\{.*?\})?", alert["expr"]):
+            assert f'job="{expected}"' in matchers, name
+    servers, agents = monitor["spec"]["podMetricsEndpoints"]
+    for endpoint in (servers, agents):
+        set_job = {"action": "replace", "targetLabel": "job", "replacement": expected}
+        assert set_job in endpoint["relabelings"]
+    assert "${1}:7801" in [each.get("replacement") for each in agents["relabelings"]]
+    for each in (monitor, rule):
+        assert each["metadata"]["labels"]["release"] == "prometheus"
+
+
+def test_the_pod_monitor_selects_the_servers_of_all_zones_by_a_port_that_they_have():
+    objects = render({"monitoring": MONITORED, "zones": ZONES})
+    monitor = objects["PodMonitor", "curve"]["spec"]
+    (endpoint,) = monitor["podMetricsEndpoints"]
+    (one_of,) = monitor["selector"]["matchExpressions"]
+    scraped = set()
+    for (_, name), each in objects.items():
+        if pod := each.get("spec", {}).get("template"):
+            labels = pod.get("metadata", {}).get("labels", {})
+            ports = [port["name"] for c in pod["spec"]["containers"] for port in c.get("ports", [])]
+            is_ours = monitor["selector"]["matchLabels"].items() <= labels.items()
+            if is_ours and labels[one_of["key"]] in one_of["values"] and endpoint["port"] in ports:
+                scraped.add(name)
+    assert scraped == {"curve-metaserver", *(f"curve-chunkserver-{zone}" for zone in "abc")}
+
+
+def test_an_alert_can_be_left_out():
+    values = {"prometheusRule": {"enabled": True, "disabledAlerts": ["CurveReplicasShareServer"]}}
+    kept = alerts(render({"monitoring": values})["PrometheusRule", "curve"]["spec"])
+    every = alerts(yaml.safe_load((CHART / "files/alerts.yaml").read_text()))
+    assert every.keys() - kept.keys() == {"CurveReplicasShareServer"}

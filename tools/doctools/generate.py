@@ -58,6 +58,7 @@ def _blocks_of_checkout() -> dict[str, str]:
     for source in (ROOT / "curve_py/_native").glob("*.pyx"):
         sys.modules[f"curve_py._native.{source.stem}"] = MagicMock()
     from doctools.tables import (
+        alerts,
         chart,
         commands,
         csi,
@@ -69,7 +70,7 @@ def _blocks_of_checkout() -> dict[str, str]:
         settings,
     )
 
-    modules = (chart, commands, csi, health, library, limits, metrics, ports, settings)
+    modules = (alerts, chart, commands, csi, health, library, limits, metrics, ports, settings)
     return {name: text for module in modules for name, text in module.blocks().items()}
 
 

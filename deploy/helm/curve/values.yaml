@@ -157,6 +157,23 @@ csi:
     # Image of livenessprobe.
     livenessProbe: registry.k8s.io/sig-storage/livenessprobe:v2.17.0
 
+monitoring:
+  # Further labels of the PodMonitor and the PrometheusRule, by which your Prometheus selects them.
+  labels: {}
+  # The `job` label that the PodMonitor sets and the alerts match. Empty: `curve/NAMESPACE/RELEASE`.
+  job: ""
+  podMonitor:
+    # Create a PodMonitor for the servers, and for the agents if `csi.agentMetricsPort` is set. It
+    # needs the Prometheus Operator; see docs/guides/monitoring.md.
+    enabled: false
+    # Time between scrapes, from `1s` to `30s`. The alerts do not allow a longer one.
+    interval: 30s
+  prometheusRule:
+    # Create a PrometheusRule with the alerts of `files/alerts.yaml`.
+    enabled: false
+    # Names of alerts to leave out.
+    disabledAlerts: []
+
 seccomp:
   # The runtimes' default profiles forbid io_uring, so with no profile here the servers run
   # Unconfined. To confine them, copy the chart's `files/seccomp-io-uring.json` to

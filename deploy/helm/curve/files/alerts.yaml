@@ -1,0 +1,215 @@
+# Prometheus alert rules for Curve; docs/guides/monitoring.md says how to load them. The chart's
+# PrometheusRule is made from this file, and tests/deploy/test_alerts.py tests it.
+#
+# Each Curve cluster is one scrape job whose name begins with "curve". The chart replaces that
+# matcher with the job of its release, so every selector must spell it the same way.
+#
+# Only the leading metaserver serves the metrics of the cluster and its pools. `max by` drops
+# the labels that name the leader, and `last_over_time` bridges a change of leader, so that an alert
+# neither resolves nor starts its wait again. Each `for` is longer than that bridge.
+groups:
+  - name: curve-availability
+    rules:
+      - alert: CurveNotScraped
+        expr: absent(up{job=~"curve.*"})
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Prometheus scrapes no Curve service, so no other Curve alert can fire.
+          remedy: Check the scrape job or the PodMonitor. The job's name must match these rules.
+      - alert: CurveServiceUnreachable
+        expr: up{job=~"curve.*"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The Curve service at {{ $labels.instance }} does not answer scrapes.
+          remedy: Read its log and start it again. If it runs, check `http_listen` and the firewall.
+      - alert: CurveMetaserversWithoutLeader
+        expr: |-
+          count by (job) (up{job=~"curve.*"})
+          unless on (job) curve_metaserver_serving{job=~"curve.*"} == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            No metaserver leads. Attached volumes keep working, but no volume can be created or
+            attached, no replica is rebuilt, and the alerts about pools are silent.
+          remedy: >-
+            Start a majority of the metaservers. If their disks are lost, see "When most
+            metaservers are lost" in docs/guides/recovery.md.
+      - alert: CurveChunkserversNotUp
+        expr: |-
+          max by (job, state) (last_over_time(
+            curve_cluster_chunkservers{job=~"curve.*", state!="up"}[90s])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Chunkservers in the state {{ $labels.state }}: {{ $value }}."
+          remedy: >-
+            `curve health` names them. Start them again, or see "Replacing a disk" and "A dead
+            host" in docs/guides/recovery.md.
+      - alert: CurveStoreOutOfService
+        expr: curve_chunkserver_out_of_service{job=~"curve.*"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The store of {{ $labels.instance }} has stopped serving.
+          remedy: >-
+            `curve health` shows the cause. See "Replacing a disk" in docs/guides/recovery.md.
+      - alert: CurveCopysetsDegraded
+        expr: |-
+          max by (job, pool) (last_over_time(curve_pool_copysets_degraded{job=~"curve.*"}[90s])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Copysets of pool {{ $labels.pool }} that lack a healthy replica: {{ $value }}."
+          remedy: >-
+            Run `curve health`. `curve task list` shows the rebuild or what it waits for. A cluster
+            with no spare chunkserver needs a new one.
+      - alert: CurveCopysetsAtRisk
+        expr: |-
+          max by (job, pool) (last_over_time(curve_pool_copysets_at_risk{job=~"curve.*"}[90s])) > 0
+        for: 30m
+        labels: { severity: critical }
+        annotations:
+          summary: "Copysets of pool {{ $labels.pool }} that one more failure stops: {{ $value }}."
+          remedy: >-
+            Stop no other chunkserver. Start the ones that `curve health` names, or add one so that
+            their replicas can be rebuilt.
+      - alert: CurveCopysetsWithoutLeader
+        expr: |-
+          max by (job, pool) (last_over_time(
+            curve_pool_copysets_without_leader{job=~"curve.*"}[90s])) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            Copysets of pool {{ $labels.pool }} without a leader: {{ $value }}. Their I/O waits, and
+            no volume of the pool can be attached.
+          remedy: >-
+            Start the chunkservers that `curve health` names. If their disks are lost, see "When a
+            copyset has lost its majority" in docs/guides/recovery.md.
+      - alert: CurveReplicasShareServer
+        expr: |-
+          max by (job, pool) (last_over_time(
+            curve_pool_copysets_sharing_server{job=~"curve.*"}[90s])) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Copysets of pool {{ $labels.pool }} with two replicas on a server: {{ $value }}."
+          remedy: Start chunkservers on more servers. The replicas then move apart by themselves.
+      - alert: CurveReplicasShareZone
+        expr: |-
+          max by (job, pool) (last_over_time(
+            curve_pool_copysets_sharing_zone{job=~"curve.*"}[90s])) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Copysets of pool {{ $labels.pool }} with two replicas in a zone: {{ $value }}."
+          remedy: Start chunkservers in more zones. The replicas then move apart by themselves.
+      - alert: CurveRecoveryStalled
+        expr: |-
+          max by (job) (last_over_time(curve_recovery_left_bytes{job=~"curve.*"}[90s])) > 0
+          and max by (job) (last_over_time(curve_recovery_bytes_per_second{job=~"curve.*"}[90s])) == 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Replicas are to be rebuilt or moved, but no data is being copied.
+          remedy: "`curve task list` says what each move waits for."
+
+  - name: curve-space
+    rules:
+      - alert: CurvePoolFillingUp
+        expr: |-
+          max by (job, pool) (last_over_time(curve_pool_fill_ratio{job=~"curve.*"}[90s])) > 0.6
+          and predict_linear(
+            max by (job, pool) (curve_pool_fill_ratio{job=~"curve.*"})[6h:5m], 24 * 3600) > 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: At its recent rate, a store of pool {{ $labels.pool }} is full within a day.
+          remedy: Add a chunkserver, delete volumes, or delete files and run fstrim.
+      - alert: CurvePoolNearlyFull
+        expr: |-
+          max by (job, pool) (last_over_time(curve_pool_fill_ratio{job=~"curve.*"}[90s])) > 0.85
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A store of pool {{ $labels.pool }} is {{ $value | humanizePercentage }} full.
+          remedy: Add a chunkserver, delete volumes, or delete files and run fstrim.
+      - alert: CurvePoolFull
+        expr: |-
+          max by (job, pool) (last_over_time(curve_pool_copysets_full{job=~"curve.*"}[90s])) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Pool {{ $labels.pool }} is full, and writes to new blocks fail.
+          remedy: >-
+            Delete volumes, add a chunkserver, or run `curve volume headroom NAME` and then delete
+            files and run fstrim.
+      - alert: CurveFenceSpaceLow
+        expr: |-
+          curve_chunkserver_fence_bytes{job=~"curve.*"}
+          / curve_chunkserver_fence_bytes_max{job=~"curve.*"} > 0.85
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The store of {{ $labels.instance }} is close to its limit of volumes.
+          remedy: Delete volumes, or add chunkservers so that each store has fewer copysets.
+
+  - name: curve-integrity
+    rules:
+      - alert: CurveCorruptionFound
+        expr: |-
+          max by (job, kind) (last_over_time(
+            curve_cluster_scrub_findings{job=~"curve.*", kind!="repairs_failed"}[90s])) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A scrub or a read has found corruption ({{ $labels.kind }}: {{ $value }})."
+          remedy: >-
+            `curve health` names the store. Check its disk, and run `curve scrub start --store ID`;
+            a clean pass ends this alert. See "Corruption" in docs/guides/recovery.md.
+      - alert: CurveCorruptionNotRepaired
+        expr: |-
+          max by (job) (last_over_time(
+            curve_cluster_scrub_findings{job=~"curve.*", kind="repairs_failed"}[90s])) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Corrupt sectors that no other replica could supply: {{ $value }}."
+          remedy: >-
+            Bring all chunkservers up, and run `curve scrub start`. See "Corruption" in
+            docs/guides/recovery.md.
+
+  - name: curve-volumes
+    rules:
+      - alert: CurveDeviceLost
+        expr: curve_agent_devices{job=~"curve.*", state="lost"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Devices of the agent at {{ $labels.instance }} that fail all I/O: {{ $value }}."
+          remedy: >-
+            The agent's log gives the reason. Unmount and detach each lost device, and attach it
+            again; on Kubernetes, delete the Pod that uses it.
+      - alert: CurveVolumeErrors
+        expr: increase(curve_agent_device_errors_total{job=~"curve.*"}[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Requests to volume {{ $labels.volume }} have failed at {{ $labels.instance }}.
+          remedy: >-
+            Run `curve health`. The usual causes are a full pool and an attachment that another
+            node has taken over. Check the file system afterwards.
+      - alert: CurveVolumeStalled
+        expr: |-
+          min_over_time(curve_client_inflight{job=~"curve.*"}[3m]) > 0
+          and rate(curve_client_reads_total{job=~"curve.*"}[3m]) == 0
+          and rate(curve_client_writes_total{job=~"curve.*"}[3m]) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: I/O of volume {{ $labels.volume }} at {{ $labels.instance }} waits without end.
+          remedy: >-
+            Run `curve health`. If the cluster is healthy, check that this machine reaches the data
+            port of every chunkserver.

@@ -1,0 +1,72 @@
+{{- $name := include "curve.name" . -}}
+{{- $monitoring := default dict .Values.monitoring -}}
+{{- $job := $monitoring.job | default (printf "curve/%s/%s" .Release.Namespace $name) -}}
+{{- $labels := merge (include "curve.labels" . | fromYaml) (default dict $monitoring.labels) -}}
+{{- if dig "podMonitor" "enabled" false $monitoring }}
+{{- $interval := dig "podMonitor" "interval" "30s" $monitoring }}
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ $name }}
+  labels: {{- toYaml $labels | nindent 4 }}
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: curve
+      app.kubernetes.io/instance: {{ .Release.Name | quote }}
+    matchExpressions:
+      - { key: app.kubernetes.io/component, operator: In, values: [metaserver, chunkserver, agent] }
+  podMetricsEndpoints:
+    - port: http
+      interval: {{ $interval }}
+      relabelings:
+        - { action: replace, targetLabel: job, replacement: {{ quote $job }} }
+        # A Pod's address changes with each restart, and its name does not.
+        - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
+    {{- if and .Values.csi.agentInPod .Values.csi.agentMetricsPort }}
+    {{- $port := int .Values.csi.agentMetricsPort }}
+    # The agent declares no port: in the host's network that would keep its successor off the node.
+    - interval: {{ $interval }}
+      relabelings:
+        - action: keep
+          sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component]
+          regex: agent
+        - action: replace
+          sourceLabels: [__meta_kubernetes_pod_ip]
+          regex: "([^:]+)"
+          targetLabel: __address__
+          replacement: "${1}:{{ $port }}"
+        - action: replace
+          sourceLabels: [__meta_kubernetes_pod_ip]
+          regex: "(.*:.*)"
+          targetLabel: __address__
+          replacement: "[${1}]:{{ $port }}"
+        - { action: replace, targetLabel: job, replacement: {{ quote $job }} }
+        - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_node_name] }
+    {{- end }}
+{{- end }}
+{{- if dig "prometheusRule" "enabled" false $monitoring }}
+{{- $rules := .Files.Get "files/alerts.yaml" | replace "job=~\"curve.*\"" (printf "job=%q" $job) | fromYaml }}
+{{- $disabled := dig "prometheusRule" "disabledAlerts" list $monitoring }}
+{{- $unknown := $disabled }}
+{{- $groups := list }}
+{{- range $rules.groups }}
+{{- $kept := list }}
+{{- range .rules }}
+{{- $unknown = without $unknown .alert }}
+{{- if not (has .alert $disabled) }}{{ $kept = append $kept . }}{{ end }}
+{{- end }}
+{{- if $kept }}{{ $groups = append $groups (dict "name" .name "rules" $kept) }}{{ end }}
+{{- end }}
+{{- with $unknown }}
+{{- fail (printf "monitoring.prometheusRule.disabledAlerts: there is no alert %s; docs/reference/metrics.md lists the names" (join ", " .)) }}
+{{- end }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ $name }}
+  labels: {{- toYaml $labels | nindent 4 }}
+spec:
+  groups: {{- toYaml $groups | nindent 4 }}
+{{- end }}

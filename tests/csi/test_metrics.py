@@ -1,0 +1,141 @@
+"""What every kind of service exports, scraped from real processes while volumes are in use."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import tempfile
+import urllib.request
+from pathlib import Path
+
+import pytest
+import yaml
+from csi_harness import GIB, MIB, CsiNode, block_capability, eventually
+from prometheus_client.parser import text_string_to_metric_families
+
+from curve_py.client.directory import ClusterDirectory
+from curve_py.local.ports import free_addresses
+
+PROMTOOL = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "promtool"
+ALERTS = Path(__file__).parents[2] / "deploy/helm/curve/files/alerts.yaml"
+# The released names that promtool objects to, each with its successor and the ratio of the two.
+RELEASED = {
+    "curve_chunkserver_pages_total": ("curve_chunkserver_pages_max", 1),
+    "curve_client_longest_ns": ("curve_client_longest_seconds", 1e9),
+}
+
+
+def scrape(address):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://{address}/metrics", timeout=30) as answer:
+        return answer.read().decode()
+
+
+def samples(page):
+    return [sample for family in text_string_to_metric_families(page) for sample in family.samples]
+
+
+def values(page, name, **labels):
+    return [s.value for s in samples(page) if s.name == name and labels.items() <= s.labels.items()]
+
+
+@pytest.fixture(scope="module")
+def pages(cluster):
+    """The page of each service, after 1 MiB was written to a device and to an export."""
+    node = CsiNode(Path(tempfile.mkdtemp(prefix="curve-node-")), cluster.directory, "node-metrics")
+    addresses = dict(zip(("agent", "csi"), free_addresses(2), strict=True))
+    for name, address in addresses.items():
+        with open(node.directory / f"{name}.toml", "a") as config:
+            config.write(f'http_listen = "{address}"\n')
+    described = ClusterDirectory(cluster.directory).load()
+    addresses["metaserver"] = described.metaservers[0].http_address
+    addresses["chunkserver"] = described.chunkservers[0].http_address
+    cluster.curve("volume", "create", "metrics-export", "64MiB")
+    try:
+        options = ("--nbd", f"unix:{node.directory}/nbd.sock", "--metrics", "127.0.0.1:0")
+        export = cluster.curve("volume", "export", "metrics-export", *options)["export"]
+        addresses["export"] = export["http_address"]
+        node.start()
+        volume_id = node.create("metrics-device", block_capability(), GIB)
+        for target in (node.use(volume_id, block_capability()), export["uri"]):
+            write = ["qemu-io", "-f", "raw", "-t", "none", "-c", "write 0 1M", target]
+            subprocess.run(write, check=True, capture_output=True)
+        eventually(
+            lambda: sum(values(scrape(addresses["metaserver"]), "curve_pool_used_bytes")) > 0
+        )
+        found = {name: scrape(address) for name, address in addresses.items()}
+        node.end_use(volume_id)
+        yield found | {"agent without devices": scrape(addresses["agent"])}
+    finally:
+        node.remove()
+        cluster.run("volume", "unexport", "metrics-export")
+        for name in ("metrics-export", "metrics-device"):
+            cluster.run("volume", "delete", name)
+
+
+def test_promtool_objects_only_to_released_names_that_have_a_successor(pages):
+    assert PROMTOOL.exists(), f"{PROMTOOL} is missing; tools/test --only csi installs it"
+    objections = set()
+    for service, page in pages.items():
+        command = [PROMTOOL, "check", "metrics"]
+        done = subprocess.run(command, input=page, capture_output=True, text=True)
+        names = {line.split()[0] for line in done.stderr.splitlines()}
+        assert names <= RELEASED.keys(), f"{service}: {done.stderr}"
+        assert (done.returncode == 0) == (not names), f"{service}: {done.stdout}"
+        for name in names:
+            successor, ratio = RELEASED[name]
+            converted = [value * ratio for value in values(page, successor)]
+            assert converted == pytest.approx(values(page, name))
+        objections |= names
+    assert objections == RELEASED.keys()
+
+
+def test_every_series_that_an_alert_selects_is_exported(pages):
+    exported = [sample for page in pages.values() for sample in samples(page)]
+    for group in yaml.safe_load(ALERTS.read_text())["groups"]:
+        for rule in group["rules"]:
+            selectors = re.findall(r"(\w+)\{(.*?)\}", rule["expr"])
+            assert selectors, rule["alert"]
+            # Prometheus itself adds the metric `up` and the labels `job` and `instance`.
+            named = set(re.findall(r"\$labels\.(\w+)", rule["annotations"]["summary"]))
+            for name, matchers in (each for each in selectors if each[0] != "up"):
+                wanted = dict(re.findall(r'(\w+)!?="(\w+)"', matchers))
+                assert any(
+                    sample.name == name
+                    and wanted.items() <= sample.labels.items()
+                    and named <= {"instance", *sample.labels}
+                    for sample in exported
+                ), (rule["alert"], name)
+
+
+@pytest.mark.parametrize(
+    ("service", "volume"), [("agent", "metrics-device"), ("export", "metrics-export")]
+)
+def test_the_io_of_a_volume_is_counted(pages, service, volume):
+    def value(name):
+        (found,) = values(pages[service], f"curve_client_{name}", volume=volume)
+        return found
+
+    assert value("written_bytes_total") == MIB
+    assert value("writes_total") >= 1
+    assert value("longest_seconds") > 0
+
+
+def test_the_series_of_a_volume_end_with_its_device(pages):
+    assert "metrics-device" not in pages["agent without devices"]
+
+
+def test_the_pool_is_described_by_what_the_stores_report(pages):
+    def value(name):
+        (found,) = values(pages["metaserver"], f"curve_pool_{name}", pool="default")
+        return found
+
+    assert [value("capacity_bytes")] == values(
+        pages["chunkserver"], "curve_chunkserver_capacity_bytes"
+    )
+    assert value("volume_bytes") >= GIB + 64 * MIB
+    ratio = value("volume_bytes") / value("capacity_bytes")
+    assert value("overcommit_ratio") == pytest.approx(ratio)
+    assert 0 < value("fill_ratio") < 1
+    assert values(pages["metaserver"], "curve_cluster_chunkservers", state="up") == [3]

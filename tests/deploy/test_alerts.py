@@ -1,0 +1,224 @@
+"""When the alerts fire, by `promtool test rules`. tools/check-deploy names promtool in $PROMTOOL.
+
+tests/csi/test_metrics.py checks that the services export every series that a rule selects.
+"""
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+
+ALERTS = Path(__file__).parents[2] / "deploy/helm/curve/files/alerts.yaml"
+RULES = {
+    rule["alert"]: rule
+    for group in yaml.safe_load(ALERTS.read_text())["groups"]
+    for rule in group["rules"]
+}
+POOL = {"pool": "p"}
+HERE = {"instance": "a"}
+VOLUME = {"instance": "a", "volume": "v"}
+
+
+def series(name, values, **labels):
+    """`values` has promtool's notation, with one sample every 30 seconds."""
+    labels = {"job": "curve", "instance": "a"} | labels
+    pairs = ",".join(f'{key}="{value}"' for key, value in labels.items())
+    return {"series": f"{name}{{{pairs}}}", "values": values}
+
+
+def held(name, value, **labels):
+    return series(name, f"{value}x400", **labels)
+
+
+def volume_io(inflight, reads, writes):
+    return [
+        held("curve_client_inflight", inflight, volume="v"),
+        held("curve_client_reads_total", reads, volume="v"),
+        held("curve_client_writes_total", writes, volume="v"),
+    ]
+
+
+def recovery(left_bytes, bytes_per_second):
+    return [
+        held("curve_recovery_left_bytes", left_bytes),
+        held("curve_recovery_bytes_per_second", bytes_per_second),
+    ]
+
+
+def fences(used):
+    return [
+        held("curve_chunkserver_fence_bytes", used),
+        held("curve_chunkserver_fence_bytes_max", 100),
+    ]
+
+
+def of_pool(metric, minutes, bad=3, good=0):
+    name = f"curve_pool_{metric}"
+    return minutes, POOL, [held(name, bad, **POOL)], [held(name, good, **POOL)]
+
+
+def findings(kind, count):
+    return [held("curve_cluster_scrub_findings", count, kind=kind)]
+
+
+# For each alert: the minute at which it begins to fire, its labels, the series that make it fire,
+# and any number of sets of series that do not.
+CASES = {
+    "CurveNotScraped": (10, {"job": ""}, [held("up", 1, job="other")], [held("up", 0)]),
+    "CurveServiceUnreachable": (5, HERE, [held("up", 0)], [held("up", 1), held("up", 0, job="x")]),
+    "CurveMetaserversWithoutLeader": (
+        2,
+        {},
+        [held("up", 0), held("curve_metaserver_serving", 1, job="curve-2")],
+        [
+            held("up", 1),
+            held("curve_metaserver_serving", 0),
+            held("curve_metaserver_serving", 1, instance="b"),
+        ],
+    ),
+    "CurveChunkserversNotUp": (
+        5,
+        {"state": "gone"},
+        [held("curve_cluster_chunkservers", 1, state="gone")],
+        [
+            held("curve_cluster_chunkservers", 3, state="up"),
+            held("curve_cluster_chunkservers", 0, state="down"),
+        ],
+    ),
+    "CurveStoreOutOfService": (
+        1,
+        HERE,
+        [held("curve_chunkserver_out_of_service", 1)],
+        [held("curve_chunkserver_out_of_service", 0)],
+    ),
+    "CurveCopysetsDegraded": of_pool("copysets_degraded", 15),
+    "CurveCopysetsAtRisk": of_pool("copysets_at_risk", 30),
+    "CurveCopysetsWithoutLeader": of_pool("copysets_without_leader", 2),
+    "CurveReplicasShareServer": of_pool("copysets_sharing_server", 60),
+    "CurveReplicasShareZone": of_pool("copysets_sharing_zone", 60),
+    "CurveRecoveryStalled": (30, {}, recovery(4096, 0), recovery(4096, 1), recovery(0, 0)),
+    "CurvePoolFillingUp": (
+        65,  # a trend needs two of the samples that are five minutes apart
+        POOL,
+        [held("curve_pool_fill_ratio", "0.61+0.0002", **POOL)],
+        [held("curve_pool_fill_ratio", "0.61+0.0001", **POOL)],
+        [held("curve_pool_fill_ratio", "0.1+0.001", **POOL)],
+    ),
+    "CurvePoolNearlyFull": of_pool("fill_ratio", 5, bad=0.86, good=0.84),
+    "CurvePoolFull": of_pool("copysets_full", 2),
+    "CurveFenceSpaceLow": (15, HERE, fences(86), fences(84)),
+    "CurveCorruptionFound": (
+        2,
+        {"kind": "chunks_differ"},
+        findings("chunks_differ", 1),
+        findings("chunks_differ", 0) + findings("repairs_failed", 1),
+    ),
+    "CurveCorruptionNotRepaired": (
+        2,
+        {},
+        findings("repairs_failed", 1),
+        findings("repairs_failed", 0) + findings("damaged_sectors", 1),
+    ),
+    "CurveDeviceLost": (
+        1,
+        HERE | {"state": "lost"},
+        [held("curve_agent_devices", 1, state="lost")],
+        [
+            held("curve_agent_devices", 0, state="lost"),
+            held("curve_agent_devices", 1, state="serving"),
+        ],
+    ),
+    "CurveVolumeErrors": (
+        3,
+        VOLUME,
+        [series("curve_agent_device_errors_total", "0x5 1x10", volume="v")],
+        [held("curve_agent_device_errors_total", 7, volume="v")],
+    ),
+    "CurveVolumeStalled": (
+        2.5,  # a rate needs two samples
+        VOLUME,
+        volume_io(inflight=1, reads=5, writes=5),
+        volume_io(inflight=0, reads=5, writes=5),
+        volume_io(inflight=1, reads="5+1", writes=5),
+        volume_io(inflight=1, reads=5, writes="5+1"),
+    ),
+}
+
+
+def firing(alert, minutes, labels):
+    """Expects `alert` to fire with `labels` at that time, or with `labels` None, not to fire."""
+    samples = []
+    if labels is not None:
+        labels = {"alertname": alert, "alertstate": "firing"} | RULES[alert]["labels"] | labels
+        samples.append({"labels": series("ALERTS", "", **{"instance": ""} | labels)["series"]})
+    return {
+        "expr": f'ALERTS{{alertname="{alert}", alertstate="firing"}}',
+        "eval_time": f"{round(minutes * 60)}s",
+        "exp_samples": [sample | {"value": 1} for sample in samples],
+    }
+
+
+def promtool(*arguments):
+    command = [os.environ.get("PROMTOOL", "promtool"), *arguments]
+    done = subprocess.run(command, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.fixture
+def check(tmp_path):
+    def run(*tests):
+        content = {"rule_files": [str(ALERTS)], "evaluation_interval": "30s"}
+        content["tests"] = [{"interval": "30s"} | test for test in tests]
+        (tmp_path / "test.yaml").write_text(yaml.safe_dump(content))
+        promtool("test", "rules", tmp_path / "test.yaml")
+
+    return run
+
+
+@pytest.mark.parametrize("alert", RULES)
+def test_an_alert_fires_after_its_wait_and_only_for_its_cause(check, alert):
+    minutes, labels, bad, *harmless = CASES[alert]
+    waits_then_fires = [firing(alert, minutes - 0.5, None), firing(alert, minutes, labels)]
+    check(
+        {"input_series": bad, "promql_expr_test": waits_then_fires},
+        *(
+            {"input_series": each, "promql_expr_test": [firing(alert, minutes + 1, None)]}
+            for each in harmless
+        ),
+    )
+
+
+def test_a_change_of_leader_neither_ends_an_alert_nor_doubles_it(check):
+    name, alert = "curve_pool_copysets_degraded", "CurveCopysetsDegraded"
+    leaders = [series(name, "3x40 stale", **POOL), series(name, "_x43 3x20", instance="b", **POOL)]
+    throughout = [firing(alert, half_minutes / 2, POOL) for half_minutes in range(38, 50)]
+    check({"input_series": leaders, "promql_expr_test": throughout})
+
+
+def test_the_last_sample_of_a_leader_raises_no_alert(check):
+    name, alert = "curve_pool_copysets_without_leader", "CurveCopysetsWithoutLeader"
+    leaders = [series(name, "0 8 stale", **POOL), series(name, "_x2 0x20", instance="b", **POOL)]
+    never = [firing(alert, half_minutes / 2, None) for half_minutes in range(12)]
+    check({"input_series": leaders, "promql_expr_test": never})
+
+
+def test_an_alert_says_what_happened_and_what_to_do(check):
+    expected = {
+        "exp_labels": {"job": "curve", "pool": "p", "severity": "warning"},
+        "exp_annotations": {
+            "summary": "A store of pool p is 91.5% full.",
+            "remedy": "Add a chunkserver, delete volumes, or delete files and run fstrim.",
+        },
+    }
+    test = {"alertname": "CurvePoolNearlyFull", "eval_time": "5m", "exp_alerts": [expected]}
+    fill = held("curve_pool_fill_ratio", 0.915, **POOL)
+    check({"input_series": [fill], "alert_rule_test": [test]})
+    promtool("check", "rules", "--lint-fatal", ALERTS)
+    for alert, rule in RULES.items():
+        assert rule["annotations"].keys() == {"summary", "remedy"}, alert
+        assert rule["labels"]["severity"] in ("warning", "critical"), alert
+        for label in ("instance", "kind", "pool", "state", "volume"):
+            is_named = f"$labels.{label} " in rule["annotations"]["summary"]
+            assert not is_named or label in CASES[alert][1], alert
