@@ -62,5 +62,5 @@ def read_toml(path: Path) -> dict[str, Any]:
     except ValueError as error:
         raise ConfigError(
             f"{path} is not TOML: {error}.",
-            'Write one key per line, and text in straight quotes: wal_bytes = "1GiB"',
+            'Write one key per line, with plain spaces and straight quotes: wal_bytes = "1GiB"',
         ) from None
