@@ -1,0 +1,108 @@
+"""Today's servers open a killed cluster that release 0.1.0 wrote (write_cluster.py)."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+from running_cluster import RunningCluster, processes_of
+
+from curve_py.bench.systems import CurveSystem
+from curve_py.client.directory import ClusterDirectory
+from curve_py.errors import ConflictError
+from curve_py.local.cluster import LocalCluster
+
+KIB, MIB = 1 << 10, 1 << 20
+ARCHIVE = Path(__file__).with_name("cluster-0.1.0.tar.xz")
+
+
+@pytest.fixture
+def old(tmp_path):
+    """Its first `curve up` gives it free ports and a secret, as it does for any copy."""
+    subprocess.run(["tar", "--no-same-owner", "-xf", ARCHIVE, "-C", tmp_path], check=True)
+    try:
+        yield RunningCluster(tmp_path / "cluster")
+    finally:
+        for pid in processes_of(tmp_path):
+            os.kill(pid, signal.SIGKILL)
+
+
+def as_released(today, released):
+    """Today's JSON without the fields that were added since."""
+    if isinstance(released, dict):
+        return {key: as_released(today[key], value) for key, value in released.items()}
+    if isinstance(released, list):
+        return [as_released(*pair) for pair in zip(today, released, strict=True)]
+    return today
+
+
+def check_writes_are_only_in_the_log(old, name, released):
+    store = old.directory / "data" / name
+    inspected = old.curve("store", "inspect", str(store))
+    assert as_released(inspected, released) == released
+    flushed = {copyset["copyset"]: copyset["applied_index"] for copyset in inspected["copysets"]}
+    records = map(json.loads, old.run("store", "dump-wal", str(store)).stdout.splitlines())
+    pending = [x for x in records if "command" in x and x["index"] > flushed.get(x["copyset"], 0)]
+    assert {record["command"] for record in pending} >= {"write", "zero", "fence", "delete_volume"}
+    assert any(record.get("blocks") for record in pending)  # a large write
+    # The same again, without trusting today's readers.
+    wal, data = (store / "wal").read_bytes(), (store / "data").read_bytes()
+    places = (b"logged-small" in wal, b"logged-small" in data, b"flushed-small" in data)
+    assert places == (True, False, True)
+
+
+def check_content(volumes, expected):
+    for (name, start), content in expected.items():
+        with volumes.open(name) as volume:
+            for at in range(0, len(content), MIB):
+                is_right = volume.read(start + at, MIB) == content[at : at + MIB]
+                assert is_right, f"{name} differs in the MiB at {start + at}"
+
+
+def write_on(volumes, expected):
+    for (name, start), content in expected.items():
+        with volumes.open(name) as volume:
+            for at, size in ((512, 1024), (128 * KIB, 64 * KIB), (MIB, 4 * KIB)):
+                content[at : at + size] = os.urandom(size)
+                volume.write(start + at, content[at : at + size])
+
+
+def test_a_killed_cluster_of_the_release_reads_right_and_goes_on(old, tmp_path):
+    said = json.loads((tmp_path / "expected/said.json").read_text())
+    expected = {
+        (file.parent.name, int(file.name)): bytearray(file.read_bytes())
+        for file in tmp_path.glob("expected/*/*")
+    }
+    assert {name for name, _ in expected} == {volume["name"] for volume in said["volumes"]}
+    assert len(list(old.directory.glob("data/metaserver-*/snapshot"))) == 3
+    for name, released in said["stores"].items():
+        check_writes_are_only_in_the_log(old, name, released)
+
+    for config in old.directory.glob("etc/chunkserver-*.toml"):  # the stores may flush again
+        config.write_text(config.read_text().replace("idle_ms = 3600000", "idle_ms = 200"))
+    old.curve("up")
+    assert as_released(old.curve("volume", "list")["volumes"], said["volumes"]) == said["volumes"]
+    with old.connect() as cluster:
+        volumes = cluster.volumes()
+        [held] = volumes.get("held").attachments
+        with pytest.raises(ConflictError, match="second"):
+            volumes.open("held", refuse_when_attached=True)
+        with volumes.open("held") as volume:
+            assert volume.epoch > held.epoch
+        check_content(volumes, expected)
+        write_on(volumes, expected)
+        volumes.create("deleted", 16 * MIB)  # the name of two volumes that had data
+        expected["deleted", 0] = bytearray(16 * MIB)
+
+    # Today's checkpoint is written on top of the released one, and opens too.
+    CurveSystem(LocalCluster(ClusterDirectory(old.directory))).wait_drained()
+    old.curve("down")
+    old.curve("up")
+    with old.connect() as cluster:
+        check_content(cluster.volumes(), expected)
+        for name in {name for name, _ in expected}:
+            assert not [c for c in cluster.volumes().check(name) if c.error or c.differences]
