@@ -32,8 +32,8 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: >-
-            No metaserver leads. Attached volumes keep working, but no volume can be created or
-            attached, no replica is rebuilt, and the alerts about pools are silent.
+            No metaserver leads. No volume can be created or attached, no replica is rebuilt, and
+            the alerts about pools are silent.
           remedy: >-
             Start a majority of the metaservers. If their disks are lost, see "When most
             metaservers are lost" in docs/guides/recovery.md.
