@@ -24,6 +24,7 @@ from prometheus_client import CollectorRegistry
 
 from csi_driver.failures import CsiError, of_curve_error
 from curve_py.errors import ConfigError, CurveError
+from curve_py.service.connection_options import SERVER_OPTIONS
 from curve_py.service.rpc_metrics import RpcMetrics
 
 _log = logging.getLogger(__name__)
@@ -124,7 +125,7 @@ def _failure_of(method: str, error: Exception) -> CsiError:
 
 
 def make_server(funnel: Funnel) -> grpc.aio.Server:
-    return grpc.aio.server(interceptors=[funnel], options=(("grpc.so_reuseport", 0),))
+    return grpc.aio.server(interceptors=[funnel], options=SERVER_OPTIONS)
 
 
 def listen(server: grpc.aio.Server, socket: Path) -> None:

@@ -19,6 +19,7 @@ from curve_py.client.attachment import ATTACH_SECONDS as ATTACHED_SECONDS
 from curve_py.errors import UnavailableError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto.agent_pb2_grpc import NodeAgentStub
+from curve_py.service.connection_options import channel_options
 from curve_py.service.rpc_errors import from_rpc_error
 
 # An attach waits for the fence on every copyset (R12), and for the device. Longer than the agent
@@ -28,12 +29,7 @@ CALL_SECONDS = 30.0
 # An agent that is being replaced is back by then; every call may be made twice.
 REPLACED_SECONDS = 5.0
 _PAUSE_SECONDS = 0.05
-_OPTIONS = (
-    ("grpc.enable_http_proxy", 0),
-    ("grpc.initial_reconnect_backoff_ms", 50),
-    ("grpc.min_reconnect_backoff_ms", 50),
-    ("grpc.max_reconnect_backoff_ms", 500),
-)
+_OPTIONS = channel_options(first_pause_ms=50, pause_ms_max=500)
 
 
 def _attach_request(

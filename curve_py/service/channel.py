@@ -16,20 +16,15 @@ import grpc.aio
 
 from curve_py.errors import InvalidError
 from curve_py.service.auth import sign
+from curve_py.service.connection_options import channel_options
 from curve_py.volume_map import split_address
 
 MESSAGE_BYTES_MAX = 64 * 1024 * 1024  # 150,000 copysets with their replicas
 _OPTIONS = (
     ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
-    ("grpc.keepalive_time_ms", 10_000),
-    ("grpc.keepalive_timeout_ms", 5_000),
     # A server that comes back is to be found within a fraction of a second.
-    ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.min_reconnect_backoff_ms", 100),
-    ("grpc.max_reconnect_backoff_ms", 1_000),
-    ("grpc.enable_http_proxy", 0),
-    ("grpc.http2.bdp_probe", 0),  # a ping for each call, to find a window that nobody needs
+    *channel_options(first_pause_ms=100, pause_ms_max=1_000),
 )
 
 

@@ -14,6 +14,7 @@ from prometheus_client import CollectorRegistry
 from curve_py.errors import ConfigError
 from curve_py.service.auth import GuardInterceptor, Verifier
 from curve_py.service.channel import MESSAGE_BYTES_MAX
+from curve_py.service.connection_options import SERVER_OPTIONS
 from curve_py.service.rpc_metrics import RpcMetrics
 from curve_py.volume_map import split_address
 
@@ -30,10 +31,7 @@ def make_server(secret: bytes | None, registry: CollectorRegistry | None = None)
         options=(
             ("grpc.max_send_message_length", MESSAGE_BYTES_MAX),
             ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
-            ("grpc.so_reuseport", 0),
-            ("grpc.http2.bdp_probe", 0),
-            ("grpc.keepalive_permit_without_calls", 1),
-            ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
+            *SERVER_OPTIONS,
         ),
     )
 
