@@ -26,6 +26,9 @@ _STATUS = {
     ErrorKind.UNSUPPORTED: grpc.StatusCode.FAILED_PRECONDITION,
     ErrorKind.READ_ONLY: grpc.StatusCode.FAILED_PRECONDITION,
     ErrorKind.LOCKED: grpc.StatusCode.ABORTED,
+    ErrorKind.HOST_EXHAUSTED: grpc.StatusCode.RESOURCE_EXHAUSTED,
+    # CSI keeps PERMISSION_DENIED for the caller's own credentials.
+    ErrorKind.HOST_DENIED: grpc.StatusCode.FAILED_PRECONDITION,
 }
 
 

@@ -9,13 +9,10 @@ secrets. Thread: the asyncio loop.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import inspect
 import logging
-import os
 import time
 from collections.abc import Awaitable, Callable
-from pathlib import Path
 from typing import Any
 
 import grpc
@@ -23,12 +20,15 @@ import grpc.aio
 from prometheus_client import CollectorRegistry
 
 from csi_driver.failures import CsiError, of_curve_error
-from curve_py.errors import ConfigError, CurveError
+from curve_py.errors import CurveError
+from curve_py.host_errors import explain, host_error
 from curve_py.service.connection_options import SERVER_OPTIONS
 from curve_py.service.rpc_metrics import RpcMetrics
+from curve_py.service.server import listen_unix
 
 _log = logging.getLogger(__name__)
 _END_SECONDS = 5.0
+listen = listen_unix
 
 
 class Funnel(grpc.aio.ServerInterceptor):
@@ -116,8 +116,10 @@ class _NoContext:
 def _failure_of(method: str, error: Exception) -> CsiError:
     if isinstance(error, CsiError):
         return error
-    if isinstance(error, CurveError):
-        return of_curve_error(error)
+    if isinstance(error, CurveError | OSError):
+        return of_curve_error(explain(error))
+    if found := host_error(error):
+        return of_curve_error(found)
     if isinstance(error, NotImplementedError):
         return CsiError(grpc.StatusCode.UNIMPLEMENTED, "This driver does not do that.")
     _log.error("a handler failed", exc_info=error, extra={"method": method})
@@ -126,18 +128,3 @@ def _failure_of(method: str, error: Exception) -> CsiError:
 
 def make_server(funnel: Funnel) -> grpc.aio.Server:
     return grpc.aio.server(interceptors=[funnel], options=SERVER_OPTIONS)
-
-
-def listen(server: grpc.aio.Server, socket: Path) -> None:
-    """Binds; only the owner may connect. Raises ConfigError."""
-    with contextlib.suppress(FileNotFoundError):
-        socket.unlink()  # of a driver that was killed
-    mask = os.umask(0o077)
-    try:
-        port = server.add_insecure_port(f"unix:{socket}")
-    except RuntimeError:
-        port = 0
-    finally:
-        os.umask(mask)
-    if not port:
-        raise ConfigError(f"The socket {socket} cannot be used.", "Is its directory there?")

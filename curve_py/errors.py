@@ -32,6 +32,8 @@ class ErrorKind(StrEnum):
     CORRUPT = "corrupt"
     LOCKED = "locked"
     CLOSED = "closed"
+    HOST_EXHAUSTED = "host_exhausted"
+    HOST_DENIED = "host_denied"
 
 
 class CurveError(Exception):
@@ -133,7 +135,7 @@ class InternalError(CurveError):
 
 
 class NoSpaceError(CurveError):
-    """A store is full."""
+    """The pool is full. A full disk of a host is a `HostExhaustedError`."""
 
     kind = ErrorKind.NO_SPACE
 
@@ -148,6 +150,22 @@ class CurveIoError(CurveError):
     """A disk or a system call failed."""
 
     kind = ErrorKind.IO
+
+
+class HostError(CurveIoError):
+    """The operating system of a host is the cause. host_errors.py creates these."""
+
+
+class HostExhaustedError(HostError):
+    """A host has run out of a resource, such as disk space or descriptors. A `CurveIoError`."""
+
+    kind = ErrorKind.HOST_EXHAUSTED
+
+
+class HostDeniedError(HostError):
+    """A host refused a permission, or its file system is read-only. A `CurveIoError`."""
+
+    kind = ErrorKind.HOST_DENIED
 
 
 class CorruptError(CurveError):
@@ -192,6 +210,8 @@ _CLASSES: tuple[type[CurveError], ...] = (
     CorruptError,
     LockedError,
     ClosedError,
+    HostExhaustedError,
+    HostDeniedError,
 )
 _CLASS_OF_KIND = {cls.kind: cls for cls in _CLASSES}
 
@@ -204,7 +224,7 @@ def error_of_kind(kind: ErrorKind, message: str, remedy: str = "") -> CurveError
 def pool_full_error(pool: str, volume: str) -> NoSpaceError:
     """The error for an operation on `volume` that failed because its pool has no free space."""
     return NoSpaceError(
-        f'Pool "{pool}" is full, so volume "{volume}" cannot store more data.',
+        f"Pool '{pool}' is full, so volume '{volume}' cannot store more data.",
         f"Delete volumes, add a chunkserver, or run `curve volume headroom {volume}` and then "
         "delete files in the volume and run fstrim.",
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from pathlib import Path
 
@@ -9,11 +10,17 @@ from pathlib import Path
 def write_durably(path: Path, content: str) -> None:
     """Atomic: the file holds the old content or this, also after a power cut. Raises OSError."""
     fresh = path.with_suffix(".new")
-    with open(fresh, "w") as file:
-        file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    os.replace(fresh, path)
+    try:
+        with open(fresh, "w") as file:
+            file.write(content)
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(fresh, path)
+    except OSError as error:
+        error.filename = error.filename or str(path)  # a failed write names no file
+        with contextlib.suppress(OSError):
+            fresh.unlink()
+        raise
     sync_folder(path.parent)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from curve_py import errors
+from curve_py.host_errors import host_error_in
 
 _BY_CODE: dict[int, type[errors.CurveError]] = {
     1: errors.UnavailableError,
@@ -38,12 +39,24 @@ _SENTENCES: dict[int, str] = {
     10: "The volume is closed.",
     20: "The volume is open for reading only.",
 }
+_EVENT_LOOP = "cannot create the event loop"
 
 
 def native_error(code: int, message: str = "") -> errors.CurveError:
     """The exception for a native code (not 0), with `message` or a general sentence."""
+    if found := _host_error(message):
+        return found
     kind = _BY_CODE.get(code, errors.InternalError)
     sentence = message or _SENTENCES.get(code, f"The storage core answered with code {code}.")
     if sentence.partition(" ")[0].isalpha():  # else it begins with a path or an address
         sentence = sentence[:1].upper() + sentence[1:]
     return kind(sentence)
+
+
+def _host_error(message: str) -> errors.HostError | None:
+    """The core writes a failed system call as "what: strerror; advice"."""
+    failure, _, advice = message.partition("; ")
+    found = host_error_in(failure)
+    if found and advice and _EVENT_LOOP in failure:  # io_uring has limits and switches of its own
+        return type(found)(found.message, f"{advice[:1].upper()}{advice[1:].rstrip('.')}.")
+    return found

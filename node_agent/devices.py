@@ -16,12 +16,14 @@ import contextlib
 import logging
 import os
 import time
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine
 from dataclasses import replace
 from typing import Any
 from weakref import WeakValueDictionary
 
 from curve_py.client import AsyncCluster, AsyncVolume
+from curve_py.client.attachment import Attached
+from curve_py.client.calls import Operation, run_async
 from curve_py.client.doctor import choose
 from curve_py.client.records import VolumeInfo
 from curve_py.errors import (
@@ -30,11 +32,13 @@ from curve_py.errors import (
     CurveError,
     CurveIoError,
     FencedError,
+    HostExhaustedError,
     InvalidError,
     NotFoundError,
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.host_errors import explain, host_error, host_error_in
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto import meta_pb2
 from node_agent.attachments import Attachments
@@ -193,7 +197,7 @@ class Devices:
         return self.message(known)
 
     async def _kind_for(self, asked: pb.DeviceType) -> Kind:
-        """Raises UnsupportedError."""
+        """Raises UnsupportedError, HostExhaustedError."""
         for kind in self._kinds:
             if asked == kind.type:
                 return kind
@@ -201,6 +205,8 @@ class Devices:
         for kind in self._kinds:
             if choice.chosen == kind.name:
                 return kind
+        if isinstance(found := host_error_in(choice.reason), HostExhaustedError):
+            raise found
         raise UnsupportedError(choice.reason, "See `curve node doctor`.")
 
     async def _look_up(self, name: str, volume_id: int) -> meta_pb2.Volume:
@@ -266,18 +272,17 @@ class Devices:
         )
         record = _continued(record, opened)
         self._making.add(record.volume_uuid)
+        export = 0
         try:
             export, record = await asyncio.to_thread(
                 kind.make, record, opened.handle, opened.size, self._keep_for(kind)
             )
             served = await self._as_served(record, kind)
         except BaseException as error:
-            await asyncio.to_thread(self._records.remove, record.volume_uuid)
-            self._making.discard(record.volume_uuid)
-            await self._take_strays({record.volume_uuid})
-            await opened.close()
-            if isinstance(error, CurveIoError):
-                raise UnsupportedError(error.message, "See `curve node doctor`.") from None
+            await self._unmake(Served(record, kind, volume=opened, export=export))
+            if isinstance(error, CurveIoError) and not isinstance(error, HostExhaustedError):
+                remedy = f"{error.remedy} See `curve node doctor`.".strip()
+                raise UnsupportedError(error.message, remedy) from None
             raise
         served.volume, served.export = opened, export
         served.state = pb.DEVICE_STATE_SERVING
@@ -286,6 +291,23 @@ class Devices:
         self._changed(record.volume_id)  # what happened while it was not known yet
         _log.info("attached", extra={"volume": record.volume_name, "device": served.device})
         return self.message(served)
+
+    async def _unmake(self, begun: Served) -> None:
+        """Undoes a failed attach. The host may still lack what made it fail, so the search for a
+        stray device is repeated later if it fails.
+        """
+        uuid = begun.record.volume_uuid
+        try:
+            if begun.export:
+                with contextlib.suppress(CurveError):
+                    await asyncio.to_thread(begun.kind.detach, begun.record, True)
+            await self._forget(begun)
+        finally:
+            self._making.discard(uuid)
+        try:
+            await self._take_strays({uuid})
+        except OSError:
+            self._start(self._take_strays_later({uuid}))
 
     def _keep_for(self, kind: Kind) -> Keep:
         return lambda record: self._records.save(record, kind.path(record.number))
@@ -317,6 +339,7 @@ class Devices:
             self._holder.drop(uuid)
         self._start(self._sweep())
         self._start(self._look_after())
+        self._start(self._watch_pools())
         if held:
             self._start(self._take_strays_later(set(held)))
 
@@ -339,6 +362,20 @@ class Devices:
                 with contextlib.suppress(BusyError):
                     async with self._exclusively(served.record.volume_id):
                         await self._revive(served)
+
+    async def _watch_pools(self) -> None:
+        """The user of a device gets only ENOSPC or EIO, so the log names a full pool."""
+        while True:
+            await asyncio.sleep(_LOOK_SECONDS)
+            for served in self._serving():
+                await self._look_at_pool(served, served.full_pool.look)
+
+    async def _look_at_pool(
+        self, served: Served, look: Callable[[Attached, int], Operation[None]]
+    ) -> None:
+        if served.volume is not None and served.export:
+            errors = served.kind.stats(served.export)["errors"]
+            await run_async(self._cluster.client, look(served.volume.attachment, errors))
 
     async def _revive(self, served: Served) -> None:
         if served.volume is None or not served.export:
@@ -415,7 +452,10 @@ class Devices:
             self._lose(served, reason)
             return
         served.state = pb.DEVICE_STATE_SERVING
-        await asyncio.to_thread(self._records.save, record, served.device)
+        try:
+            await asyncio.to_thread(self._records.save, record, served.device)
+        except OSError as error:  # the next agent can continue from the older record too
+            _log.error("a record cannot be updated", extra={"error": str(explain(error))})
         _log.info("taken up", extra={"volume": record.volume_name, "device": served.device})
         self._changed(record.volume_id)
 
@@ -423,7 +463,8 @@ class Devices:
         """The kernel may still be making a device for an agent that was killed."""
         for pause in _STRAYS_SECONDS:
             await asyncio.sleep(pause)
-            await self._take_strays(uuids)
+            with contextlib.suppress(OSError):  # the next turn may have a descriptor again
+                await self._take_strays(uuids)
 
     async def _take_strays(self, uuids: set[str]) -> None:
         """Devices of these volumes, which nobody was told of."""
@@ -481,7 +522,8 @@ class Devices:
     def _done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (error := task.exception()) is not None:
-            _log.error("work on a device failed", exc_info=error)
+            extra = {"error": str(found)} if (found := host_error(error)) else {}
+            _log.error("work on a device failed", exc_info=error, extra=extra)
 
     # --- Taken away -----------------------------------------------------------------------------
 
@@ -505,6 +547,7 @@ class Devices:
         if served.taking_up is not None:
             served.taking_up.cancel()
             await asyncio.wait({served.taking_up})
+        await self._look_at_pool(served, served.full_pool.last_look)
         async with served.growing:
             await self._forget(served)
         _log.info("detached", extra={"volume": record.volume_name, "device": served.device})

@@ -35,6 +35,10 @@ from node_agent.succession import Succession
 
 _PAUSE_SECONDS = 0.2
 _PAUSE_SECONDS_MAX = 5.0
+_START_REMEDY = (
+    "Free memory, or raise the agent's limits of processes and open files (ulimit -u and -n; "
+    "TasksMax and LimitNOFILE in a systemd unit)."
+)
 _log = logging.getLogger(__name__)
 
 
@@ -44,13 +48,17 @@ class _Worker:
     def __init__(self, arguments: Sequence[str]) -> None:
         self.connection, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         inherited = {handover.ENV_DESCRIPTOR: str(theirs.fileno()), handover.ENV_CLAIMS: "1"}
-        with theirs:
+        with theirs, contextlib.ExitStack() as undo:
+            undo.callback(self.connection.close)
             self.process = subprocess.Popen(
                 [sys.executable, "-m", WORKER_MODULE, *arguments],
                 env=os.environ | inherited,
                 pass_fds=[theirs.fileno()],
             )
-        self.pidfd = os.pidfd_open(self.process.pid)
+            undo.callback(self.process.wait)
+            undo.callback(self.process.kill)
+            self.pidfd = os.pidfd_open(self.process.pid)
+            undo.pop_all()
         self.is_connected = True
         self.has_claimed = self.is_waiting = self.has_served = False
 
@@ -89,7 +97,7 @@ class Supervisor:
         while not self._is_done:
             is_needed = not self._is_stopping or self._followers is not None
             if self._worker is None and is_needed and time.monotonic() >= self._start_at:
-                self._worker = _Worker(self._arguments)
+                self._start_worker()
             self._wait()
             self._take_signals()
             self._look_after_worker()
@@ -129,6 +137,21 @@ class Supervisor:
                 self._stop_asked_at = time.monotonic()
 
     # --- The worker -----------------------------------------------------------------------------
+
+    def _start_worker(self) -> None:
+        """The devices would die with this process, so it outlasts a host that cannot start one."""
+        try:
+            self._worker = _Worker(self._arguments)
+        except OSError as error:
+            _log.error(
+                "a worker cannot be started",
+                extra={"host": os.uname().nodename, "error": str(error), "remedy": _START_REMEDY},
+            )
+            if not self._ever_served and not self._held:
+                self._is_done, self._code = True, 1
+            self._failures += 1
+            pause = min(_PAUSE_SECONDS * self._failures, _PAUSE_SECONDS_MAX)
+            self._start_at = time.monotonic() + pause
 
     def _look_after_worker(self) -> None:
         worker = self._worker

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from curve_py.errors import ConflictError
 from curve_py.files import sync_folder, write_durably
+from curve_py.host_errors import explain
 
 _log = logging.getLogger(__name__)
 _UNREAD_REMEDY = (
@@ -91,7 +92,11 @@ class Records:
         write_durably(self._records / f"{record.volume_uuid}.json", json.dumps(asdict(record)))
 
     def remove(self, uuid: str) -> None:
-        self.link(uuid).unlink(missing_ok=True)
-        with contextlib.suppress(FileNotFoundError):
-            (self._records / f"{uuid}.json").unlink()
-            sync_folder(self._records)
+        """A failure is only logged: the next agent drops a record whose device is gone."""
+        try:
+            self.link(uuid).unlink(missing_ok=True)
+            with contextlib.suppress(FileNotFoundError):
+                (self._records / f"{uuid}.json").unlink()
+                sync_folder(self._records)
+        except OSError as error:
+            _log.error("a record cannot be removed", extra={"error": str(explain(error))})

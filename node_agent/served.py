@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import dataclass, field
 
 from curve_py.client import AsyncVolume
+from curve_py.client.full_pool import FullPoolWatch
 from curve_py.proto import agent_pb2 as pb
 from node_agent.kinds import Kind
 from node_agent.records import Record
@@ -24,6 +25,7 @@ class Served:
     size_bytes: int = 0
     numbers: tuple[int, int] = (0, 0)  # major and minor
     growing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    full_pool: FullPoolWatch = field(default_factory=FullPoolWatch)
     # Of an earlier agent's device: what it lives by (-1: none), until an export has that; and who
     # makes that export.
     descriptor: int = -1

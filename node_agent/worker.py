@@ -24,6 +24,7 @@ from curve_py.client import AsyncCluster
 from curve_py.client.doctor import choose
 from curve_py.config import load_settings
 from curve_py.errors import ConflictError, CurveError
+from curve_py.host_errors import explain, host_error
 from curve_py.proto.agent_pb2_grpc import add_NodeAgentServicer_to_server
 from curve_py.service import memory
 from curve_py.service.lifecycle import fail, run_service
@@ -55,10 +56,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         holder = Holder.inherited()
         _claim_directory(settings, holder)
         identity = load_identity(settings.directory, settings.node_id)
-    except CurveError as error:
+    except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
-    except OSError as error:
-        return fail(PROGRAM, CurveError(f"{error.strerror or error}: {error.filename or ''}."))
     return run_service(PROGRAM, lambda stop: serve(settings, secret, identity, holder, stop))
 
 
@@ -73,16 +72,21 @@ def _claim_directory(settings: AgentSettings, holder: Holder) -> None:
         raise ConflictError(
             f"Another agent works in {settings.directory}.", "There is one agent on a node."
         )
-    os.ftruncate(lock, 0)
-    os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)  # read by commands that find no holder
+    pid = f"{os.getpid()}\n".encode()  # read by commands that find no holder
+    try:
+        os.pwrite(lock, pid, 0)  # in place, which needs no free space
+        os.ftruncate(lock, len(pid))
+    except OSError as error:  # devices may be waiting for this worker
+        error.filename = directory
+        _log.warning("the lock file does not name this worker", extra={"why": str(explain(error))})
 
 
 def _leave_devices(error: Exception) -> NoReturn:
     """Exits as if killed. An orderly end would fail the I/O that the next worker can serve."""
-    if isinstance(error, CurveError):
+    if isinstance(error, CurveError | OSError):
         fail(PROGRAM, error)
-    elif isinstance(error, OSError):
-        fail(PROGRAM, CurveError(f"{error.strerror or error}: {error.filename or ''}."))
+    elif found := host_error(error):
+        fail(PROGRAM, found)
     else:
         _log.critical("the agent cannot start", exc_info=error)
     os._exit(1)
@@ -93,7 +97,7 @@ async def _report_ready(devices: Devices, path: Path) -> None:
     try:
         await asyncio.to_thread(path.touch)
     except OSError as error:
-        _log.error("ready_file cannot be created", extra={"path": path, "error": error.strerror})
+        _log.error("ready_file cannot be created", extra={"error": str(explain(error))})
 
 
 def _say_unattended() -> None:

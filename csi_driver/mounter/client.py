@@ -31,8 +31,8 @@ _LINE_BYTES_MAX = 16 << 20  # the mount table of a busy node
 
 
 class MountError(CsiError):
-    """What a command said; `kind` as in programs.CommandError, or ended: the helper has, and what
-    it was doing may go on.
+    """What a command said; `kind` as in programs.CommandError, or that of a HostError, or ended:
+    the helper has, and what it was doing may go on.
     """
 
     def __init__(self, kind: str, message: str) -> None:
@@ -44,6 +44,8 @@ class MountError(CsiError):
             "refused": grpc.StatusCode.FAILED_PRECONDITION,
             "privilege": grpc.StatusCode.FAILED_PRECONDITION,
             "limit": grpc.StatusCode.OUT_OF_RANGE,
+            "host_exhausted": grpc.StatusCode.RESOURCE_EXHAUSTED,
+            "host_denied": grpc.StatusCode.FAILED_PRECONDITION,
         }.get(kind, grpc.StatusCode.INTERNAL)
         super().__init__(status, message)
         self.kind = kind

@@ -9,6 +9,7 @@ hangs in the kernel keeps its thread, not the others.
 from __future__ import annotations
 
 import contextlib
+import errno
 import json
 import logging
 import socket
@@ -18,6 +19,8 @@ from typing import Any
 
 from csi_driver.mounter.commands import COMMANDS
 from csi_driver.mounter.programs import CommandError
+from curve_py.errors import HostError
+from curve_py.host_errors import host_error, quoted_host_error
 from curve_py.service.structured_log import set_up_logging
 
 _log = logging.getLogger(__name__)
@@ -38,13 +41,28 @@ def _work(request: dict[str, Any], answers: _Answers) -> None:
     answer: dict[str, Any] = {"id": request["id"]}
     try:
         answer["result"] = COMMANDS[request["command"]](**request["arguments"])
-    except CommandError as error:
-        answer["error"] = {"kind": error.kind, "message": error.message}
     except Exception as error:
-        _log.exception("a command failed", extra={"command": request["command"]})
-        answer["error"] = {"kind": "failed", "message": f"{request['command']}: {error}"}
+        answer["error"] = _failure(request["command"], error)
     with contextlib.suppress(OSError):  # the driver has gone
         answers.send(answer)
+
+
+def _failure(command: str, error: Exception) -> dict[str, str]:
+    if found := _host_error(error):
+        return {"kind": str(found.kind), "message": str(found)}
+    if isinstance(error, CommandError):
+        return {"kind": error.kind, "message": error.message}
+    _log.error("a command failed", exc_info=error, extra={"command": command})
+    return {"kind": "failed", "message": f"{command}: {error}"}
+
+
+def _host_error(error: Exception) -> HostError | None:
+    cause = error.__context__ if isinstance(error, CommandError) else error
+    if isinstance(cause, OSError) and cause.errno == errno.ENOSPC and not cause.filename:
+        return None  # a write to a volume's device: the pool is full, not the host
+    if isinstance(error, CommandError):
+        return quoted_host_error(error.message, cause) if error.kind == "failed" else None
+    return host_error(error)
 
 
 def serve(connection: socket.socket) -> None:
@@ -52,8 +70,11 @@ def serve(connection: socket.socket) -> None:
     answers = _Answers(connection)
     with connection.makefile("rb") as requests:
         for line in requests:
-            work = threading.Thread(target=_work, args=(json.loads(line), answers))
-            work.start()
+            request = json.loads(line)
+            try:
+                threading.Thread(target=_work, args=(request, answers)).start()
+            except RuntimeError as error:  # the host has no thread left
+                answers.send({"id": request["id"], "error": _failure(request["command"], error)})
 
 
 def main() -> int:

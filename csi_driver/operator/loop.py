@@ -21,6 +21,7 @@ from csi_driver.operator.founding import HAS_LOG, Founding, ask_token
 from csi_driver.operator.release import NotAppliedError, Release, ServerPod
 from csi_driver.operator.rollout import next_to_restart
 from curve_py.errors import CurveError
+from curve_py.host_errors import explain
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.meta_client import MetaClient
 
@@ -68,8 +69,8 @@ class Operator:
             return Health(False, f"Waiting: {waiting}")
         except NotAppliedError:
             problem = "Waiting: The StatefulSets are not those of this revision of the release."
-        except CurveError as error:
-            problem = f"{error.message} {error.remedy}"
+        except (CurveError, OSError) as error:
+            problem = str(explain(error))
         except httpx2.HTTPError as error:
             problem = f"A call of the Kubernetes API failed: {error}"
         if self._catch_up:

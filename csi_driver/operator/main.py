@@ -29,10 +29,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     try:
         code: int = given.verb(given)
-    except CurveError as error:
+    except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
-    except OSError as error:
-        return fail(PROGRAM, CurveError(f"{error}."))
     return code
 
 

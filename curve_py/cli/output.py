@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from curve_py.errors import CurveError
+from curve_py.host_errors import explain
 
 PROGRAM = "curve"
 
@@ -83,8 +84,9 @@ class Output:
         if reader.poll(1000 * seconds):
             raise BrokenPipeError
 
-    def error(self, error: CurveError) -> None:
+    def error(self, error: CurveError | OSError | MemoryError) -> None:
         """One sentence and the remedy; with --json also as an object."""
+        error = explain(error)
         try:
             if self.as_json:
                 fields = {"kind": str(error.kind), "message": error.message, "remedy": error.remedy}

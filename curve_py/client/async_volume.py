@@ -11,12 +11,14 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
+from curve_py.client import full_pool
 from curve_py.client.attachment import Attached, detach, fetch_map, resize
 from curve_py.client.calls import Operation, run_async
 from curve_py.client.map_watch import watch_map
 from curve_py.client.native import FLUSH, READ, WRITE, WRITE_ZEROES, Buffer
 from curve_py.client.records import AttachMode
 from curve_py.client.volume_base import VolumeBase
+from curve_py.errors import NoSpaceError, pool_full_error
 
 if TYPE_CHECKING:
     from curve_py.client.async_cluster import AsyncCluster
@@ -95,6 +97,13 @@ class AsyncVolume(VolumeBase):
         self._idle.clear()
         try:
             await self._cluster.submit(self._handle, operation, offset, size, memory, no_unmap)
+        except NoSpaceError:
+            if self._names is None:
+                look_up = full_pool.names(self.attachment, self.name)
+                names = self._names = await run_async(self._cluster.client, look_up)
+            else:
+                names = self._names
+            raise pool_full_error(*names) from None
         finally:
             self._users -= 1
             if not self._users:

@@ -17,13 +17,15 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Self
 
+from curve_py.client import full_pool
 from curve_py.client.attachment import Attached
+from curve_py.client.calls import run
 from curve_py.client.map_watch import MapWatcher, OnLost, OnMap
 from curve_py.client.native import FLUSH, READ, WRITE, WRITE_ZEROES, Buffer, VolumeNode
 from curve_py.client.records import AttachMode
 from curve_py.client.volume_base import VolumeBase
-from curve_py.errors import ClosedError
-from curve_py.service.meta_client import check_not_forked
+from curve_py.errors import ClosedError, NoSpaceError, pool_full_error
+from curve_py.service.meta_client import MetaClient, check_not_forked
 
 
 class Volume(VolumeBase):
@@ -42,8 +44,10 @@ class Volume(VolumeBase):
         detach: Callable[[], None],
         resize: Callable[[int], None],
         refresh: Callable[[], None] = lambda: None,
+        client: MetaClient | None = None,
     ) -> None:
         super().__init__(node, name, mode, attachment)
+        self._client = client
         self._detach, self._resize, self._refresh = detach, resize, refresh
         self._pid = os.getpid()
         # The locks are reentrant, because a signal handler may interrupt the thread that has them.
@@ -108,8 +112,16 @@ class Volume(VolumeBase):
         self._enter()
         try:
             self._node.transfer(self._handle, operation, offset, size, memory, no_unmap)
+        except NoSpaceError:
+            raise self._pool_full_error() from None
         finally:
             self._leave()
+
+    def _pool_full_error(self) -> NoSpaceError:
+        if self._client is None:
+            return pool_full_error(full_pool.pool_number(self.attachment), self.name)
+        self._names = self._names or run(self._client, full_pool.names(self.attachment, self.name))
+        return pool_full_error(*self._names)
 
     def _enter(self) -> None:
         check_not_forked(self._pid)

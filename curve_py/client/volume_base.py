@@ -19,6 +19,7 @@ class VolumeBase:
         self.name, self.mode, self.attachment = name, mode, attachment
         self._node = node
         self._lost = ""
+        self._names: tuple[str, str] | None = None  # of pool and volume, once the pool was full
         self._closed = False  # `close` has begun, so new calls are refused
         self._detached = False  # `close` has finished
         self._handle = node.open_volume(attachment.encoded_map)

@@ -25,7 +25,10 @@ from prometheus_client import CollectorRegistry
 from prometheus_client.core import Metric
 
 from curve_py.client import AttachMode, Cluster, Volume
+from curve_py.client.attachment import Attached
+from curve_py.client.calls import Operation, run
 from curve_py.client.directory import ClusterDirectory
+from curve_py.client.full_pool import FullPoolWatch
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -34,6 +37,7 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.export.metrics import export_metrics
+from curve_py.host_errors import explain
 from curve_py.local.exports import START_SECONDS, Export, Exports, short_path
 from curve_py.local.processes import Processes
 from curve_py.proto import meta_pb2 as pb
@@ -45,6 +49,7 @@ _log = logging.getLogger(__name__)
 _GRACE_SECONDS = 5.0  # for requests in flight when an export ends
 _CLUSTER_SECONDS = 20.0  # until a metaserver has to answer
 _LOOK_SECONDS = 1.0  # between two checks that the caller still waits for an answer
+_WATCH_SECONDS = 2.0  # between two looks at the count of failed requests
 
 IsGone = Callable[[], bool]  # whether the asker has hung up
 
@@ -57,6 +62,7 @@ class Exporter:
         self._cluster = Cluster.connect(directory.path)
         self._wanted, self._metrics = address, metrics
         self._volumes: dict[str, Volume] = {}
+        self._full_pools: dict[str, FullPoolWatch] = {}  # for each of the volumes
         self._adding: set[str] = set()
         self._conversations = 0
         self._recording = asyncio.Lock()
@@ -91,8 +97,9 @@ class Exporter:
             _log.info("serving", extra={"nbd": self._address, "http": self._http_address})
             asyncio.get_running_loop().call_later(START_SECONDS, self._end_if_unused)
             waits = {asyncio.ensure_future(event.wait()) for event in (stop, self._unused)}
+            watching = asyncio.create_task(self._watch_pools())
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-            for wait in waits:
+            for wait in (*waits, watching):
                 wait.cancel()
             server.close()
         finally:
@@ -106,6 +113,25 @@ class Exporter:
                 await asyncio.to_thread(Path(path).unlink, missing_ok=True)
             if self._unused.is_set():
                 Processes(self._directory).forget(exports.name_of(self._wanted))
+
+    async def _watch_pools(self) -> None:
+        """An NBD client gets only ENOSPC, so the log names a full pool."""
+        while True:
+            await asyncio.sleep(_WATCH_SECONDS)
+            for name, watch in list(self._full_pools.items()):
+                if (volume := self._volumes.get(name)) is not None:
+                    await self._look_at_pool(volume, watch.look)
+
+    async def _look_at_pool(
+        self, volume: Volume, look: Callable[[Attached, int], Operation[None]]
+    ) -> None:
+        if volume.mode is not AttachMode.READ_ONLY:
+            operation = look(volume.attachment, self._errors())
+            await asyncio.to_thread(run, self._cluster.client, operation)
+
+    def _errors(self) -> int:
+        """The server counts failed requests of all its volumes together."""
+        return self._cluster.node().nbd_stats(self._server)["errors"]
 
     def _end_if_unused(self) -> None:
         if not (self._volumes or self._adding or self._conversations):
@@ -140,7 +166,8 @@ class Exporter:
                 case "list":
                     return {"exports": [self._fields(name) for name in self._volumes]}
             raise InvalidError(f"There is no verb '{request['verb']}'.")
-        except CurveError as error:
+        except (CurveError, OSError, MemoryError) as failure:
+            error = explain(failure)
             fields = {"kind": str(error.kind), "message": error.message, "remedy": error.remedy}
             return {"error": fields}
         except (ValueError, KeyError, TypeError) as error:
@@ -179,10 +206,15 @@ class Exporter:
                 await asyncio.to_thread(volume.close)
                 raise
             self._volumes[name] = volume
+            self._full_pools[name] = FullPoolWatch(self._errors())
         finally:
             self._adding.discard(name)
             self._has_changed = True
-        await self._record()
+        try:
+            await self._record()
+        except OSError:  # without the record, nothing would end its attachment after a crash
+            await self._remove(name)
+            raise
         _log.info("exported", extra={"volume": name, "mode": str(mode)})
         return {"export": self._fields(name), "fenced": await self._ended(before)}
 
@@ -226,9 +258,14 @@ class Exporter:
             removed.append(self._fields(name))
             del self._volumes[name]
             node = self._cluster.node()
+            watch = self._full_pools.pop(name)
             forced = await _end(asyncio.to_thread(node.nbd_remove, self._server, name), [volume])
+            await self._look_at_pool(volume, watch.last_look)
             await asyncio.to_thread(volume.close)
-            await self._record()
+            try:
+                await self._record()
+            except OSError as error:  # the export has ended all the same
+                _log.error("the exports cannot be recorded", extra={"error": str(explain(error))})
             _log.info("export ended", extra={"volume": name, "requests_cut_off": forced})
         left = len(self._volumes) + len(self._adding)
         return {"removed": removed, "left": left, "requests_cut_off": forced}
@@ -254,7 +291,11 @@ class Exporter:
         exports = Exports(self._directory)
         async with self._recording:
             now = [self._export(name) for name in self._volumes]
-            await asyncio.to_thread(exports.record, exports.name_of(self._wanted), now)
+            try:
+                await asyncio.to_thread(exports.record, exports.name_of(self._wanted), now)
+            except OSError as error:
+                error.filename = error.filename or str(exports.folder)
+                raise
 
     def metrics(self) -> Iterator[Metric]:
         """What the NBD server and the native clients count."""

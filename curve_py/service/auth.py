@@ -28,6 +28,7 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.host_errors import explain, host_error
 from curve_py.service.rpc_errors import abort
 
 if TYPE_CHECKING:  # clients have none, and loading it takes long
@@ -244,11 +245,16 @@ class GuardInterceptor(grpc.aio.ServerInterceptor):
 
 
 def _for_caller(method: str, error: Exception) -> CurveError:
+    if found := host_error(error):
+        _log.error(found.message, extra={"method": method, "remedy": found.remedy})
+        return found
     if isinstance(error, CurveError):
         return error
     if isinstance(error, grpc.RpcError | grpc.aio.AbortError):
         raise error
     _log.error("a handler failed", exc_info=error, extra={"method": method})
+    if isinstance(error, OSError):  # the log may be on the disk that failed
+        return explain(error)
     return InternalError(f"The server failed in {method}; its log says more.")
 
 

@@ -18,6 +18,7 @@ import time
 from collections.abc import Awaitable, Callable
 
 from curve_py.errors import CurveError
+from curve_py.host_errors import explain, host_error
 
 _log = logging.getLogger(__name__)
 _SAME_ORDER_SECONDS = 1.0
@@ -25,8 +26,9 @@ _DESCRIPTORS = 1 << 20
 Service = Callable[[asyncio.Event], Awaitable[None]]
 
 
-def fail(program: str, error: CurveError) -> int:
+def fail(program: str, error: CurveError | OSError | MemoryError) -> int:
     """Prints the sentence and its remedy; returns the exit code."""
+    error = explain(error)
     print(f"{program}: {error.message}", file=sys.stderr)
     if error.remedy:
         print(f"{program}: {error.remedy}", file=sys.stderr)
@@ -38,11 +40,12 @@ def run_service(program: str, service: Service) -> int:
     _allow_descriptors()
     try:
         asyncio.run(_run(service))
-    except CurveError as error:
-        _log.critical(error.message, extra={"remedy": error.remedy})
-        return fail(program, error)
-    except OSError as error:
-        return fail(program, CurveError(f"{error.strerror or error}: {error.filename or ''}."))
+    except Exception as error:
+        failure = explain(error) if isinstance(error, CurveError | OSError) else host_error(error)
+        if failure is None:
+            raise
+        _log.critical(failure.message, extra={"remedy": failure.remedy})
+        return fail(program, failure)
     return 0
 
 

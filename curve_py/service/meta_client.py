@@ -20,6 +20,7 @@ from curve_py.errors import (
     ClosedError,
     CurveError,
     CurveTimeoutError,
+    HostError,
     InternalError,
     InvalidError,
     NotLeaderError,
@@ -27,6 +28,7 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.host_errors import connect_remedy
 from curve_py.proto import meta_pb2_grpc
 from curve_py.service.channel import AsyncSignedChannel, SignedChannel
 from curve_py.service.rpc_errors import from_rpc_error
@@ -46,8 +48,8 @@ _LONG_METHODS = frozenset({"CheckCopyset", "TraceVolume"})
 _SLOW_METHODS = frozenset(
     {"AttachVolume", "CreatePool", "GetVolumeUsage", "ScrubStores", "UnpublishVolume"}
 )
-# May be due to the metaserver that was asked: its clock, its version, its state.
-_REFUSALS = (UnauthenticatedError, UnsupportedError, InternalError)
+# May be due to the metaserver that was asked: its clock, its version, its state, its host.
+_REFUSALS = (UnauthenticatedError, UnsupportedError, InternalError, HostError)
 
 
 class _Route:
@@ -125,7 +127,7 @@ class _Attempts:
                 raise self._unfinished
             raise UnavailableError(
                 f"No metaserver served the request within {self._timeout:g} s: {error.message}",
-                "Check that a majority of the metaservers runs.",
+                connect_remedy(error.message) or "Check that a majority of the metaservers runs.",
             )
         self._hints += 1
         if hinted and self._hints <= 3:

@@ -6,6 +6,7 @@ Owns: the mapping of ErrorKind to curve.v1.ErrorCode and to gRPC status codes, b
 
 from __future__ import annotations
 
+from itertools import takewhile
 from typing import Any, NoReturn
 
 import grpc
@@ -22,6 +23,7 @@ from curve_py.errors import (
     UnsupportedError,
     error_of_kind,
 )
+from curve_py.host_errors import connect_remedy
 from curve_py.proto import common_pb2 as pb
 
 KEY_ERROR = "curve-error-bin"
@@ -43,6 +45,12 @@ _CODES: dict[ErrorKind, tuple[pb.ErrorCode, grpc.StatusCode]] = {
     ErrorKind.NO_SPACE: (pb.ERROR_CODE_NO_SPACE, grpc.StatusCode.RESOURCE_EXHAUSTED),
 }
 _KIND_OF_CODE = {code: kind for kind, (code, _) in _CODES.items()}
+# These travel as INTERNAL, which a caller of version 0.1.0 knows, and the status tells them apart.
+_HOST_KINDS = {
+    grpc.StatusCode.RESOURCE_EXHAUSTED: ErrorKind.HOST_EXHAUSTED,
+    grpc.StatusCode.PERMISSION_DENIED: ErrorKind.HOST_DENIED,
+}
+_CODES |= {kind: (pb.ERROR_CODE_INTERNAL, status) for status, kind in _HOST_KINDS.items()}
 
 
 async def abort(context: Any, error: CurveError) -> NoReturn:
@@ -64,16 +72,19 @@ def from_rpc_error(error: grpc.RpcError, address: str) -> CurveError:
     detail = _detail(error)
     if detail is not None:
         kind = _KIND_OF_CODE.get(detail.code, ErrorKind.INTERNAL)
+        if detail.code == pb.ERROR_CODE_INTERNAL:
+            kind = _HOST_KINDS.get(error.code(), kind)
         if kind is ErrorKind.NOT_LEADER:
             return NotLeaderError(
                 detail.message, detail.remedy, leader_address=detail.leader_address
             )
         return error_of_kind(kind, detail.message, detail.remedy)
     status = error.code()
-    text = (error.details() or status.name).rstrip(".")
+    # After "socket: Too many open files", gRPC appends the raw bytes of a socket address.
+    text = "".join(takewhile(str.isprintable, error.details() or status.name)).rstrip(".")
     match status:
         case grpc.StatusCode.UNAVAILABLE | grpc.StatusCode.CANCELLED:
-            return UnavailableError(f"{address} cannot be reached: {text}.")
+            return UnavailableError(f"{address} cannot be reached: {text}.", connect_remedy(text))
         case grpc.StatusCode.DEADLINE_EXCEEDED:
             return CurveTimeoutError(f"{address} did not answer in time.")
         case grpc.StatusCode.UNAUTHENTICATED:

@@ -1,0 +1,99 @@
+"""A full pool is named as the cause: by the library, and in the logs of agent and exporter."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+
+sys.path.insert(0, str(Path(__file__).parent))
+
+from agent_harness import Node, fails, shell, until
+from running_cluster import RunningCluster
+
+from curve_py.client import AsyncCluster
+from curve_py.errors import NoSpaceError, pool_full_error
+
+MIB = 1 << 20
+FAILING = "writes fail because the pool is full"
+DETACHED = "may lack writes that were refused"
+
+
+@pytest.fixture(scope="module")
+def full():
+    """A cluster whose pool the volume `filler` has filled."""
+    running = RunningCluster(Path(tempfile.mkdtemp(prefix="curve-full-")))
+    running.store_size = "128MiB"
+    try:
+        running.up("--metaservers", "1", "--chunkservers", "1")
+        with running.connect() as cluster:
+            for name in ("filler", "data"):
+                cluster.volumes().create(name, "1GiB")
+            with cluster.volumes().open("filler") as volume:
+                offset = 0
+                for size in (MIB, 65536):
+                    try:
+                        while True:
+                            offset += volume.write(offset, b"f" * size)
+                    except NoSpaceError:
+                        pass
+        yield running
+    finally:
+        running.run("down")
+        shutil.rmtree(running.directory, ignore_errors=True)
+
+
+def is_logged(log: Path, what: str) -> bool:
+    expected = pool_full_error("default", "data")
+    return any(
+        what in line and expected.message in line and expected.remedy in line
+        for line in log.read_text().splitlines()
+    )
+
+
+async def test_the_asyncio_library(full):
+    async with AsyncCluster.connect(full.directory) as cluster:
+        volume = await cluster.volumes().open("data")
+        with pytest.raises(NoSpaceError) as refused:
+            await volume.write(0, b"d" * MIB)
+    assert str(refused.value) == str(pool_full_error("default", "data"))
+
+
+def test_the_blocking_library(full):
+    with (
+        full.connect() as cluster,
+        cluster.volumes().open("data") as volume,
+        pytest.raises(NoSpaceError, match="is full, so volume 'data'") as refused,
+    ):
+        volume.write(0, b"d" * MIB)
+    assert "curve volume headroom data" in refused.value.remedy
+
+
+def test_the_agent(full):
+    node = Node(full.directory, "node-full")
+    try:
+        device = node.agent.attach(volume_name="data").device
+        assert fails(f"dd if=/dev/urandom of={device} bs=1M count=1 oflag=direct")
+        until(lambda: is_logged(node.directory / "log", FAILING), "the log does not say why")
+        node.agent.detach(volume_name="data")
+
+        (node.directory / "log").write_text("")
+        device = node.agent.attach(volume_name="data").device
+        shell(f"dd if=/dev/urandom of={device} bs=1M count=1")  # cached, so it seems to succeed
+        node.agent.detach(volume_name="data")
+        assert is_logged(node.directory / "log", DETACHED)
+    finally:
+        node.close()
+
+
+def test_the_exporter(full, tmp_path):
+    full.curve("volume", "export", "data", "--nbd", f"unix:{tmp_path}/nbd")
+    (log,) = full.directory.glob("**/exporter-*.log")
+    (tmp_path / "data").write_bytes(b"d" * MIB)
+    assert fails(f"nbdcopy {tmp_path}/data 'nbd+unix:///data?socket={tmp_path}/nbd'")
+    until(lambda: is_logged(log, FAILING), "the log does not say why")
+    full.curve("volume", "unexport", "data")
+    assert is_logged(log, DETACHED)
