@@ -204,16 +204,17 @@ def start(program: str, cluster, *arguments: str) -> str:
 def test_services_that_cannot_start(cluster, tmp_path):
     described = json.loads((cluster.directory / "cluster.json").read_text())
     meta = ("--metaservers", described["metaservers"][0]["grpc_address"])
+    node = (*meta, "--node-id", "n")
     with small_disk(tmp_path / "d") as disk:
         store = ("--store-path", f"{disk}/store", "--data-bytes", "256MiB", "--format")
-        store += ("--cluster-id", described["cluster_id"])
+        store += ("--cluster-id", described["cluster_id"], "--admin-listen", "127.0.0.1:0")
         said = start("curve-chunkserver", cluster, *meta, *store, "--data-listen", "127.0.0.1:1")
         assert f"{HOST}has run out of disk space" in said
         assert f"file system at {disk} " in said
         with read_only(disk):
             for said in (
                 start("curve-agent", cluster, *meta, "--directory", f"{disk}/agent"),
-                start("curve-csi", cluster, *meta, "--endpoint", f"unix://{disk}/csi.sock"),
+                start("curve-csi", cluster, *node, "--endpoint", f"unix://{disk}/csi.sock"),
             ):
                 assert f"{HOST}has a read-only file system" in said
                 assert f"Mount the file system at {disk} for writing" in said
