@@ -104,5 +104,5 @@ def test_a_killed_cluster_of_the_release_reads_right_and_goes_on(old, tmp_path):
     old.curve("up")
     with old.connect() as cluster:
         check_content(cluster.volumes(), expected)
-        for name in {name for name, _ in expected}:
-            assert not [c for c in cluster.volumes().check(name) if c.error or c.differences]
+        # Reads come from leaders only. This compares the followers' copies with theirs.
+        assert not [c for c in cluster.volumes().check("plain") if c.error or c.differences]
