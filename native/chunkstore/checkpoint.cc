@@ -69,11 +69,12 @@ void State::start_stream() {
   space.begin_checkpoint();
   map.begin_checkpoint();
   c.pages = map.numbers_end();
+  c.extents = extents.table();
   c.heads.clear();
   for (const GroupBlob& blob : c.blobs)
     c.heads.push_back({blob.copyset, static_cast<uint32_t>(blob.bytes.size()),
                        static_cast<uint32_t>(map.copyset_use(blob.copyset).pages + 1)});
-  c.body_bytes = uint64_t{c.pages} * sizeof(PageName) + c.blob_bytes;
+  c.body_bytes = uint64_t{c.pages} * sizeof(PageName) + c.extents.size_bytes() + c.blob_bytes;
   c.body_at = 0;
   c.body_crc = 0;
   c.pass = 0;
@@ -144,12 +145,17 @@ bool State::fill_page_writer(Checkpoint::Writer& writer) {
     auto* out = reinterpret_cast<PageSlot*>(writer.buffer.data());
     uint32_t count = 0;
     uint64_t number = first;
-    while (count < Checkpoint::kWriterBytes / kStructBytes && number < dirty.size() &&
-           dirty.test(number) && target(number) == c.pass)
+    extents.place(static_cast<uint32_t>(first));
+    // The run ends with the pool, or with the extent.
+    const uint64_t end = first < geometry.pages
+                             ? geometry.pages
+                             : first + kPagesPerExtent - (first - geometry.pages) % kPagesPerExtent;
+    while (count < Checkpoint::kWriterBytes / kStructBytes && number < end && dirty.test(number) &&
+           target(number) == c.pass)
       serialize_page(static_cast<uint32_t>(number++), c.pass, out[count++]);
     c.next_page = number;
     writer.iov = {writer.buffer.data(), size_t{count} * kStructBytes};
-    writer.op.offset_bytes = geometry.page_offset(static_cast<uint32_t>(first), c.pass);
+    writer.op.offset_bytes = extents.page_offset(static_cast<uint32_t>(first), c.pass);
     writer.op.iov = {&writer.iov, 1};
     writer.op.durable = false;
     ++c.running;
@@ -159,23 +165,25 @@ bool State::fill_page_writer(Checkpoint::Writer& writer) {
   return false;
 }
 
-// The next part of the body: page names, then head and bytes of each blob. False: it is all written
-// or on its way.
+// The next part of the body: page names, extents, then head and bytes of each blob. False: it is
+// all written or on its way.
 bool State::fill_body_writer(Checkpoint::Writer& writer) {
   Checkpoint& c = checkpoint;
   if (c.body_at == c.body_bytes) return false;
   writer.buffer = pool.take(Checkpoint::kWriterBytes);
   std::span<std::byte> room = writer.buffer.span();
-  while (!room.empty() && c.piece <= 2 * c.blobs.size()) {
+  while (!room.empty() && c.piece < 2 + 2 * c.blobs.size()) {
     std::span<const std::byte> piece;
     if (c.piece == 0) {  // a part at a time: there are very many pages
       const size_t from = c.piece_at / sizeof(PageName);
       const size_t end = std::min<size_t>(c.pages, from + room.size() / sizeof(PageName));
       for (size_t number = from; number < end; ++number)
         if (!map.page(static_cast<uint32_t>(number)).live) names[number] = {};
-      piece = std::as_bytes(std::span(names).first(c.pages));
-    } else if (c.piece % 2 == 1) {
-      piece = std::as_bytes(std::span(&c.heads[c.piece / 2], 1));
+      piece = std::as_bytes(names.first(c.pages));
+    } else if (c.piece == 1) {
+      piece = std::as_bytes(c.extents);
+    } else if (c.piece % 2 == 0) {
+      piece = std::as_bytes(std::span(&c.heads[c.piece / 2 - 1], 1));
     } else {
       piece = c.blobs[c.piece / 2 - 1].bytes;
     }
@@ -245,6 +253,7 @@ void State::write_root() {
     header.body_bytes = c.body_bytes;
     header.blob_bytes = c.blob_bytes;
     header.pages = c.pages;
+    header.extents = static_cast<uint32_t>(c.extents.size());
     header.blobs = static_cast<uint32_t>(c.blobs.size());
     header.body_crc = c.body_crc;
     header.copy = copy;
@@ -280,7 +289,8 @@ void State::finish_checkpoint() {
 }
 
 void State::free_blocks() {
-  if (!space.checkpoint_durable(kFreedAtOnce) || !map.checkpoint_durable(kFreedAtOnce))
+  if (!space.checkpoint_durable(kFreedAtOnce) || !map.checkpoint_durable(kFreedAtOnce) ||
+      !extents.shrink(pages_reserved, names.first(names.size()), kFreedAtOnce / kPagesPerExtent))
     return loop.arm(&checkpoint.free_timer, loop.now_ns() + 1);
   end_checkpoint();
 }

@@ -95,12 +95,13 @@ void State::mark_dirty(uint32_t number) {
   ++dirty_count;
 }
 
-// Creates it if it is absent; PageMap::kNone when the page pool is full.
+// Creates it if it is absent; PageMap::kNone when there is no space for it.
 uint32_t State::page_for(const PageId& id) {
   uint32_t number = map.find(id);
   if (number != PageMap::kNone) return number;
+  if (!extents.reserve(0, 1, true)) return PageMap::kNone;
   number = map.create(id);
-  if (number != PageMap::kNone) mark_dirty(number);  // no root names it yet
+  mark_dirty(number);  // no root names it yet
   return number;
 }
 
@@ -231,6 +232,10 @@ uint64_t ChunkStore::mapped_blocks(CopysetId copyset) const {
   return state_->map.copyset_use(copyset).blocks;
 }
 
+uint64_t ChunkStore::pages_of(CopysetId copyset) const {
+  return state_->map.copyset_use(copyset).pages;
+}
+
 uint64_t ChunkStore::mapped_in_page(const PageId& id) const {
   const uint32_t number = state_->map.find(id);
   return number == PageMap::kNone ? 0 : state_->map.page(number).present;
@@ -259,9 +264,9 @@ uint64_t ChunkStore::block_offset_bytes(uint32_t physical) const {
 
 bool ChunkStore::reserve(uint32_t blocks, uint32_t pages, bool into_reserve) {
   State& s = *state_;
-  if (pages != 0 && s.map.free() < s.pages_reserved + pages + (into_reserve ? 0 : s.pages_kept))
-    return false;
-  if (!s.space.reserve(blocks, into_reserve)) return false;
+  const uint64_t free_pages =
+      pages == 0 ? 0 : s.pages_reserved + pages + (into_reserve ? 0 : s.pages_kept);
+  if (!s.extents.reserve(blocks, free_pages, into_reserve)) return false;
   s.pages_reserved += pages;
   return true;
 }
@@ -276,14 +281,13 @@ uint32_t ChunkStore::blocks_available() const {
   const State& s = *state_;
   const auto left = [](uint64_t free, uint64_t taken) { return free > taken ? free - taken : 0; };
   const uint64_t pages = left(s.map.free(), s.pages_reserved + s.pages_kept);
-  return static_cast<uint32_t>(std::min<uint64_t>({s.space.available(), pages, UINT32_MAX}));
+  return static_cast<uint32_t>(s.extents.mappable(s.space.available(), pages));
 }
 
 uint64_t ChunkStore::blocks_loose() const { return state_->space.available(); }
 
 uint32_t ChunkStore::blocks_kept() const {
-  return static_cast<uint32_t>(
-      std::min<uint64_t>({state_->space.kept(), state_->pages_kept, UINT32_MAX}));
+  return static_cast<uint32_t>(state_->extents.mappable(state_->space.kept(), state_->pages_kept));
 }
 
 io::Silence ChunkStore::silence() const { return state_->file.silence(); }
@@ -293,10 +297,12 @@ Usage ChunkStore::usage() const {
   Usage usage;
   usage.checkpoint_bytes = s.checkpoint.body_bytes;
   usage.blocks_total = s.space.total();
-  usage.blocks_free = s.space.free();
-  usage.blocks_reserved = s.space.reserved();
+  usage.blocks_free = s.space.free() - s.extents.promised();
+  usage.blocks_reserved = s.space.reserved() - s.extents.promised();
   usage.blocks_pending_free = s.space.pending();
-  usage.blocks_mapped = s.space.mapped();
+  usage.blocks_mapped = s.space.mapped() - s.extents.placed();
+  usage.blocks_of_map = s.extents.promised() + s.extents.placed();
+  usage.fixed_map = s.geometry.extents_max == 0;
   usage.blocks_taken = s.space.taken();
   usage.pages_total = s.map.capacity();
   usage.pages_free = s.map.free();
@@ -317,12 +323,15 @@ Outcome ChunkStore::check() const {
   const State& s = *state_;
   std::vector<uint32_t> counted(s.space.total() + 1);
   uint64_t mapped = 0;
-  for (uint32_t number = 0; number < s.map.capacity(); ++number) {
+  for (uint32_t number = 0; number < s.map.numbers_end(); ++number) {
     const Page& page = s.map.page(number);
     if (!page.live) continue;
     for (uint32_t slot = 0; slot < kBlocksPerPage; ++slot)
       if (const Entry* entry = page.find(slot)) mapped += counted[entry->physical]++ == 0;
   }
+  for (const uint32_t block : s.extents.table())
+    if (block != 0 && counted[block]++ != 0)
+      return Error{Code::kCorrupt, "block " + std::to_string(block) + " is an extent and in use"};
   for (uint32_t block = 1; block <= s.space.total(); ++block) {
     if (counted[block] != s.space.references(block))
       return Error{Code::kCorrupt, "block " + std::to_string(block) + " is in " +
@@ -333,8 +342,8 @@ Outcome ChunkStore::check() const {
   }
   const Usage usage = this->usage();
   if (mapped != usage.blocks_mapped ||
-      usage.blocks_total !=
-          usage.blocks_free + usage.blocks_pending_free + usage.blocks_mapped + usage.blocks_taken)
+      usage.blocks_total != usage.blocks_free + usage.blocks_pending_free + usage.blocks_mapped +
+                                usage.blocks_taken + usage.blocks_of_map)
     return Error{Code::kCorrupt, "blocks are lost: " + std::to_string(usage.blocks_total) +
                                      " in all, " + std::to_string(usage.blocks_free) + " free, " +
                                      std::to_string(usage.blocks_pending_free) + " freed, " +

@@ -44,8 +44,9 @@ struct FormatOptions {
   uint32_t reserve_percent = 2;  // new allocations stop here (R8)
   uint64_t blob_bytes =
       0;  // most that the blobs of one checkpoint may take; 0: bytes / 128, 1 MiB .. 512 MiB
-  bool zeroed = false;  // write zeros over all of it (slow), so that no first write changes
-                        // file-system metadata later
+  bool fixed_map = false;  // the map cannot grow beyond its pool, as in stores of release 0.1.0
+  bool zeroed = false;     // write zeros over all of it (slow), so that no first write changes
+                           // file-system metadata later
 };
 
 // The state of one block as the map says. physical == 0: not mapped, everything reads as zeros.
@@ -168,8 +169,10 @@ struct Usage {
   uint64_t checkpoint_bytes = 0;  // that the last one wrote whatever had changed
   uint64_t blocks_total = 0, blocks_free = 0, blocks_reserved = 0;  // free: usable now
   uint64_t pages_total = 0, pages_free = 0, pages_reserved = 0;
-  uint64_t pages_empty = 0;                      // without a mapped block; see forget_empty_pages
-  uint64_t blocks_mapped = 0, blocks_taken = 0;  // total = free + pending_free + mapped + taken
+  uint64_t pages_empty = 0;  // without a mapped block; see forget_empty_pages
+  bool fixed_map = false;    // otherwise pages_total grows as long as there are free blocks
+  // total = free + pending_free + mapped + taken + of_map
+  uint64_t blocks_mapped = 0, blocks_taken = 0, blocks_of_map = 0;
   uint64_t blob_bytes = 0,
            blob_bytes_max = 0;       // of the last checkpoint (heads of 16 bytes included); of any
   uint64_t memory_bytes = 0;         // of the map
@@ -281,6 +284,7 @@ class ChunkStore {
       const;  // after {copyset, {}, 0} with page 255 of volume 0: first
   uint64_t mapped_blocks(CopysetId copyset, VolumeId volume) const;
   uint64_t mapped_blocks(CopysetId copyset) const;
+  uint64_t pages_of(CopysetId copyset) const;
   // Of one page: bit k is set when its block k is mapped.
   uint64_t mapped_in_page(const PageId& id) const;
   // A page whose last block was unmapped by clear() stays, because its index tells replay and sync

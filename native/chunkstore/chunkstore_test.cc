@@ -21,6 +21,14 @@ struct ChunkStoreTest : testing::Test {
     real.format();
     store.open();
   }
+  void use_fixed_map() {  // map_extents_test.cc tests the map that grows
+    FormatOptions fixed = RealStore::options();
+    fixed.fixed_map = true;
+    store.close();
+    ASSERT_TRUE(ChunkStore::erase(*store.loop, store.path).ok());
+    ASSERT_TRUE(ChunkStore::format(*store.loop, store.path, fixed).ok());
+    store.open();
+  }
 };
 
 TEST_F(ChunkStoreTest, AnEmptyStoreReadsAsZerosWithoutSpace) {
@@ -144,6 +152,7 @@ TEST_F(ChunkStoreTest, AFreedBlockWaitsForTheCheckpointAfterIt) {  // R5
 }
 
 TEST_F(ChunkStoreTest, ADroppedPageWaitsForTheCheckpointAfterIt) {  // R5, R8
+  use_fixed_map();
   const uint64_t pages = store->usage().pages_free;
   store.write(1, kChunk, 5, 1, 41, 9);
   EXPECT_EQ(store.checkpoint({}), 0);
@@ -211,6 +220,7 @@ TEST_F(ChunkStoreTest, BlocksOfAChunkLieSideBySideAlsoWhenChunksGrowTogether) {
 }
 
 TEST_F(ChunkStoreTest, ReservationsAreKeptAndTheReserveIsForRecovery) {  // R8
+  use_fixed_map();
   const Usage all = store->usage();
   const auto kept_of = [](uint64_t all) {  // docs/formats/store.md, reserve_percent
     return static_cast<uint32_t>(std::max(all * 2 / 100, std::min<uint64_t>(136, all / 16)));

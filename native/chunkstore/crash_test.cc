@@ -97,12 +97,17 @@ class CrashRun {
   // `lossy`: the disk loses writes that it reported as done. The store may refuse, it must not give
   // a wrong answer.
   explicit CrashRun(uint64_t seed, bool lossy = false)
-      : lossy_(lossy), random_(seed), world_(seed), node_(world_.add_node("node")) {
+      : lossy_(lossy),
+        crowded_(seed % 2 == 0),
+        random_(seed),
+        world_(seed),
+        node_(world_.add_node("node")) {
     if (lossy_) node_.disk->faults.lost_write_chance = 0.01;
   }
 
   std::string go() {
     start();
+    if (failure_.empty() && crowded_) crowd_the_pool();
     if (failure_.empty()) squeeze();
     for (int life = 0; life < 4 && failure_.empty(); ++life) {
       for (uint64_t step = 50 + random_.below(350); step > 0 && failure_.empty(); --step) {
@@ -171,6 +176,18 @@ class CrashRun {
       if (store().incarnation() <= incarnation_) fail("the incarnation did not rise");
       incarnation_ = store().incarnation();
     }
+  }
+
+  // In runs with an even seed, empty pages of another copyset fill most of the pool. The map then
+  // grows into extents and shrinks again while the run goes on.
+  void crowd_the_pool() {
+    const auto pages = static_cast<uint32_t>(store().usage().pages_total - random_.below(8));
+    for (uint32_t chunk = 0; chunk < pages; ++chunk) {
+      if (process().store.write(3, {9, chunk}, 0, 1, 1, 0) != 0) fail("a write to fill the pool");
+      store().clear(3, {9, chunk}, 0, 1, 0);
+    }
+    start_checkpoint();
+    process().store.run([this] { return checkpoint_done_; });
   }
 
   // Leaves few free blocks, so that freed ones are soon wanted.
@@ -482,7 +499,7 @@ class CrashRun {
     squeeze();
   }
   static constexpr uint64_t kFreeBlocks = 16;
-  bool lossy_, refused_ = false;
+  bool lossy_, crowded_, refused_ = false;
   sim::Random random_;
   sim::World world_;
   sim::Node& node_;
@@ -580,8 +597,9 @@ TEST(StoreFaults, AFailedWriteEndsCheckpointsAndIsNotTriedAgain) {
 #ifdef CURVE_MUTANTS
 TEST(StoreCrash, MutantsAreCaught) {
   QuietLog quiet;
-  for (const char* mutant : {"r5_reuse_freed_block_at_once", "r5_count_reference_twice",
-                             "r5_root_without_sync", "r5_accept_older_slot"}) {
+  for (const char* mutant :
+       {"r5_reuse_freed_block_at_once", "r5_count_reference_twice", "r5_root_without_sync",
+        "r5_accept_older_slot", "r5_extent_has_one_slot"}) {
     base::chosen_mutant = mutant;
     bool caught = false;
     for (uint64_t seed = 1; seed <= kSeeds && !caught; ++seed)

@@ -17,16 +17,21 @@ uint32_t pages_for(uint64_t blocks) {
   return static_cast<uint32_t>(std::max(blocks / 16, std::min<uint64_t>(1024, blocks / 4)));
 }
 
-void place(Geometry& g) {
+void place(Geometry& g, uint64_t features) {
   g.pages = pages_for(g.blocks);
-  g.root_bytes = round_up(kRootHeaderBytes + sizeof(PageName) * g.pages + g.blob_bytes, kAlign);
+  // If every mapped block has a page of its own, one block in nine is an extent.
+  if (features & kFeatureMapExtents)
+    g.extents_max = static_cast<uint32_t>(g.blocks / (kPagesPerExtent + 1));
+  g.root_bytes = round_up(kRootHeaderBytes + sizeof(PageName) * g.pages_max() +
+                              sizeof(uint32_t) * g.extents_max + g.blob_bytes,
+                          kAlign);
   g.pages_offset = kRootsOffset + 2 * g.root_bytes;
   g.blocks_offset = round_up(g.pages_offset + 2ull * g.pages * kStructBytes, kAlign);
 }
 
 }  // namespace
 
-Result<Geometry> plan_geometry(uint64_t bytes, uint64_t blob_bytes) {
+Result<Geometry> plan_geometry(uint64_t bytes, uint64_t blob_bytes, uint64_t features) {
   Geometry g;
   g.bytes = bytes / kBlockBytes * kBlockBytes;
   g.blob_bytes = blob_bytes ? round_up(blob_bytes, kStructBytes)
@@ -47,7 +52,7 @@ Result<Geometry> plan_geometry(uint64_t bytes, uint64_t blob_bytes) {
   // own number of pages.
   g.blocks = g.bytes / kBlockBytes;
   for (int round = 0; round < 64; ++round) {
-    place(g);
+    place(g, features);
     if (g.blocks_offset + g.blocks * kBlockBytes <= g.bytes) return g;
     const uint64_t fit = g.bytes > g.blocks_offset ? (g.bytes - g.blocks_offset) / kBlockBytes : 0;
     g.blocks = std::min(g.blocks - 1, std::max(fit, g.blocks / 2));

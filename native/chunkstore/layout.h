@@ -3,7 +3,7 @@
 //
 // Invariants: all integers are little-endian; every structure is sealed by a CRC32C over all its
 // bytes behind the CRC field; spare bytes are zero. Geometry is a pure function of (bytes, blob
-// area), so a superblock cannot lie about it.
+// area, features), so a superblock cannot lie about it.
 #pragma once
 
 #include <array>
@@ -33,7 +33,10 @@ inline constexpr uint64_t kStoreBytesMin = 16ull << 20;
 inline constexpr uint64_t kBlobBytesMin = 1ull << 20, kBlobBytesMax = 512ull << 20;
 
 // Feature bits of the superblock. A store with a bit that is not known here is refused.
-inline constexpr uint64_t kFeaturesKnown = 0;
+inline constexpr uint64_t kFeatureMapExtents = 1;  // map_extents.h
+inline constexpr uint64_t kFeaturesKnown = kFeatureMapExtents;
+
+inline constexpr uint32_t kPagesPerExtent = kBlockBytes / (2 * kStructBytes);  // 8
 
 struct Superblock {
   uint64_t magic;
@@ -54,7 +57,8 @@ struct Superblock {
 static_assert(sizeof(Superblock) == kStructBytes);
 static_assert(std::is_trivially_copyable_v<Superblock>);
 
-// A root: header (two copies), then `pages` names, then the blobs: a head and its bytes each.
+// A root: header (two copies), then `pages` names, then the block of each of `extents` extents,
+// then the blobs: a head and its bytes each.
 struct RootHeader {
   uint64_t magic;
   uint32_t crc;
@@ -68,7 +72,8 @@ struct RootHeader {
   uint32_t blobs;
   uint32_t body_crc;
   uint32_t copy;  // 0, 1
-  std::array<std::byte, 4016> spare;
+  uint32_t extents;
+  std::array<std::byte, 4012> spare;
 };
 static_assert(sizeof(RootHeader) == kStructBytes);
 
@@ -131,14 +136,17 @@ constexpr uint32_t blocks_in_page(uint8_t page) {
 }
 
 struct Geometry {
-  uint64_t bytes = 0;       // used of the file
-  uint64_t blob_bytes = 0;  // most that the blobs of one root may take, heads included
-  uint64_t blocks = 0;      // numbered 1 .. blocks
-  uint32_t pages = 0;       // numbered 0 .. pages - 1
-  uint64_t root_bytes = 0;  // of one root slot
+  uint64_t bytes = 0;        // used of the file
+  uint64_t blob_bytes = 0;   // most that the blobs of one root may take, heads included
+  uint64_t blocks = 0;       // numbered 1 .. blocks
+  uint32_t pages = 0;        // of the pool, numbered 0 .. pages - 1
+  uint32_t extents_max = 0;  // their pages follow those of the pool; 0: the map cannot grow
+  uint64_t root_bytes = 0;   // of one root slot
   uint64_t pages_offset = 0;
   uint64_t blocks_offset = 0;
 
+  uint32_t first_page_of(uint32_t extent) const { return pages + extent * kPagesPerExtent; }
+  uint32_t pages_max() const { return first_page_of(extents_max); }
   uint64_t root_offset(uint32_t slot) const { return kRootsOffset + slot * root_bytes; }
   uint64_t page_offset(uint32_t number, uint32_t slot) const {
     return pages_offset + (static_cast<uint64_t>(slot) * pages + number) * kStructBytes;
@@ -148,10 +156,10 @@ struct Geometry {
   }
 };
 
-// Pages are a sixteenth of the blocks (at least 1024, or a quarter of the blocks of a small store):
-// a store whose pages hold fewer than 16 blocks each on average is full when its pages are.
-// `blob_bytes` 0: by size. kNoSpace names the minimum.
-Result<Geometry> plan_geometry(uint64_t bytes, uint64_t blob_bytes);
+// The pool has a sixteenth as many pages as the store has blocks (at least 1024, or a quarter of
+// the blocks of a small store). `blob_bytes` 0: by size. kNoSpace names the minimum.
+Result<Geometry> plan_geometry(uint64_t bytes, uint64_t blob_bytes,
+                               uint64_t features = kFeaturesKnown);
 
 // "PATH: STRUCTURE at offset N is damaged: expected X, found Y; REMEDY"
 Error damage(const std::string& path, const std::string& structure, uint64_t offset_bytes,

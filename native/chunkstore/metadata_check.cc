@@ -33,7 +33,7 @@ void ChunkStore::check_page(CheckPageOp* op) {
   op->version = s.version;
   op->buffer = s.pool.take(kStructBytes);
   op->iov = {op->buffer.data(), kStructBytes};
-  op->offset_bytes = s.geometry.page_offset(number, s.names[number].slot());
+  op->offset_bytes = s.extents.page_offset(number, s.names[number].slot());
   op->file_op.offset_bytes = op->offset_bytes;
   op->file_op.iov = {&op->iov, 1};
   op->file_op.owner = op;

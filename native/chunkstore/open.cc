@@ -33,7 +33,8 @@ constexpr int kReadAttempts = 3;
 
 bool same_store(const Superblock& a, const Superblock& b) {
   return a.store == b.store && a.cluster == b.cluster && a.bytes == b.bytes &&
-         a.blob_bytes == b.blob_bytes && a.format_version == b.format_version;
+         a.blob_bytes == b.blob_bytes && a.format_version == b.format_version &&
+         a.features == b.features;
 }
 
 struct Aligned {  // start-up only
@@ -149,7 +150,8 @@ Outcome ChunkStore::format(io::Loop& loop, const std::string& path, const Format
   auto file = io::File::open(loop, path, {.create = true});
   if (!file) return file.error();
   const uint64_t bytes = options.bytes ? options.bytes : file->size_bytes();
-  auto geometry = plan_geometry(bytes, options.blob_bytes);
+  const uint64_t features = options.fixed_map ? 0 : kFeatureMapExtents;
+  auto geometry = plan_geometry(bytes, options.blob_bytes, features);
   if (!geometry) return Error{geometry.error().code, path + ": " + geometry.error().message};
   if (!CURVE_MUTANT("r1_format_again"))
     if (auto none = no_store_in(*file, path); !none) return none;
@@ -186,6 +188,7 @@ Outcome ChunkStore::format(io::Loop& loop, const std::string& path, const Format
   superblock.blocks_offset = geometry->blocks_offset;
   superblock.pages = geometry->pages;
   superblock.reserve_percent = options.reserve_percent;
+  superblock.features = features;
   return write_superblocks(*file, path, superblock, 0);
 }
 
@@ -259,7 +262,7 @@ Outcome State::check_superblock(uint64_t offset) {
     return Error{Code::kVersion, where + ": features " + hex(superblock.features) +
                                      ", this program knows " + hex(kFeaturesKnown) +
                                      "; use a newer program"};
-  auto plan = plan_geometry(superblock.bytes, superblock.blob_bytes);
+  auto plan = plan_geometry(superblock.bytes, superblock.blob_bytes, superblock.features);
   if (!plan || plan->bytes != superblock.bytes || plan->blob_bytes != superblock.blob_bytes ||
       plan->blocks != superblock.blocks || plan->blocks_offset != superblock.blocks_offset ||
       plan->pages != superblock.pages || superblock.reserve_percent > kReservePercentMax ||
@@ -279,10 +282,12 @@ Outcome State::check_superblock(uint64_t offset) {
     return std::max(all * superblock.reserve_percent / 100, std::min(least, all / 16));
   };
   space = BlockSpace(geometry.blocks, kept(geometry.blocks));
-  map = PageMap(geometry.pages);
-  pages_kept = kept(geometry.pages);
-  names.resize(geometry.pages);
-  dirty = BitTree(geometry.pages);
+  map = PageMap(geometry.pages, geometry.pages_max());
+  extents = MapExtents(geometry, map, space);
+  // A map that can grow takes the pages of its reserve from the reserve of blocks.
+  pages_kept = geometry.extents_max == 0 ? kept(geometry.pages) : 0;
+  names = ZeroedArray<PageName>(geometry.pages_max());
+  dirty = BitTree(geometry.pages_max());
   return {};
 }
 
@@ -340,9 +345,10 @@ Outcome State::read_root() {
     return damage(path, "checkpoint root", geometry.root_offset(1 - root_slot),
                   "version " + std::to_string(header.version - 1),
                   "version " + std::to_string(other.header.version));
-  if (header.version == 0 || header.pages > geometry.pages ||
-      header.blob_bytes > geometry.blob_bytes ||
-      header.body_bytes != header.pages * sizeof(PageName) + header.blob_bytes ||
+  if (header.version == 0 || header.pages > geometry.pages_max() ||
+      header.extents > geometry.extents_max || header.blob_bytes > geometry.blob_bytes ||
+      header.body_bytes !=
+          header.pages * sizeof(PageName) + header.extents * sizeof(uint32_t) + header.blob_bytes ||
       header.blobs > header.blob_bytes / sizeof(BlobHead))
     return damage(path, "checkpoint root", offset, "sizes that fit together",
                   std::to_string(header.pages) + " pages, " + std::to_string(header.blob_bytes) +
@@ -369,6 +375,17 @@ Outcome State::read_root_body(const RootHeader& header, uint64_t offset) {
   if (header.pages)
     std::memcpy(names.data(), reader.raw(header.pages * sizeof(PageName)).data(),
                 header.pages * sizeof(PageName));
+  for (uint32_t extent = 0; extent < header.extents; ++extent) {
+    const auto block = reader.get<uint32_t>();
+    if (block != 0 && !extents.load(extent, block))
+      return damage(path, "body of checkpoint root " + std::to_string(version), offset,
+                    "extent " + std::to_string(extent) + " in a block of its own",
+                    "block " + std::to_string(block));
+  }
+  for (uint32_t number = geometry.pages; number < header.pages; ++number)
+    if (names[number].used() && !extents.is_placed(number))
+      return damage(path, "body of checkpoint root " + std::to_string(version), offset,
+                    "an extent for page " + std::to_string(number), "none");
   for (uint32_t i = 0; i < header.blobs && reader.ok(); ++i) {
     const auto head = reader.get<BlobHead>();
     const auto blob = reader.raw(head.bytes);
@@ -427,10 +444,38 @@ Outcome State::read_pages() {
             return outcome;
     }
   }
+  if (auto outcome = read_extents(); !outcome) return outcome;
   for (size_t i = 0; pages_lost != 0 && i < blobs.size(); ++i) {
     const uint32_t pages = checkpoint.heads[i].pages;
     blobs[i].pages_lost = pages == 0 || CURVE_MUTANT("liveness_lost_page_is_of_all") ||
                           map.copyset_use(blobs[i].copyset).pages + 1 < pages;
+  }
+  return {};
+}
+
+// Extents that lie side by side are read at once.
+Outcome State::read_extents() {
+  const std::span<const uint32_t> blocks = extents.table();
+  if (blocks.empty()) return {};
+  Aligned bytes(std::min<size_t>(kScanBytes, blocks.size() * kBlockBytes));
+  for (uint32_t first = 0, count = 1; first < blocks.size(); first += count, count = 1) {
+    if (blocks[first] == 0) continue;
+    while (first + count < blocks.size() && count < bytes.size / kBlockBytes &&
+           blocks[first + count] == blocks[first] + count)
+      ++count;
+    const uint32_t from = geometry.first_page_of(first), to = geometry.first_page_of(first + count);
+    const uint64_t offset = geometry.block_offset(blocks[first]);
+    if (file.read_sync(offset, bytes.span().first(size_t{count} * kBlockBytes))) {
+      for (uint32_t slot = 0; slot < 2; ++slot)
+        if (auto outcome = read_pages_singly(from, to, slot); !outcome) return outcome;
+      continue;
+    }
+    for (uint32_t number = from; number < to; ++number) {
+      if (!names[number].used()) continue;
+      const uint64_t at = extents.page_offset(number, names[number].slot()) - offset;
+      if (auto outcome = load_page(number, bytes.as<PageSlot>(at / kStructBytes)); !outcome)
+        return outcome;
+    }
   }
   return {};
 }
@@ -440,7 +485,7 @@ Outcome State::read_pages_singly(uint32_t from, uint32_t to, uint32_t slot) {
   Aligned bytes(kStructBytes);
   for (uint32_t number = from; number < to; ++number) {
     if (!names[number].used() || names[number].slot() != slot) continue;
-    const uint64_t offset = geometry.page_offset(number, slot);
+    const uint64_t offset = extents.page_offset(number, slot);
     bool silent = false;
     const int error = io::read_unless_silent(file, offset, bytes.span(), kSuperblockOffsets,
                                              kReadAttempts, &silent);
@@ -468,7 +513,7 @@ Outcome State::load_page(uint32_t number, const PageSlot& found) {
   const PageName name = names[number];
   const auto bad = [&](const std::string& expected, const std::string& seen) {
     return damage(path, "metadata page " + std::to_string(number),
-                  geometry.page_offset(number, name.slot()), expected, seen);
+                  extents.page_offset(number, name.slot()), expected, seen);
   };
   const auto lost = [&](const std::string& expected, const std::string& seen) {
     lose_page(number, bad(expected, seen));

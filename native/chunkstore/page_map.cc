@@ -11,32 +11,41 @@ namespace curve::chunkstore {
 
 namespace {
 
-// 48 and 52: what a fully mapped chunk needs (four pages of 52, one of 48).
-constexpr std::array<uint8_t, 8> kCapacities = {4, 8, 16, 24, 32, 40, 48, 52};
+// 1: a sparse map. 48 and 52: what a fully mapped chunk needs (four pages of 52, one of 48).
+constexpr std::array<uint8_t, 9> kCapacities = {1, 4, 8, 16, 24, 32, 40, 48, 52};
 
 uint8_t capacity_for(uint32_t entries) {
   return *std::lower_bound(kCapacities.begin(), kCapacities.end(), entries);
 }
 
-template <class T>
-T* zeroed(size_t count) {
-  void* memory = std::calloc(std::max<size_t>(count, 1), sizeof(T));
-  if (memory == nullptr) std::abort();  // as BufferPool: no way to go on
-  return static_cast<T*>(memory);
-}
-
 }  // namespace
 
-PageMap::PageMap(uint32_t pages)
-    : capacity_(pages),
-      mask_(std::bit_ceil(std::max<uint64_t>(2ull * pages, 16)) - 1),
-      pages_(zeroed<Page>(pages), FreePages{0}),
-      table_(zeroed<Cell>(mask_ + 1)),
-      free_(pages),
-      empties_(pages),
+PageMap::PageMap(uint32_t pages, uint32_t pages_max)
+    : mask_(std::bit_ceil(std::max<uint64_t>(4ull * pages, 16)) - 1),
+      pages_(std::make_unique<Pages>(std::max(pages, pages_max))),
+      table_(mask_ + 1),
+      free_(pages_->all.size()),
+      empties_(pages_->all.size()),
       nodes_(std::make_unique<std::pmr::unsynchronized_pool_resource>()),
-      order_(std::make_unique<Order>(Less{pages_.get()}, nodes_.get())) {
-  for (uint32_t number = 0; number < pages; ++number) free_.set(number);
+      order_(std::make_unique<Order>(Less{pages_->all.data()}, nodes_.get())) {
+  add_numbers(0, pages);
+}
+
+void PageMap::add_numbers(uint32_t first, uint32_t count) {
+  for (uint32_t i = 0; i < count; ++i) free_.set(first + i);
+  capacity_ += count;
+}
+
+bool PageMap::are_free(uint32_t first, uint32_t count) const {
+  for (uint32_t i = 0; i < count; ++i)
+    if (!free_.test(first + i)) return false;
+  return true;
+}
+
+void PageMap::remove_numbers(uint32_t first, uint32_t count) {
+  assert(are_free(first, count));
+  for (uint32_t i = 0; i < count; ++i) free_.reset(first + i);
+  capacity_ -= count;
 }
 
 uint64_t PageMap::hash_of(const PageId& id) {
@@ -45,13 +54,9 @@ uint64_t PageMap::hash_of(const PageId& id) {
 }
 
 uint32_t PageMap::find(const PageId& id) const {
-  const uint64_t hash = hash_of(id);
-  for (uint64_t at = hash & mask_;; at = (at + 1) & mask_) {
-    const Cell& cell = table_[at];
-    if (cell.number_plus_1 == 0) return kNone;
-    if (cell.tag == static_cast<uint32_t>(hash >> 32) && page(cell.number_plus_1 - 1).id == id)
-      return cell.number_plus_1 - 1;
-  }
+  for (uint32_t link = table_[hash_of(id) & mask_]; link != 0; link = page(link - 1).next_plus_1)
+    if (page(link - 1).id == id) return link - 1;
+  return kNone;
 }
 
 void PageMap::start(uint32_t number, const PageId& id) {
@@ -71,11 +76,8 @@ void PageMap::start(uint32_t number, const PageId& id) {
   empties_.set(number);
   free_.reset(number);
   end_ = std::max(end_, number + 1);
-  pages_.get_deleter().used = std::max(pages_.get_deleter().used, end_);
-  const uint64_t hash = hash_of(id);
-  uint64_t at = hash & mask_;
-  while (table_[at].number_plus_1 != 0) at = (at + 1) & mask_;
-  table_[at] = {static_cast<uint32_t>(hash >> 32), number + 1};
+  pages_->used = std::max(pages_->used, end_);
+  created.next_plus_1 = std::exchange(table_[hash_of(id) & mask_], number + 1);
   // Pages come in ascending order when a store is opened: the end is then the right hint, and
   // otherwise a harmless one.
   order_->insert(order_->end(), number);
@@ -97,18 +99,9 @@ bool PageMap::create_at(uint32_t number, const PageId& id) {
 void PageMap::remove(uint32_t number) {
   Page& gone = page(number);
   assert(gone.live && gone.present == 0);
-  // Backward-shift deletion keeps every probe sequence unbroken (Knuth, TAOCP vol. 3, 6.4,
-  // algorithm R).
-  uint64_t hole = hash_of(gone.id) & mask_;
-  while (table_[hole].number_plus_1 != number + 1) hole = (hole + 1) & mask_;
-  for (uint64_t at = (hole + 1) & mask_; table_[at].number_plus_1 != 0; at = (at + 1) & mask_) {
-    const uint64_t home = hash_of(page(table_[at].number_plus_1 - 1).id) & mask_;
-    if (((at - home) & mask_) >= ((at - hole) & mask_)) {
-      table_[hole] = table_[at];
-      hole = at;
-    }
-  }
-  table_[hole] = {};
+  uint32_t* link = &table_[hash_of(gone.id) & mask_];
+  while (*link != number + 1) link = &page(*link - 1).next_plus_1;
+  *link = gone.next_plus_1;
   order_->erase(order_->find(number));
   --gone.use->copyset->pages;
   if (--gone.use->pages == 0) {
@@ -202,13 +195,12 @@ void PageMap::resize(Page& page, uint8_t capacity) {
   if (page.entries == nullptr) std::abort();
 }
 
-void PageMap::FreePages::operator()(Page* pages) const {
-  for (uint32_t number = 0; number < used; ++number) std::free(pages[number].entries);
-  std::free(pages);
+PageMap::Pages::~Pages() {
+  for (const Page& page : all.first(used)) std::free(page.entries);
 }
 
 uint64_t PageMap::memory_bytes() const {
-  return entries_ * sizeof(Entry) + uint64_t{end_} * sizeof(Page) + (mask_ + 1) * sizeof(Cell) +
+  return entries_ * sizeof(Entry) + uint64_t{end_} * sizeof(Page) + (mask_ + 1) * sizeof(uint32_t) +
          order_->size() * 48;
 }
 

@@ -1,18 +1,18 @@
 // The map in memory: every page of the store, found by PageId and walked in order. It knows neither
 // the disk nor which blocks are free: the store tells BlockSpace what changes here.
 //
-// A page holds entries only for the blocks that are mapped (72 bytes each), in arrays of eight
+// A page holds entries only for the blocks that are mapped (72 bytes each), in arrays of nine
 // sizes that grow with it, so that memory follows what is stored and not how it is spread: at
 // most 1.25 GiB per TiB of mapped blocks, everything of this directory included (1.13 GiB of
 // entries, 64 MiB of counts, about 160 bytes per page). The heap's holes come on top:
 // docs/formats/store.md.
 //
 // Invariants: entry number popcount(present below the bit) belongs to the bit; a page is in the
-// table and in the order if and only if it is live; numbers are places in the page pool of the
-// disk; that of a removed page is free behind the next checkpoint that begins, for until then a
-// restart brings the page back (R5), and what was promised since needs a place beside it (R8).
-// Thread: the loop's. No allocation per call in steady state. The arrays are the heap's, which
-// joins free ones: where pages grow side by side, nobody wants the sizes that they leave.
+// table and in the order if and only if it is live; numbers are places on the disk, in the page
+// pool or in an extent; that of a removed page is free behind the next checkpoint that begins, for
+// until then a restart brings the page back (R5), and what was promised since needs a place beside
+// it (R8). Thread: the loop's. No allocation per call in steady state. The arrays are the heap's,
+// which joins free ones: where pages grow side by side, nobody wants the sizes that they leave.
 #pragma once
 
 #include <bit>
@@ -27,6 +27,7 @@
 
 #include "native/chunkstore/bit_tree.h"
 #include "native/chunkstore/layout.h"
+#include "native/chunkstore/zeroed_array.h"
 
 namespace curve::chunkstore {
 
@@ -60,7 +61,8 @@ struct Page {  // valid when all bytes are zero: not live
   VolumeUse* use;
   uint32_t life;  // counts the lives of this number, so that a write in flight sees that its page
                   // is gone
-  uint8_t capacity;  // of entries
+  uint32_t next_plus_1;  // in its bucket of the table; 0: it is the last
+  uint8_t capacity;      // of entries
   bool live;
   bool dirty;
 
@@ -75,13 +77,18 @@ class PageMap {
  public:
   static constexpr uint32_t kNone = UINT32_MAX;
 
-  explicit PageMap(uint32_t pages = 0);
+  // The numbers below `pages` can be used. Those below `pages_max` can be added later.
+  explicit PageMap(uint32_t pages = 0, uint32_t pages_max = 0);
   PageMap(PageMap&&) = default;
   PageMap& operator=(PageMap&&) = default;
 
+  void add_numbers(uint32_t first, uint32_t count);
+  bool are_free(uint32_t first, uint32_t count) const;
+  void remove_numbers(uint32_t first, uint32_t count);  // which are free
+
   uint32_t find(const PageId& id) const;  // number or kNone
-  Page& page(uint32_t number) { return pages_.get()[number]; }
-  const Page& page(uint32_t number) const { return pages_.get()[number]; }
+  Page& page(uint32_t number) { return pages_->all[number]; }
+  const Page& page(uint32_t number) const { return pages_->all[number]; }
   // A new page with no entries at the lowest free number; kNone when the pool is full. `id` must be
   // absent.
   uint32_t create(const PageId& id);
@@ -101,7 +108,7 @@ class PageMap {
   uint64_t volume_blocks(CopysetId copyset, VolumeId volume) const;
   CopysetUse copyset_use(CopysetId copyset) const;
 
-  uint32_t capacity() const { return capacity_; }
+  uint32_t capacity() const { return capacity_; }  // numbers that can be used
   uint32_t live() const { return static_cast<uint32_t>(order_->size()); }
   uint32_t pending() const { return static_cast<uint32_t>(removed_.size() + covered_.size()); }
   uint32_t free() const { return capacity_ - live() - pending(); }
@@ -119,27 +126,26 @@ class PageMap {
     bool operator()(const PageId& a, uint32_t b) const { return a < pages[b].id; }
   };
   using Order = std::pmr::set<uint32_t, Less>;
-  struct Cell {
-    uint32_t tag;
-    uint32_t number_plus_1;  // 0: empty
-  };
-  struct Free {
-    void operator()(void* memory) const { std::free(memory); }
-  };
-  struct FreePages {  // with their entries
-    uint32_t used;    // numbers, ever
-    void operator()(Page* pages) const;
+  struct Pages {
+    explicit Pages(uint32_t count) : all(count) {}
+    ~Pages();  // frees their entries
+    ZeroedArray<Page> all;
+    uint32_t used = 0;  // numbers, ever
   };
   static uint64_t hash_of(const PageId& id);
-  uint64_t number_of(const Page& page) const { return static_cast<uint64_t>(&page - pages_.get()); }
+  uint64_t number_of(const Page& page) const {
+    return static_cast<uint64_t>(&page - pages_->all.data());
+  }
   void start(uint32_t number, const PageId& id);
   void resize(Page& page, uint8_t capacity);
 
   uint32_t capacity_ = 0, end_ = 0, empty_ = 0;
   uint64_t mask_ = 0;
-  std::unique_ptr<Page[], FreePages> pages_;  // calloc: untouched pages of it cost nothing
-  std::unique_ptr<Cell[], Free> table_;       // linear probing, at most half full
-  BitTree free_, empties_;                    // page numbers; empties: live, without entries
+  std::unique_ptr<Pages> pages_;
+  // The first page of each bucket, plus 1. The table never grows, since that would stop the loop.
+  // It has four buckets per page of the pool, and the largest map has about four pages per bucket.
+  ZeroedArray<uint32_t> table_;
+  BitTree free_, empties_;  // page numbers; empties: live, without entries
   std::vector<uint32_t> removed_,
       covered_;  // likewise, by no checkpoint yet and by the one that runs
   std::unique_ptr<std::pmr::unsynchronized_pool_resource> nodes_;

@@ -11,6 +11,7 @@
 #include "native/chunkstore/block_space.h"
 #include "native/chunkstore/chunkstore.h"
 #include "native/chunkstore/layout.h"
+#include "native/chunkstore/map_extents.h"
 #include "native/chunkstore/page_map.h"
 
 namespace curve::chunkstore {
@@ -33,10 +34,11 @@ struct Checkpoint {
   uint64_t blob_bytes = 0;
   uint64_t body_bytes = 0, body_at = 0;
   uint32_t body_crc = 0;
-  uint32_t pages = 0;  // names in the body
-  uint32_t pass = 0;   // slot whose pages are being written; 2: pages are done
+  uint32_t pages = 0;                 // names in the body
+  std::span<const uint32_t> extents;  // their blocks, as the body has them
+  uint32_t pass = 0;                  // slot whose pages are being written; 2: pages are done
   uint64_t next_page = 0;
-  size_t piece = 0;  // of the body: 0 names, then head and bytes of each blob
+  size_t piece = 0;  // of the body: 0 names, 1 extents, then head and bytes of each blob
   size_t piece_at = 0;
   uint32_t running = 0;
   int32_t error = 0;
@@ -68,7 +70,8 @@ struct ChunkStore::State {
   Geometry geometry;
   PageMap map;
   BlockSpace space;
-  std::vector<PageName>
+  MapExtents extents;
+  ZeroedArray<PageName>
       names;      // of the durable root; while a checkpoint runs: of the one in the making
   BitTree dirty;  // page numbers
   uint64_t dirty_count = 0;
@@ -150,6 +153,7 @@ struct ChunkStore::State {
   Outcome read_root_body(const RootHeader& header, uint64_t offset);
   Outcome heal_root(const FoundRoot& root, uint64_t offset);
   Outcome read_pages();
+  Outcome read_extents();
   Outcome read_pages_singly(uint32_t from, uint32_t to, uint32_t slot);
   void lose_page(uint32_t number, const Error& error);
   Outcome load_page(uint32_t number, const PageSlot& found);
