@@ -173,6 +173,15 @@ class AdminServicer(ChunkserverAdminServicer):
         self._store.native.set_limits(request.sync_bytes_per_second, request.syncs_at_once)
         return pb.SetLimitsResponse()
 
+    async def OpenStoreHeadroom(
+        self, request: pb.OpenStoreHeadroomRequest, _: Any
+    ) -> pb.StoreHeadroom:
+        self._check(request.header, request.store_id)
+        usable_bytes = self._store.native.open_headroom(
+            request.volume_id, request.seconds, request.automatic
+        )
+        return pb.StoreHeadroom(usable_bytes=usable_bytes)
+
     @staticmethod
     def _member(store_id: bytes) -> bytes:
         if len(store_id) != 16 or not any(store_id):

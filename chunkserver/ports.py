@@ -233,6 +233,10 @@ class NativeStore(Protocol):
         """Space that the volume takes on this store."""
         ...
 
+    def open_headroom(self, volume_id: int, seconds: int, automatic: bool) -> int:
+        """Returns how many bytes of the headroom the volume may use. 0 seconds close it."""
+        ...
+
     def scrub(self, bytes_per_second: int) -> None:
         """Begins a pass, or goes on; 0: at the rate that it has."""
         ...

@@ -155,7 +155,7 @@ def open_store(settings: ChunkserverSettings, secret: bytes) -> NativeStore:
             peers=str(settings.store_path / "peers.json"),
             listen=settings.data_listen,
             secret=secret,
-            options=settings.options,
+            options={**settings.options, "headroom_percent": settings.headroom_percent},
         )
     except CorruptError as error:
         remedy = _DAMAGE_REMEDY if was_complete(settings) else _UNUSED_REMEDY

@@ -111,6 +111,8 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         StoreId cluster
         uint64_t incarnation
         uint64_t blocks_total, blocks_free, blocks_reserved, blocks_pending_free, pages_total, pages_free
+        uint64_t blocks_used, blocks_headroom
+        cbool full
         uint64_t wal_capacity_bytes, wal_used_bytes, wal_undrained_bytes, overlay_blocks
         uint64_t fence_bytes, fence_bytes_max
         cbool direct_io, wal_torn_tail, wal_damaged
@@ -146,6 +148,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         void checkpoint()
         ServerStatus status(cbool with_copysets)
         uint64_t mapped_blocks(uint64_t volume)
+        uint64_t open_headroom(uint64_t volume, uint64_t duration_ns, cbool automatic)
         void scrub(uint64_t bytes_per_second)
         uint64_t check(const CheckRequest& request)
         uint64_t trace(const TraceRequest& request)
@@ -307,7 +310,8 @@ cdef class StoreStatus:
         return {
             "store_id": _from_id(status.store), "cluster_id": _from_id(status.cluster), "incarnation": status.incarnation,
             "capacity_bytes": status.blocks_total * _BLOCK_BYTES,
-            "used_bytes": (status.blocks_total - status.blocks_free - status.blocks_pending_free) * _BLOCK_BYTES,
+            "used_bytes": status.blocks_used * _BLOCK_BYTES,
+            "headroom_bytes": status.blocks_headroom * _BLOCK_BYTES, "full": bool(status.full),
             "reserved_bytes": status.blocks_reserved * _BLOCK_BYTES,
             "wal_capacity_bytes": status.wal_capacity_bytes, "wal_used_bytes": status.wal_used_bytes,
             "direct_io": bool(status.direct_io),
@@ -570,6 +574,13 @@ cdef class StoreServer:
         cdef uint64_t blocks
         with nogil:
             blocks = node.mapped_blocks(volume_id)
+        return blocks * _BLOCK_BYTES
+
+    def open_headroom(self, uint64_t volume_id, uint32_t seconds, bint automatic):
+        cdef StoreNode* node = self._open()
+        cdef uint64_t blocks, duration_ns = <uint64_t>seconds * 1000000000
+        with nogil:
+            blocks = node.open_headroom(volume_id, duration_ns, automatic)
         return blocks * _BLOCK_BYTES
 
     def look(self):

@@ -51,6 +51,8 @@ inline bool store_option(copyset::ServerOptions& options, const std::string& nam
     options.scrub_bytes_per_second = value;
   else if (name == "scrub_interval_s")
     options.scrub_interval_ns = value * 1'000'000'000;
+  else if (name == "headroom_percent")
+    options.headroom_percent = static_cast<uint32_t>(value);
   else if (name == "wal_inflight_appends_max")
     options.wal.inflight_appends_max = static_cast<uint32_t>(value);
   else

@@ -3,7 +3,7 @@ curve_library(copyset UNITY
           state/apply.cc state/overlay.cc
           sectors/direct_writes.cc sectors/reader.cc
           repair/repair.cc repair/responder.cc
-          space/fence_space.cc space/follower_space.cc space/reservations.cc space/wait_queue.cc
+          space/fence_space.cc space/follower_space.cc space/headroom.cc space/reservations.cc space/wait_queue.cc
           flush/backpressure.cc flush/block_writer.cc flush/checkpoint_records.cc flush/flusher.cc flush/log_window.cc flush/plan.cc flush/unmapper.cc
           backfill/plan.cc backfill/source.cc backfill/target.cc
           frontend/frontend.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
@@ -28,6 +28,7 @@ curve_test(log_damage_test SOURCES server/log_damage_test.cc DEPS copyset client
 curve_test(refill_test SOURCES backfill/refill_test.cc DEPS copyset client io_sim)
 curve_test(write_off_test SOURCES control/write_off_test.cc DEPS copyset client io_sim)
 curve_test(limits_test SOURCES space/limits_test.cc DEPS copyset client io_sim)
+curve_test(headroom_test SOURCES space/headroom_test.cc DEPS copyset client io_sim)
 curve_test(overlay_test SOURCES state/overlay_test.cc DEPS copyset io_sim)
 curve_test(space_test SOURCES space/space_test.cc DEPS copyset client io_uring)
 curve_test(trace_test SOURCES frontend/trace_test.cc DEPS copyset client io_uring)

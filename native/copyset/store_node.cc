@@ -264,6 +264,14 @@ ServerStatus StoreNode::status(bool with_copysets) {
   return out;
 }
 
+uint64_t StoreNode::open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic) {
+  uint64_t out = 0;
+  if (state_->stopped || !state_->thread->running()) return out;
+  state_->thread->call_and_wait(
+      [&] { out = state_->server->open_headroom(volume, duration_ns, automatic); });
+  return out;
+}
+
 uint64_t StoreNode::mapped_blocks(VolumeId volume) {
   uint64_t out = 0;
   if (state_->stopped || !state_->thread->running()) return out;

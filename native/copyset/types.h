@@ -29,6 +29,7 @@ struct StoreFormat {
   uint64_t data_bytes = 0, wal_bytes = 0;  // of the two files; devices: their size when 0
   uint64_t wal_segment_bytes = 0;          // 0: by the size of the WAL
   uint32_t reserve_percent = 2;            // of the blocks: leaders accept no new ones there (R8)
+  bool fixed_map = false;                  // see chunkstore::FormatOptions
   bool force = false;                      // also over a store, which is destroyed first
   bool zeroed = false;  // all of the data is written once: docs/guides/several-hosts.md
 };
@@ -50,6 +51,7 @@ struct ServerOptions {
   uint64_t waiting_bytes_max = 64u << 20;
   uint32_t waiting_requests_max = 4096;
   uint32_t unauthenticated_max = 256;
+  uint32_t headroom_percent = 0;  // space/headroom.h
   uint64_t sync_bytes_inflight_max = 4u << 20;
   uint64_t scrub_bytes_per_second = 8u << 20;                     // 0: no scrub
   uint64_t scrub_interval_ns = 7ull * 24 * 3600 * 1'000'000'000;  // from one pass to the next
@@ -167,6 +169,11 @@ struct ServerStatus {
   Incarnation incarnation = 0;
   uint64_t blocks_total = 0, blocks_free = 0, blocks_reserved = 0, blocks_pending_free = 0;
   uint64_t pages_total = 0, pages_free = 0, pages_pending_free = 0;
+  uint64_t blocks_of_map = 0, blocks_headroom = 0;  // the headroom counts as free
+  // Blocks in use. Where the map cannot grow: the same share of the blocks as is used of the pages,
+  // if that is more. CopysetStatus::used_blocks is counted likewise.
+  uint64_t blocks_used = 0;
+  bool full = false;  // writes that need new space are refused
   uint64_t wal_capacity_bytes = 0, wal_used_bytes = 0;
   uint64_t wal_undrained_bytes = 0, overlay_blocks = 0;  // log and blocks that wait for their place
   uint64_t fence_bytes = 0, fence_bytes_max = 0;  // in a checkpoint; more volumes are refused then

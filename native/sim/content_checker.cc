@@ -170,7 +170,8 @@ void ContentChecker::check_space() {
           verdict_.fail("space", "store " + std::to_string(number) + " keeps a deleted volume");
       }
     }
-    const uint64_t used = status.blocks_total - status.blocks_free - status.blocks_pending_free;
+    const uint64_t used = status.blocks_total - status.blocks_free - status.blocks_pending_free -
+                          status.blocks_of_map;
     if (used != blocks || status.blocks_reserved != 0) {
       verdict_.fail("space", "store " + std::to_string(number) + " has " + std::to_string(used) +
                                  " blocks in use and " + std::to_string(status.blocks_reserved) +

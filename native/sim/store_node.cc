@@ -117,6 +117,7 @@ std::unique_ptr<Process> StoreNodes::boot(size_t number, io::Loop& loop) {
     format.store = store_id(number);
     format.cluster = store_id(99);
     format.data_bytes = data_bytes(number);
+    format.fixed_map = has_fixed_map(number);
     format.wal_bytes = plan_.wal_bytes;
     format.wal_segment_bytes = plan_.wal_segment_bytes;
     format.reserve_percent =

@@ -108,8 +108,11 @@ class StoreNodes {
     return plan_.data_bytes + (number == 0 ? plan_.data_bytes_more : 0);
   }
   chunkstore::Geometry geometry(size_t number) const {
-    return *chunkstore::plan_geometry(data_bytes(number), 0);
+    return *chunkstore::plan_geometry(data_bytes(number), 0,
+                                      has_fixed_map(number) ? 0 : chunkstore::kFeaturesKnown);
   }
+  // Stores of both formats serve side by side, as after an upgrade.
+  static bool has_fixed_map(size_t number) { return number % 3 == 2; }
   size_t number_of(uint32_t node) const;
 
   World& world_;

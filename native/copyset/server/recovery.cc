@@ -62,6 +62,7 @@ Outcome StoreServer::Parts::recover() {
     copyset.group = group;
     space.reservations.reserve_recovered(copyset);
   }
+  space.headroom.recovered();
   for (const auto& [id, removed] : replica.removed()) {
     Copyset& copyset = copysets.find_or_add(id);
     membership.forget(copyset);

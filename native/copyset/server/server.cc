@@ -55,6 +55,7 @@ Outcome StoreServer::format(io::Loop& loop, const StorePaths& paths, const Store
   options.cluster = format.cluster;
   options.bytes = format.data_bytes;
   options.reserve_percent = format.reserve_percent;
+  options.fixed_map = format.fixed_map;
   options.zeroed = format.zeroed;
   return chunkstore::ChunkStore::format(loop, paths.data, options);
 }
@@ -152,6 +153,10 @@ StoreId StoreServer::leader_of(CopysetId copyset) const {
 
 void StoreServer::set_limits(const SyncLimits& limits) {
   parts_->backfill_budget.set_limits(limits, parts_->store.now_ns());
+}
+
+uint64_t StoreServer::open_headroom(VolumeId volume, uint64_t duration_ns, bool automatic) {
+  return parts_->space.headroom.open(volume, duration_ns, automatic);
 }
 
 void StoreServer::checkpoint_now(std::function<void(Code)> done) {

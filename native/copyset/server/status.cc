@@ -8,6 +8,16 @@
 
 namespace curve::copyset {
 
+namespace {
+
+// Counts whatever runs out first: blocks, or the pages of a map that cannot grow.
+uint64_t space_of(uint64_t blocks, uint64_t pages, const chunkstore::Usage& usage) {
+  if (!usage.fixed_map) return blocks;
+  return std::max(blocks, pages * usage.blocks_total / usage.pages_total);
+}
+
+}  // namespace
+
 uint64_t StoreServer::mapped_blocks(VolumeId volume) const {
   uint64_t blocks = 0;
   for (const auto& [id, copyset] : parts_->copysets)
@@ -27,11 +37,16 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   out.scrub = parts.scrubber.status();
   out.blocks_total = usage.blocks_total;
   out.blocks_free = usage.blocks_free;
-  out.blocks_reserved = usage.blocks_reserved;
+  out.blocks_reserved = usage.blocks_reserved - parts.space.headroom.blocks();
   out.blocks_pending_free = usage.blocks_pending_free + parts.direct_writes.unmapped_blocks();
   out.pages_total = usage.pages_total;
   out.pages_free = usage.pages_free;
   out.pages_pending_free = usage.pages_pending_free;
+  out.blocks_of_map = usage.blocks_of_map;
+  out.blocks_headroom = parts.space.headroom.blocks();
+  out.blocks_used = space_of(out.blocks_total - out.blocks_free - out.blocks_pending_free,
+                             out.pages_total - out.pages_free - out.pages_pending_free, usage);
+  out.full = parts.chunks->blocks_available() == 0 && !parts.space.local.blocks_coming();
   out.wal_capacity_bytes = parts.wal->capacity_bytes();
   out.wal_used_bytes = parts.wal->used_bytes();
   out.wal_undrained_bytes = parts.flusher.unflushed_bytes();
@@ -67,7 +82,8 @@ ServerStatus StoreServer::status(bool with_copysets) const {
     status.learner = !raft::is_voter(raft.config(), parts.identity.id);
     status.config_index = raft.config_index();
     status.config_settled = raft.config_settled();
-    status.used_blocks = parts.chunks->mapped_blocks(id);
+    status.used_blocks =
+        space_of(parts.chunks->mapped_blocks(id), parts.chunks->pages_of(id), usage);
     if (const Copyset* copyset = parts.copysets.find(id)) {
       status.used_blocks += parts.space.reservations.reserved_blocks(*copyset);
       if (const BackfillTarget* target = parts.backfill_targets.find(*copyset)) {

@@ -84,14 +84,18 @@ TEST_F(FullStore, SmallZeroesDoNotKeepItFromSayingSo) {
 
 // R8: what a restart finds of a full store has its space, at whatever moment that comes.
 struct RestartOfAFullStore : Limits {
-  RestartOfAFullStore() { data_bytes[0] = 40u << 20; }
+  RestartOfAFullStore() {
+    data_bytes[0] = 40u << 20;
+    volume_bytes = 16ull << 30;
+  }
   static uint64_t page_at(uint64_t page) {
     return page / 4 * kChunkBytes + page % 4 * chunkstore::kBlocksPerPage * kBlockBytes;
   }
+  void finds_pages_for_all_that_was_acknowledged();
 };
 
 // Pages that discards have emptied are in the last checkpoint still when they are dropped.
-TEST_F(RestartOfAFullStore, FindsPagesForAllThatWasAcknowledged) {
+void RestartOfAFullStore::finds_pages_for_all_that_was_acknowledged() {
   start();
   auto data = pattern(kSectorBytes, 1);
   uint64_t pages = 0;
@@ -108,6 +112,18 @@ TEST_F(RestartOfAFullStore, FindsPagesForAllThatWasAcknowledged) {
   std::vector<std::byte> got(kSectorBytes);
   ASSERT_EQ(io(client::IoType::kRead, page_at(pages + 49), got), Code::kOk);
   EXPECT_EQ(got, data);
+}
+
+TEST_F(RestartOfAFullStore, FindsPagesForAllThatWasAcknowledged) {
+  finds_pages_for_all_that_was_acknowledged();
+}
+
+struct RestartOfAFullFixedMap : RestartOfAFullStore {
+  RestartOfAFullFixedMap() { fixed_map = true; }
+};
+
+TEST_F(RestartOfAFullFixedMap, FindsPagesForAllThatWasAcknowledged) {
+  finds_pages_for_all_that_was_acknowledged();
 }
 
 // A block of a large write is in its place already, and after a restart a part of the log again:

@@ -67,14 +67,20 @@ SpaceVerdict Reservations::reserve_blocks(const Copyset& copyset, const ChunkKey
   }
   if (wanted_.empty()) return SpaceVerdict::kOk;
   const auto count = static_cast<uint32_t>(wanted_.size());
-  if (leader) {
-    const SpaceVerdict verdict = followers_.majority_takes(copyset, count);
-    if (verdict != SpaceVerdict::kOk) return verdict;
-  }
+  // Full followers take the write if the headroom is open, because it is open on all stores.
+  const SpaceVerdict verdict =
+      leader ? followers_.majority_takes(copyset, count) : SpaceVerdict::kOk;
+  const bool followers_full =
+      verdict == SpaceVerdict::kFull && headroom_.usable(chunk.volume) >= count;
+  if (verdict != SpaceVerdict::kOk && !followers_full) return verdict;
   for (uint32_t block : wanted_) {
     const Key page{chunk, page_of(block)};
     const bool new_page = !has_page(copyset, page);
-    if (!store_.chunks.reserve(1, new_page ? 1 : 0, !leader)) {
+    const uint32_t pages = new_page ? 1 : 0;
+    const bool reserved = (!followers_full && store_.chunks.reserve(1, pages)) ||
+                          headroom_.draw(chunk.volume, new_page) ||
+                          (!leader && store_.chunks.reserve(1, pages, true));
+    if (!reserved) {
       local_.want_flush();
       if (!leader) local_.entry_refused(count);
       return local_.blocks_coming() ? SpaceVerdict::kComing : SpaceVerdict::kFull;

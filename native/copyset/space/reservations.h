@@ -16,14 +16,15 @@
 #include <vector>
 
 #include "native/copyset/space/follower_space.h"
+#include "native/copyset/space/headroom.h"
 #include "native/copyset/state/commands.h"
 
 namespace curve::copyset {
 
 class Reservations {
  public:
-  Reservations(const Store& store, LocalSpace& local, FollowerSpace& followers)
-      : store_(store), local_(local), followers_(followers) {}
+  Reservations(const Store& store, LocalSpace& local, FollowerSpace& followers, Headroom& headroom)
+      : store_(store), local_(local), followers_(followers), headroom_(headroom) {}
 
   // The leader, before it appends a write. `new_blocks` grows by the blocks that this call
   // reserved.
@@ -91,6 +92,7 @@ class Reservations {
   const Store store_;
   LocalSpace& local_;
   FollowerSpace& followers_;
+  Headroom& headroom_;
   PerCopyset<Held> held_;
   std::vector<uint32_t> wanted_;  // scratch space of reserve_blocks()
 };

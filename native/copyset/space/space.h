@@ -13,7 +13,8 @@ class Space {
       : fences(store, copysets),
         local(store, fences),
         followers(store, copysets, local),
-        reservations(store, local, followers),
+        headroom(store),
+        reservations(store, local, followers, headroom),
         queue(store) {}
 
   // Called each turn. Returns true if a flush cycle should run now to free space.
@@ -21,6 +22,7 @@ class Space {
     followers.next_turn();
     if (now_ns < polled_ns_ + kPollNs) return false;
     polled_ns_ = now_ns;
+    headroom.refill();
     local.count_possible_leaders();
     followers.resign_where_stuck(now_ns);
     return local.take_flush_wish();
@@ -37,6 +39,7 @@ class Space {
   FenceSpace fences;
   LocalSpace local;
   FollowerSpace followers;
+  Headroom headroom;
   Reservations reservations;
   WaitQueue queue;
 

@@ -122,7 +122,13 @@ TEST_F(TinyStores, ManyLeadersFillEachOther) { fill_each_other(8, 500); }
 // The same where there is no room for more pages of the map, long before the blocks are used up: a
 // page has three or four of what is written here, so that how many writes find space depends on
 // which come first.
-TEST_F(TinyStores, ManyLeadersFillTheMapsOfEachOther) { fill_each_other(16, 400); }
+struct FixedMaps : TinyStores {
+  FixedMaps() { fixed_map = true; }
+};
+TEST_F(FixedMaps, ManyLeadersFillTheMapsOfEachOther) { fill_each_other(16, 400); }
+
+// A map that grows takes its pages from the blocks.
+TEST_F(TinyStores, ManyLeadersGrowTheMapsOfEachOther) { fill_each_other(16, 500); }
 
 // What waited for room in the log with blocks set aside once kept the writes before it, which have
 // to go first, from being let in: all of them waited for ever.

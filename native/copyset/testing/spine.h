@@ -67,6 +67,7 @@ struct Spine : testing::Test {
       format.data_bytes = data_bytes[i];
       format.wal_bytes = wal_bytes;
       format.reserve_percent = reserve_percent;
+      format.fixed_map = fixed_map;
       const std::string path = directory / std::to_string(i);
       std::filesystem::create_directories(path);
       auto formatted = StoreServer::format(loop_of(i), StorePaths::in(path), format);
@@ -450,6 +451,7 @@ struct Spine : testing::Test {
   uint64_t wal_bytes = 64u << 20;
   uint64_t volume_bytes = 1ull << 30;
   uint32_t reserve_percent = 2;
+  bool fixed_map = false;
   std::filesystem::path directory;
   base::BufferPool pool;
   std::unique_ptr<io::Loop> loop;
