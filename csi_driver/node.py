@@ -23,6 +23,7 @@ from csi_driver.failures import (
     not_found,
     unavailable,
 )
+from csi_driver.full_pool import naming_a_full_pool
 from csi_driver.handle import Handle, parse_handle
 from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
@@ -289,7 +290,8 @@ class Node(NodeServicer):
             here = [m for m in ours if m.device == number_of(device) and not m.read_only]
             is_block = request.volume_capability.HasField("block")  # what is on it is its user's
             if here and not device.read_only and not is_block:
-                await self._mounter.grow(device.device, here[0].file_system, here[0].target)
+                async with naming_a_full_pool(self._client, handle.volume_id):
+                    await self._mounter.grow(device.device, here[0].file_system, here[0].target)
         return csi.NodeExpandVolumeResponse(capacity_bytes=device.size_bytes)
 
     async def _device_here(self, handle: Handle) -> agent_pb2.Device:

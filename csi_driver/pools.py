@@ -20,6 +20,7 @@ class PoolView:
     name: str
     zones: frozenset[str]
     free_bytes: int  # replicas taken into account
+    is_full: bool  # at least one of its stores is
 
 
 class Pools:
@@ -37,8 +38,13 @@ class Pools:
         answer = await self._client.call("ListChunkservers", pb.ListChunkserversRequest())
         members = frozenset(pool.store_ids)
         servers = [each for each in answer.chunkservers if each.store_id in members]
-        free = sum(max(0, s.usage.capacity_bytes - s.usage.used_bytes) for s in servers)
-        return PoolView(name, frozenset(s.zone for s in servers), free // pool.replica_count)
+        free = sum(
+            max(0, s.usage.capacity_bytes - s.usage.used_bytes - s.usage.headroom_bytes)
+            for s in servers
+            if not s.usage.full
+        )
+        zones, is_full = frozenset(s.zone for s in servers), any(s.usage.full for s in servers)
+        return PoolView(name, zones, free // pool.replica_count, is_full)
 
     async def uuid_of(self, volume_id: int) -> str:
         """Of a volume of this cluster, whether or not there is one."""

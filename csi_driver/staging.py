@@ -17,6 +17,7 @@ from csi_driver.capabilities import Access
 from csi_driver.controller import context_of
 from csi_driver.devices import Devices, Owner, number_of
 from csi_driver.failures import CsiError, already_exists, failed_precondition, not_found
+from csi_driver.full_pool import naming_a_full_pool, open_headroom
 from csi_driver.handle import Handle
 from csi_driver.mkfs_options import checked_mkfs_options, split_mkfs_options
 from csi_driver.mounter.client import Mounter, MountError
@@ -65,12 +66,17 @@ class Staging:
         if elsewhere:
             raise failed_precondition(f"Volume {handle} is mounted at {elsewhere[0].target}.")
         reads_only = mode is AttachMode.READ_ONLY
-        await self._prepare(volume, device, access.file_system, reads_only)
+        # The headroom is for deleting files: neither a new file system nor growth may use it up.
+        has_files = volume.content != pb.VOLUME_CONTENT_NEW
+        on_headroom = has_files and not reads_only and await open_headroom(self._client, volume)
         options = [*access.mount_flags, *_OPTIONS[access.file_system]]
         if reads_only:  # with its journal, or files that were synced could be missing
             options.append("ro")
-        await self._mounter.mount(device.device, path, access.file_system, options)
-        await self._grow(device, access, path, mode)
+        async with naming_a_full_pool(self._client, volume.id):
+            await self._prepare(volume, device, access.file_system, reads_only, on_headroom)
+            await self._mounter.mount(device.device, path, access.file_system, options)
+        if not on_headroom:
+            await self._grow(device, access, path, mode)
 
     async def volume(self, handle: Handle) -> pb.Volume:
         """Raises CsiError, CurveError."""
@@ -123,7 +129,12 @@ class Staging:
         return False
 
     async def _prepare(
-        self, volume: pb.Volume, device: agent_pb2.Device, wanted: str, reads_only: bool
+        self,
+        volume: pb.Volume,
+        device: agent_pb2.Device,
+        wanted: str,
+        reads_only: bool,
+        on_headroom: bool,
     ) -> None:
         """A file system of the kind that is wanted, checked."""
         known = _KIND_OF.get(volume.content)
@@ -144,7 +155,7 @@ class Staging:
         if reads_only:
             return
         await self._mounter.check(device.device, wanted)
-        if wanted == "ext4":
+        if wanted == "ext4" and not on_headroom:
             await self._grow_unmounted(device.device)
         if known is None:
             await self._mounter.allocate_log(device.device, wanted)

@@ -30,6 +30,7 @@ PROTOCOL_VERSION = 1
 EXPORT_HOLDER = "NBD export"  # how the holder of an export's attachment begins
 ENV_PREFIX = "CURVE_"  # of settings in the environment
 TRACE_MS_MAX = 600_000
+HEADROOM_SECONDS_MAX = 24 * 3600
 
 
 def uuid_text(value: bytes) -> str:

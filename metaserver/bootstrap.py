@@ -13,6 +13,7 @@ from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
 from metaserver.adapters.raft_node import open_native
 from metaserver.domain.ports import RaftNode
 from metaserver.service.duties import Duties
+from metaserver.service.headroom import Headroom
 from metaserver.service.health import Health
 from metaserver.service.inspections import Inspections
 from metaserver.service.metaserver import Metaserver
@@ -38,6 +39,7 @@ class Parts:
     recovery: Recovery
     write_offs: WriteOffs
     inspections: Inspections
+    headroom: Headroom
     gateway: GrpcChunkserverGateway
 
 
@@ -94,4 +96,5 @@ def assemble(
         *write_offs.all(),
     ]
     inspections = Inspections(replicator, gateway, health)
-    return Parts(node, replicator, metaserver, recovery, write_offs, inspections, gateway)
+    headroom = Headroom(replicator, gateway, health)
+    return Parts(node, replicator, metaserver, recovery, write_offs, inspections, headroom, gateway)

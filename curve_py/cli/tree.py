@@ -104,6 +104,7 @@ _GROUPS = {
             "unexport": "volume.unexport",
             "check": "volume.check",
             "trace": "volume.trace",
+            "headroom": "volume.headroom",
         },
     ),
     "pool": _group(

@@ -13,11 +13,12 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from curve_py.client import attachment, health, inspections, operations, tracing
+from curve_py.client import attachment, headroom, health, inspections, operations, tracing
 from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.calls import run_async
 from curve_py.client.discovery import resolve
 from curve_py.client.findings import HealthReport
+from curve_py.client.headroom import VolumeHeadroom
 from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.native import Buffer, VolumeNode, start_node
 from curve_py.client.records import (
@@ -285,6 +286,10 @@ class AsyncVolumes:
     async def trace(self, name: str, seconds: float) -> VolumeTrace:
         """Measures for `seconds` where the writes of all clients spend their time."""
         return await run_async(self._client, tracing.trace(name, seconds))
+
+    async def open_headroom(self, name: str, seconds: int = 3600) -> VolumeHeadroom:
+        """Opens the headroom of a full pool. See `Volumes.open_headroom`."""
+        return await run_async(self._client, headroom.open_headroom(name, seconds))
 
     async def resize(self, name: str, size: int | str) -> VolumeInfo:
         """Grows the volume. See `Volumes.resize`."""

@@ -15,10 +15,11 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from curve_py.client import attachment, health, inspections, operations, tracing
+from curve_py.client import attachment, headroom, health, inspections, operations, tracing
 from curve_py.client.calls import run
 from curve_py.client.discovery import resolve
 from curve_py.client.findings import HealthReport
+from curve_py.client.headroom import VolumeHeadroom
 from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.map_watch import MapWatcher
 from curve_py.client.native import VolumeNode, start_node
@@ -256,6 +257,10 @@ class Volumes:
         """Measures for `seconds` where the writes of all clients spend their time."""
         return run(self._client, tracing.trace(name, seconds))
 
+    def open_headroom(self, name: str, seconds: int = 3600) -> VolumeHeadroom:
+        """Lets the volume write into the headroom of its full pool. 0 seconds close it."""
+        return run(self._client, headroom.open_headroom(name, seconds))
+
     def resize(self, name: str, size: int | str) -> VolumeInfo:
         """Grows the volume. It cannot shrink. Open volumes follow the new size by themselves."""
         return run(self._client, operations.resize_volume(name, size))
@@ -295,7 +300,7 @@ class Volumes:
 
         watch = partial(MapWatcher, cluster.metaservers, cluster.secret, attached)
         try:
-            volume = Volume(node, name, mode, attached, watch, detach, resize, refresh)
+            volume = Volume(node, name, mode, attached, watch, detach, resize, refresh, client)
         except BaseException:
             detach()
             raise

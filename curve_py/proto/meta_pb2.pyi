@@ -855,14 +855,16 @@ class OpenHeadroomRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., seconds: _Optional[int] = ..., automatic: _Optional[bool] = ...) -> None: ...
 
 class VolumeHeadroom(_message.Message):
-    __slots__ = ("pool", "usable_bytes", "unreachable")
+    __slots__ = ("pool", "usable_bytes", "unreachable", "full")
     POOL_FIELD_NUMBER: _ClassVar[int]
     USABLE_BYTES_FIELD_NUMBER: _ClassVar[int]
     UNREACHABLE_FIELD_NUMBER: _ClassVar[int]
+    FULL_FIELD_NUMBER: _ClassVar[int]
     pool: str
     usable_bytes: int
     unreachable: _containers.RepeatedCompositeFieldContainer[UnreachableStore]
-    def __init__(self, pool: _Optional[str] = ..., usable_bytes: _Optional[int] = ..., unreachable: _Optional[_Iterable[_Union[UnreachableStore, _Mapping]]] = ...) -> None: ...
+    full: bool
+    def __init__(self, pool: _Optional[str] = ..., usable_bytes: _Optional[int] = ..., unreachable: _Optional[_Iterable[_Union[UnreachableStore, _Mapping]]] = ..., full: _Optional[bool] = ...) -> None: ...
 
 class ListVolumesRequest(_message.Message):
     __slots__ = ("header", "after_volume_id", "limit", "node_id")

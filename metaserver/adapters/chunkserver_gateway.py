@@ -236,6 +236,15 @@ class GrpcChunkserverGateway:
             tuple(answer.differences),
         )
 
+    async def open_headroom(
+        self, address: str, store_id: bytes, volume_id: int, seconds: int, automatic: bool
+    ) -> int:
+        request = pb.OpenStoreHeadroomRequest(
+            store_id=store_id, volume_id=volume_id, seconds=seconds, automatic=automatic
+        )
+        answer = await self._call(address, "OpenStoreHeadroom", request, _CALL_SECONDS)
+        return int(answer.usable_bytes)
+
     async def trace_writes(
         self, address: str, store_id: bytes, volume_id: int, duration_ms: int
     ) -> common_pb2.StoreTrace:

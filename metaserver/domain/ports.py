@@ -362,6 +362,12 @@ class ChunkserverGateway(Protocol):
         """Asked of the leader. Takes as long as reading takes."""
         ...
 
+    async def open_headroom(
+        self, address: str, store_id: bytes, volume_id: int, seconds: int, automatic: bool
+    ) -> int:
+        """Returns how many bytes of the store's headroom the volume may use."""
+        ...
+
     async def trace_writes(
         self, address: str, store_id: bytes, volume_id: int, duration_ms: int
     ) -> StoreTrace:

@@ -41,7 +41,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         )
         secret = load_secret(settings.secret_file)
         _check_directory(settings)
-    except CurveError as error:
+    except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
     set_up_logging("metaserver", settings.log_level)
     return run_service(PROGRAM, lambda stop: serve(settings, secret, stop))
@@ -129,6 +129,7 @@ async def serve(
             parts.recovery.journal,
             parts.write_offs,
             parts.inspections,
+            parts.headroom,
             node,
             settings.node_id,
             members,

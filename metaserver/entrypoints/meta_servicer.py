@@ -33,6 +33,7 @@ from metaserver.domain.scheduler import Tables
 from metaserver.domain.state import MetaState
 from metaserver.entrypoints import convert, convert_tasks
 from metaserver.service.copyset_condition import CopysetCounts, count_by_pool
+from metaserver.service.headroom import Headroom
 from metaserver.service.health import ReportOrder
 from metaserver.service.inspections import Inspections
 from metaserver.service.journal import Journal
@@ -70,6 +71,7 @@ class MetaServicer(MetaServiceServicer):
         journal: Journal,
         write_offs: WriteOffs,
         inspections: Inspections,
+        headroom: Headroom,
         node: RaftNode,
         node_id: bytes,
         members: Sequence[Member],
@@ -83,6 +85,7 @@ class MetaServicer(MetaServiceServicer):
         self._journal = journal
         self._write_offs = write_offs
         self._inspections = inspections
+        self._headroom = headroom
         self._node = node
         self._node_id = node_id
         self._members = members
@@ -448,6 +451,12 @@ class MetaServicer(MetaServiceServicer):
         )
         assert isinstance(result, Deleted)
         return pb.DeleteVolumeResponse(volume_id=result.volume_id)
+
+    async def OpenHeadroom(self, request: pb.OpenHeadroomRequest, _: Any) -> pb.VolumeHeadroom:
+        convert.check_header(request.header)
+        _check_reference(request.name, request.volume_id)
+        volume = await self._meta.get_volume(request.name, request.volume_id)
+        return await self._headroom.open(volume, request.seconds, request.automatic)
 
     async def GetVolumeUsage(self, request: pb.GetVolumeUsageRequest, _: Any) -> pb.VolumeUsage:
         convert.check_header(request.header)

@@ -20,6 +20,7 @@ from metaserver.domain.ports import (
     UnreachableError,
     VolumeExtent,
 )
+from metaserver.domain.state import MetaState
 from metaserver.service.health import Health
 from metaserver.service.replicator import Replicator
 
@@ -60,7 +61,7 @@ class Inspections:
                     await self._gateway.scrub(address, store_id, start, bytes_per_second)
                 )
             except UnreachableError as error:
-                answer.unreachable.append(_unreachable(chunkserver, error))
+                answer.unreachable.append(unreachable_store(chunkserver, error))
 
         await asyncio.gather(*(ask(known[store_id]) for store_id in set(store_ids or known)))
         answer.stores.sort(key=lambda status: status.store_id)
@@ -71,13 +72,7 @@ class Inspections:
 
     async def trace(self, volume: Volume, duration_ms: int) -> pb.VolumeTrace:
         """Each store that may lead something of it traces what it leads, all at the same time."""
-        state = self._replicator.state
-        members = {
-            store_id
-            for copyset in state.copysets.values()
-            if copyset.copyset_id >> 32 == volume.pool_id
-            for store_id in state.members_of(copyset)
-        }
+        chunkservers = stores_of_pool(self._replicator.state, volume.pool_id)
         answer = pb.VolumeTrace()
 
         async def ask(chunkserver: Chunkserver) -> None:
@@ -89,9 +84,9 @@ class Inspections:
                     )
                 )
             except UnreachableError as error:
-                answer.unreachable.append(_unreachable(chunkserver, error))
+                answer.unreachable.append(unreachable_store(chunkserver, error))
 
-        await asyncio.gather(*(ask(state.chunkservers[store_id]) for store_id in members))
+        await asyncio.gather(*map(ask, chunkservers))
         answer.stores.sort(key=lambda trace: trace.store_id)
         answer.unreachable.sort(key=lambda store: store.store_id)
         return answer
@@ -151,7 +146,18 @@ class Inspections:
         return members[attempt % len(members)]
 
 
-def _unreachable(chunkserver: Chunkserver, error: UnreachableError) -> pb.UnreachableStore:
+def stores_of_pool(state: MetaState, pool_id: int) -> list[Chunkserver]:
+    """The chunkservers that hold a replica of the pool, or are about to."""
+    members = {
+        store_id
+        for copyset in state.copysets.values()
+        if copyset.copyset_id >> 32 == pool_id
+        for store_id in state.members_of(copyset)
+    }
+    return [state.chunkservers[store_id] for store_id in members]
+
+
+def unreachable_store(chunkserver: Chunkserver, error: UnreachableError) -> pb.UnreachableStore:
     return pb.UnreachableStore(
         store_id=chunkserver.store_id,
         data_address=chunkserver.data_address,

@@ -1,12 +1,16 @@
-"""A pool without space left: whoever only overwrites is not to notice."""
+"""A pool without space left: overwrites go on, and file systems can be mounted and emptied."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
+import grpc
 import pytest
+from agent_harness import until
 from csi_harness import GIB, MIB, CsiNode, mount_capability, small_cluster
 from running_cluster import RunningCluster
 
@@ -65,3 +69,54 @@ def test_file_systems_go_on_when_others_fill_the_pool(
         os.close(file)
         node.end_use(volume)
         node.delete(volume)
+
+
+def write_until_refused(path: Path) -> None:
+    file = os.open(path, os.O_WRONLY | os.O_CREAT)
+    try:
+        for size in (4 * MIB, 65536):
+            with contextlib.suppress(OSError):
+                while True:
+                    os.write(file, b"f" * size)
+                    os.fsync(file)
+    finally:
+        os.close(file)
+
+
+def health_codes(cluster: RunningCluster) -> set[str]:
+    with cluster.connect() as connection:
+        return {finding.code for finding in connection.health().findings}
+
+
+def test_an_xfs_that_filled_the_pool_can_be_mounted_and_emptied(
+    small: RunningCluster, make_node: Callable[..., CsiNode]
+) -> None:
+    node = make_node("node-1", cluster=small.directory)
+    node.start()
+    xfs = mount_capability("xfs")
+    volume = node.create("greedy", xfs, 4 * GIB)
+    target = node.use(volume, xfs)
+    write_until_refused(target / "first")
+    until(lambda: "pool_full" in health_codes(small), "the pool is reported full")
+
+    late = node.create("late", xfs)
+    with pytest.raises(grpc.RpcError) as refused:
+        node.use(late, xfs)
+    assert refused.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
+    assert "Pool 'default' is full" in refused.value.details()
+    node.end_use(late)
+
+    # The Pod restarts, and goes on writing until the automatic half of the headroom is gone.
+    node.end_use(volume)
+    write_until_refused(node.use(volume, xfs) / "second")
+    node.end_use(volume)
+
+    assert small.curve("volume", "headroom", "greedy")["usable_bytes"] > 0
+    target = node.use(volume, xfs)
+    node.shell(f"cd {target} && rm first && sync -f . && fstrim .")
+    until(lambda: "pool_full" not in health_codes(small), "the pool has space again")
+    with (target / "third").open("wb") as file:
+        file.write(b"t" * 64 * MIB)
+        file.flush()
+        os.fsync(file.fileno())
+    node.end_use(volume)
