@@ -22,11 +22,18 @@ _COUNTS = declare(
     writes="Writes to the volume.",
     read_bytes="Bytes read from the volume.",
     written_bytes="Bytes written to the volume.",
+    errors="Requests to the volume that failed.",
     retries="Requests that the client sent again.",
     reconnects="Times that the client connected to a chunkserver again.",
     leader_changes="Times that the client turned to another leader of a copyset.",
 ) | declare("curve_client", "gauge", _LABELS, inflight="Requests in flight.")
 _DURATIONS = {
+    "read_ns": MetricSpec(
+        "curve_client_read_seconds", "counter", "Summed duration of the counted reads.", _LABELS
+    ),
+    "write_ns": MetricSpec(
+        "curve_client_write_seconds", "counter", "Summed duration of the counted writes.", _LABELS
+    ),
     "longest_ns": MetricSpec(
         "curve_client_longest_seconds", "gauge", "Duration of the slowest request so far.", _LABELS
     ),

@@ -139,12 +139,17 @@ void VolumeClientState::finish_piece(Piece* piece, Code code) {
 
 void VolumeClientState::finish_request(IoRequest* request) {
   --stats.inflight;
-  stats.longest_ns = std::max(stats.longest_ns, loop.now_ns() - request->started_ns);
-  if (request->code == Code::kOk && request->type == IoType::kRead) {
+  const uint64_t took_ns = loop.now_ns() - request->started_ns;
+  stats.longest_ns = std::max(stats.longest_ns, took_ns);
+  if (request->code != Code::kOk) {
+    ++stats.errors;
+  } else if (request->type == IoType::kRead) {
     ++stats.reads;
+    stats.read_ns += took_ns;
     stats.read_bytes += request->bytes;
-  } else if (request->code == Code::kOk && request->type == IoType::kWrite) {
+  } else if (request->type == IoType::kWrite) {
     ++stats.writes;
+    stats.write_ns += took_ns;
     stats.written_bytes += request->bytes;
   }
   if (request->disowned_change && --disowned_changes == 0) {

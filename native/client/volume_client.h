@@ -57,6 +57,8 @@ struct ClientOptions {
 struct ClientStats {
   uint64_t reads = 0, writes = 0, read_bytes = 0, written_bytes = 0, retries = 0, reconnects = 0,
            leader_changes = 0, inflight = 0;
+  uint64_t errors = 0;                 // requests of any type that failed
+  uint64_t read_ns = 0, write_ns = 0;  // the summed durations of `reads` and of `writes`
   uint64_t longest_ns = 0;
   uint64_t checksum_failures = 0;  // of data read; such a read is repeated
 };

@@ -120,6 +120,8 @@ def test_the_io_of_a_volume_is_counted(pages, service, volume):
     assert value("written_bytes_total") == MIB
     assert value("writes_total") >= 1
     assert value("longest_seconds") > 0
+    assert value("write_seconds_total") > 0
+    assert value("errors_total") == 0
 
 
 def test_the_series_of_a_volume_end_with_its_device(pages):

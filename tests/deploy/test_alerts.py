@@ -133,8 +133,8 @@ CASES = {
     "CurveVolumeErrors": (
         3,
         VOLUME,
-        [series("curve_agent_device_errors_total", "0x5 1x10", volume="v")],
-        [held("curve_agent_device_errors_total", 7, volume="v")],
+        [series("curve_client_errors_total", "0x5 1x10", volume="v")],
+        [held("curve_client_errors_total", 7, volume="v")],
     ),
     "CurveVolumeStalled": (
         2.5,  # a rate needs two samples

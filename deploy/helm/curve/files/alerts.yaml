@@ -194,7 +194,7 @@ groups:
             The agent's log gives the reason. Unmount and detach each lost device, and attach it
             again; on Kubernetes, delete the Pod that uses it.
       - alert: CurveVolumeErrors
-        expr: increase(curve_agent_device_errors_total{job=~"curve.*"}[10m]) > 0
+        expr: increase(curve_client_errors_total{job=~"curve.*"}[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: Requests to volume {{ $labels.volume }} have failed at {{ $labels.instance }}.
