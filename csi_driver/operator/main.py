@@ -12,6 +12,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py.addresses import parse_addresses
 from curve_py.errors import ConfigError, CurveError
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.structured_log import set_up_logging
@@ -92,7 +93,9 @@ def _run(given: argparse.Namespace) -> int:
         ) from None
     release = Release(api, given.namespace, given.release, given.values_digest, given.statefulsets)
     founding = Founding(release, given.record, given.secret, given.create_secret, given.driver_name)
-    operator = Operator(release, founding, given.metaserver, given.host_class, given.host_directory)
+    operator = Operator(
+        release, founding, parse_addresses(given.metaserver), given.host_class, given.host_directory
+    )
     host = f"[{given.pod_ip}]" if ":" in given.pod_ip else given.pod_ip
     return run_service(PROGRAM, lambda stop: operator.run(f"{host}:{given.http_port}", stop))
 
@@ -122,6 +125,6 @@ def _create_pool(given: argparse.Namespace) -> int:
         replica_count=given.replicas,
         failure_domain=given.failure_domain,
     )
-    with MetaClient(given.metaserver, load_secret(given.secret_file)) as client:
+    with MetaClient(parse_addresses(given.metaserver), load_secret(given.secret_file)) as client:
         create_first_pool(client, request, given.chunkservers, _POOL_SECONDS)
     return 0

@@ -21,6 +21,7 @@ from curve_py.proto import agent_pb2 as pb
 from curve_py.proto.agent_pb2_grpc import NodeAgentStub
 from curve_py.service.connection_options import channel_options
 from curve_py.service.rpc_errors import from_rpc_error
+from curve_py.user_files import expand_home
 
 # An attach waits for the fence on every copyset (R12), and for the device. Longer than the agent
 # waits for the metaservers, so that its reason is heard.
@@ -73,7 +74,7 @@ class AgentClient:
     """Blocking. A context manager."""
 
     def __init__(self, socket: Path | str) -> None:
-        self.socket = Path(socket).absolute()
+        self.socket = expand_home(socket).absolute()
         self._channel = grpc.insecure_channel(f"unix:{self.socket}", options=_OPTIONS)
         self._stub = NodeAgentStub(self._channel)
 
@@ -161,7 +162,7 @@ class AsyncAgentClient:
     """The same for asyncio. An async context manager."""
 
     def __init__(self, socket: Path | str) -> None:
-        self.socket = Path(socket).absolute()
+        self.socket = expand_home(socket).absolute()
         self._channel = grpc.aio.insecure_channel(f"unix:{self.socket}", options=_OPTIONS)
         self._stub = NodeAgentStub(self._channel)
 

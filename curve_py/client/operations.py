@@ -12,7 +12,7 @@ from curve_py.client import records
 from curve_py.client.calls import Operation, Rpc
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.sizes import parse_size
+from curve_py.sizes import parse_sector_size
 
 
 def _check_positive(what: str, number: int) -> None:
@@ -95,7 +95,7 @@ def create_volume(
     request = pb.CreateVolumeRequest(
         name=name,
         pool_name=pool,
-        size_bytes=parse_size(size),
+        size_bytes=parse_sector_size(size),
         stripe_unit_bytes=stripe_unit_bytes,
         stripe_count=stripe_count,
     )
@@ -114,7 +114,7 @@ def volume_usage(name: str) -> Operation[records.VolumeUsage]:
 
 
 def resize_volume(name: str, size: int | str) -> Operation[records.VolumeInfo]:
-    request = pb.ResizeVolumeRequest(name=name, size_bytes=parse_size(size))
+    request = pb.ResizeVolumeRequest(name=name, size_bytes=parse_sector_size(size))
     answer = yield Rpc("ResizeVolume", request)
     return records.volume_info(answer)
 
