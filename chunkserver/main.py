@@ -72,7 +72,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             report_lost(settings, secret, error)
             raise
         remember(settings, native)
-    except CurveError as error:
+    except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
     return run_service(PROGRAM, lambda stop: serve(settings, secret, native, advertised, stop))
 

@@ -47,7 +47,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         settings = load_settings(CsiSettings, PROGRAM, "The CSI driver of Curve.", arguments)
         secret = load_secret(settings.secret_file)
-    except CurveError as error:
+    except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
     set_up_logging("csi", settings.log_level)
     return run_service(PROGRAM, lambda stop: serve(settings, secret, stop))

@@ -11,6 +11,7 @@ from typing import Any
 from curve_py.client.doctor import examine
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto.agent_pb2_grpc import NodeAgentServicer
+from curve_py.version import VERSION
 from node_agent.devices import Devices
 from node_agent.handover import Holder
 from node_agent.settings import AgentSettings
@@ -34,7 +35,9 @@ class AgentServicer(NodeAgentServicer):
         return pb.DetachDeviceResponse(found=await asyncio.shield(self._devices.detach(request)))
 
     async def List(self, _request: pb.ListDevicesRequest, _: Any) -> pb.ListDevicesResponse:
-        return pb.ListDevicesResponse(node_id=self._node_id, devices=self._devices.messages())
+        return pb.ListDevicesResponse(
+            node_id=self._node_id, devices=self._devices.messages(), version=VERSION
+        )
 
     async def Refresh(self, request: pb.RefreshDeviceRequest, _: Any) -> pb.Device:
         return await asyncio.shield(self._devices.refresh(request))

@@ -49,12 +49,8 @@ def main(arguments: list[str] | None = None) -> int:
     except BrokenPipeError:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return failed
-    except OSError as error:
-        where = f": {error.filename}" if error.filename else ""
-        remedy = ""
-        if isinstance(error, PermissionError) and error.filename:
-            remedy = "Run it as the owner of that file."
-        output.error(CurveError(f"{error.strerror or error}{where}.", remedy))
+    except (OSError, MemoryError) as error:
+        output.error(error)
         return failed
 
 
