@@ -1,9 +1,3 @@
-"""The version of the running program.
+"""The version of the running program. A test keeps it equal to the version in pyproject.toml."""
 
-It is read once, at import, so a server keeps reporting its own version after the package on disk
-has been upgraded.
-"""
-
-import importlib.metadata
-
-VERSION = importlib.metadata.version("curve")
+VERSION = "0.2.0"

@@ -10,6 +10,8 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
+from curve_py.version import VERSION
+
 PACKAGES = {"curve_py", "metaserver", "chunkserver", "csi_driver", "node_agent"}
 SCRIPTS = {
     "curve",
@@ -63,3 +65,7 @@ def test_who_imports_the_checkout_is_told_what_to_do() -> None:
 
     assert "python -P" in imported().stderr
     assert imported("-P").returncode == 0
+
+
+def test_the_programs_report_the_version_of_the_package() -> None:
+    assert importlib.metadata.version("curve") == VERSION
