@@ -24,7 +24,7 @@ from curve_py.service.server import listen, listen_unix, make_server
         (errno.ENOSPC, HostExhaustedError, "out of disk space", "not a Curve pool"),
         (errno.EDQUOT, HostExhaustedError, "out of disk quota", "raise the quota"),
         (errno.EFBIG, HostExhaustedError, "allowed file size", "ulimit -f"),
-        (errno.EMFILE, HostExhaustedError, f"for process {os.getpid()}", "ulimit -n"),
+        (errno.EMFILE, HostExhaustedError, "descriptors for process", "ulimit -n"),
         (errno.ENFILE, HostExhaustedError, "out of file descriptors:", "fs.file-max"),
         (errno.ENOMEM, HostExhaustedError, "out of memory", "memory limit"),
         (errno.EAGAIN, HostExhaustedError, "out of processes", "ulimit -u"),
