@@ -58,6 +58,10 @@ class StandIns:
 
     # The metaservers.
     async def call(self, method: str, request: Any) -> Any:
+        if method == "OpenHeadroom":
+            return pb.VolumeHeadroom(full=False)
+        if method == "ListPools":
+            return pb.ListPoolsResponse()
         if method == "SetVolumeContent":
             self.content = request.content
             self.done.append(f"mark {pb.VolumeContent.Name(request.content)[15:].lower()}")
