@@ -46,7 +46,9 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   out.blocks_headroom = parts.space.headroom.blocks();
   out.blocks_used = space_of(out.blocks_total - out.blocks_free - out.blocks_pending_free,
                              out.pages_total - out.pages_free - out.pages_pending_free, usage);
-  out.full = parts.chunks->blocks_available() == 0 && !parts.space.local.blocks_coming();
+  // A write is refused as a whole, so a store that refuses large writes may have a few blocks left.
+  out.full = parts.chunks->blocks_available() <= kIoBytesMax / kBlockBytes &&
+             !parts.space.local.blocks_coming();
   out.wal_capacity_bytes = parts.wal->capacity_bytes();
   out.wal_used_bytes = parts.wal->used_bytes();
   out.wal_undrained_bytes = parts.flusher.unflushed_bytes();

@@ -54,6 +54,15 @@ TEST_P(FullPool, SparseWritesFillItVisibly) {
   }
 }
 
+TEST_P(FullPool, ItIsFullOnceALargeWriteIsRefused) {
+  start();
+  auto data = pattern(kIoBytesMax, 1);
+  while (io(client::IoType::kWrite, next, data) == Code::kOk) next += kIoBytesMax;
+  checkpoint_all();
+  checkpoint_all();
+  for (int i = 0; i < count; ++i) EXPECT_TRUE(servers[i]->status(false).full);
+}
+
 TEST_P(FullPool, OnlyAnOpenVolumeUsesTheHeadroomAndOnlyForItsTime) {
   start();
   const uint64_t whole = headroom(0);
