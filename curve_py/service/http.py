@@ -122,6 +122,7 @@ def _bound_socket(family: socket.AddressFamily, host: str, port: int) -> socket.
         if family == socket.AF_INET6:  # [::] takes IPv4 too, whatever net.ipv6.bindv6only says
             listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
         listener.bind((host, port))
+        listener.listen()  # clients that come before uvicorn has started wait, and are not refused
     except OSError:
         listener.close()
         raise
