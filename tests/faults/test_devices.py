@@ -210,7 +210,7 @@ def test_a_device_that_is_mounted_or_none_is_refused(tmp_path: Path, device: Mak
         tmp_path, wal_device=str(wal), data_device=str(data), data_bytes=str(2 * DATA_BYTES)
     )
     words = refused_start("curve-chunkserver", "--config", config, "--format", "--force")
-    assert "space" in words, words
+    assert "Lower data_bytes" in words, words
 
 
 def format_and_kill(config: str, log: Path, wal: Path, delay_ms: int) -> None:
