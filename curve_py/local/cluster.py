@@ -366,6 +366,7 @@ class LocalCluster:
         pools = client.call("ListPools", pb.ListPoolsRequest()).pools
         if any(pool.name == DEFAULT_POOL for pool in pools):
             return
+        self.check_running()  # the first pool is placed on all chunkservers
         replicas = min(REPLICAS, len(description.chunkservers))
         client.call(
             "CreatePool",
