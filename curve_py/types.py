@@ -31,6 +31,8 @@ EXPORT_HOLDER = "NBD export"  # how the holder of an export's attachment begins
 ENV_PREFIX = "CURVE_"  # of settings in the environment
 TRACE_MS_MAX = 600_000
 HEADROOM_SECONDS_MAX = 24 * 3600
+SHARE_PORTS = range(20490, 20490 + 1024)  # each share has one, on whichever node serves it
+SHARE_BYTES_MIN = 300 * 1024**2  # the smallest XFS
 
 
 def uuid_text(value: bytes) -> str:

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import IO
 
 from curve_py.errors import UnavailableError
+from curve_py.types import SHARE_PORTS
 
 LOOPBACK = "127.0.0.1"
 _FIRST_PORT = 10_000
@@ -29,7 +30,7 @@ def free_addresses(count: int, taken: Container[str] = ()) -> list[str]:
     """That many different HOST:PORT, free now and not `taken` by what does not listen yet. Raises
     UnavailableError.
     """
-    ports = range(_FIRST_PORT, _first_ephemeral_port())
+    ports = [n for n in range(_FIRST_PORT, _first_ephemeral_port()) if n not in SHARE_PORTS]
     found: list[str] = []
     with _locked_position() as position:
         text = position.read(5)

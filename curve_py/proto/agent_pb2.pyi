@@ -104,14 +104,36 @@ class ListDevicesRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class ListDevicesResponse(_message.Message):
-    __slots__ = ("node_id", "devices", "version")
+    __slots__ = ("node_id", "devices", "version", "shares")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     DEVICES_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
+    SHARES_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     devices: _containers.RepeatedCompositeFieldContainer[Device]
     version: str
-    def __init__(self, node_id: _Optional[str] = ..., devices: _Optional[_Iterable[_Union[Device, _Mapping]]] = ..., version: _Optional[str] = ...) -> None: ...
+    shares: _containers.RepeatedCompositeFieldContainer[RoutedShare]
+    def __init__(self, node_id: _Optional[str] = ..., devices: _Optional[_Iterable[_Union[Device, _Mapping]]] = ..., version: _Optional[str] = ..., shares: _Optional[_Iterable[_Union[RoutedShare, _Mapping]]] = ...) -> None: ...
+
+class RouteShareRequest(_message.Message):
+    __slots__ = ("volume_id",)
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    volume_id: int
+    def __init__(self, volume_id: _Optional[int] = ...) -> None: ...
+
+class RoutedShare(_message.Message):
+    __slots__ = ("volume_id", "address", "port", "server_address", "generation")
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    PORT_FIELD_NUMBER: _ClassVar[int]
+    SERVER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    GENERATION_FIELD_NUMBER: _ClassVar[int]
+    volume_id: int
+    address: str
+    port: int
+    server_address: str
+    generation: int
+    def __init__(self, volume_id: _Optional[int] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., server_address: _Optional[str] = ..., generation: _Optional[int] = ...) -> None: ...
 
 class RefreshDeviceRequest(_message.Message):
     __slots__ = ("volume_name", "volume_id")

@@ -59,6 +59,11 @@ class NodeAgentStub:
                 request_serializer=curve__py_dot_proto_dot_agent__pb2.DoctorRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_agent__pb2.DoctorReport.FromString,
                 _registered_method=True)
+        self.RouteShare = channel.unary_unary(
+                '/curve.v1.NodeAgent/RouteShare',
+                request_serializer=curve__py_dot_proto_dot_agent__pb2.RouteShareRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_agent__pb2.RoutedShare.FromString,
+                _registered_method=True)
 
 
 class NodeAgentServicer:
@@ -101,6 +106,14 @@ class NodeAgentServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RouteShare(self, request, context):
+        """Answered when this node can mount a share that is published to it: the share is being served, its server admits the
+        node, and the agent forwards the returned address to that server. NOT_FOUND: it is not published to this node.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_NodeAgentServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -128,6 +141,11 @@ def add_NodeAgentServicer_to_server(servicer, server):
                     servicer.Doctor,
                     request_deserializer=curve__py_dot_proto_dot_agent__pb2.DoctorRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_agent__pb2.DoctorReport.SerializeToString,
+            ),
+            'RouteShare': grpc.unary_unary_rpc_method_handler(
+                    servicer.RouteShare,
+                    request_deserializer=curve__py_dot_proto_dot_agent__pb2.RouteShareRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_agent__pb2.RoutedShare.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -265,6 +283,33 @@ class NodeAgent:
             '/curve.v1.NodeAgent/Doctor',
             curve__py_dot_proto_dot_agent__pb2.DoctorRequest.SerializeToString,
             curve__py_dot_proto_dot_agent__pb2.DoctorReport.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RouteShare(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.NodeAgent/RouteShare',
+            curve__py_dot_proto_dot_agent__pb2.RouteShareRequest.SerializeToString,
+            curve__py_dot_proto_dot_agent__pb2.RoutedShare.FromString,
             options,
             channel_credentials,
             insecure,

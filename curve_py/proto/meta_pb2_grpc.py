@@ -3,7 +3,9 @@
 import grpc
 import warnings
 
+from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
+from curve_py.proto import share_pb2 as curve__py_dot_proto_dot_share__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
 GRPC_VERSION = grpc.__version__
@@ -193,6 +195,66 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/WatchVolumeMap',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.WatchVolumeMapRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.VolumeMapEvent.FromString,
+                _registered_method=True)
+        self.CreateShare = channel.unary_unary(
+                '/curve.v1.MetaService/CreateShare',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.CreateShareRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_share__pb2.Share.FromString,
+                _registered_method=True)
+        self.GetShare = channel.unary_unary(
+                '/curve.v1.MetaService/GetShare',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.GetShareRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_share__pb2.Share.FromString,
+                _registered_method=True)
+        self.ListShares = channel.unary_unary(
+                '/curve.v1.MetaService/ListShares',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.ListSharesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_share__pb2.ListSharesResponse.FromString,
+                _registered_method=True)
+        self.UpdateShare = channel.unary_unary(
+                '/curve.v1.MetaService/UpdateShare',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.UpdateShareRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_share__pb2.Share.FromString,
+                _registered_method=True)
+        self.PublishShare = channel.unary_unary(
+                '/curve.v1.MetaService/PublishShare',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.PublishShareRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
+        self.UnpublishShare = channel.unary_unary(
+                '/curve.v1.MetaService/UnpublishShare',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.UnpublishShareRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
+        self.CreateShareDirectory = channel.unary_unary(
+                '/curve.v1.MetaService/CreateShareDirectory',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.CreateShareDirectoryRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_share__pb2.ShareDirectory.FromString,
+                _registered_method=True)
+        self.ResizeShareDirectory = channel.unary_unary(
+                '/curve.v1.MetaService/ResizeShareDirectory',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.ResizeShareDirectoryRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_share__pb2.ShareDirectory.FromString,
+                _registered_method=True)
+        self.DeleteShareDirectory = channel.unary_unary(
+                '/curve.v1.MetaService/DeleteShareDirectory',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.DeleteShareDirectoryRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
+        self.ShareHeartbeat = channel.unary_unary(
+                '/curve.v1.MetaService/ShareHeartbeat',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.ShareHeartbeatRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_share__pb2.ShareHeartbeatResponse.FromString,
+                _registered_method=True)
+        self.TakeShare = channel.unary_unary(
+                '/curve.v1.MetaService/TakeShare',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.TakeShareRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_share__pb2.TakeShareResponse.FromString,
+                _registered_method=True)
+        self.FollowShares = channel.unary_unary(
+                '/curve.v1.MetaService/FollowShares',
+                request_serializer=curve__py_dot_proto_dot_share__pb2.FollowSharesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_share__pb2.FollowSharesResponse.FromString,
                 _registered_method=True)
 
 
@@ -407,6 +469,89 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def CreateShare(self, request, context):
+        """Shares (share.proto). ResizeVolume and DeleteVolume apply to them too; without `force`, a share is not deleted while
+        it is published or has directories. Answers do not wait for the share server unless that is stated.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetShare(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListShares(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def UpdateShare(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def PublishShare(self, request, context):
+        """Permits a node to mount. EXISTS: it has another permission. CONFLICT: `single_node` excludes it.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def UnpublishShare(self, request, context):
+        """Answered once the share server refuses the node. A share or publication that is gone is no error.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CreateShareDirectory(self, request, context):
+        """EXISTS: the name is in use. GetShare says when the directory is `ready`.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ResizeShareDirectory(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DeleteShareDirectory(self, request, context):
+        """CONFLICT while it is published. A share or directory that is gone is no error.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ShareHeartbeat(self, request, context):
+        """A share server calls this without a pause. The answer comes when its assignments change, or after half a second.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def TakeShare(self, request, context):
+        """Before each start of Ganesha: publishes the volume to the assigned server alone, which fences the previous one (R12).
+        FENCED: the share is not assigned to this server. CONFLICT: the volume is attached by hand.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FollowShares(self, request, context):
+        """A node agent calls this without a pause while it has routes. The answer comes when they differ from `applied`, or
+        after a second.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_MetaServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -569,6 +714,66 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.WatchVolumeMap,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.WatchVolumeMapRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.VolumeMapEvent.SerializeToString,
+            ),
+            'CreateShare': grpc.unary_unary_rpc_method_handler(
+                    servicer.CreateShare,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.CreateShareRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_share__pb2.Share.SerializeToString,
+            ),
+            'GetShare': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetShare,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.GetShareRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_share__pb2.Share.SerializeToString,
+            ),
+            'ListShares': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListShares,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.ListSharesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_share__pb2.ListSharesResponse.SerializeToString,
+            ),
+            'UpdateShare': grpc.unary_unary_rpc_method_handler(
+                    servicer.UpdateShare,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.UpdateShareRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_share__pb2.Share.SerializeToString,
+            ),
+            'PublishShare': grpc.unary_unary_rpc_method_handler(
+                    servicer.PublishShare,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.PublishShareRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
+            'UnpublishShare': grpc.unary_unary_rpc_method_handler(
+                    servicer.UnpublishShare,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.UnpublishShareRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
+            'CreateShareDirectory': grpc.unary_unary_rpc_method_handler(
+                    servicer.CreateShareDirectory,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.CreateShareDirectoryRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_share__pb2.ShareDirectory.SerializeToString,
+            ),
+            'ResizeShareDirectory': grpc.unary_unary_rpc_method_handler(
+                    servicer.ResizeShareDirectory,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.ResizeShareDirectoryRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_share__pb2.ShareDirectory.SerializeToString,
+            ),
+            'DeleteShareDirectory': grpc.unary_unary_rpc_method_handler(
+                    servicer.DeleteShareDirectory,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.DeleteShareDirectoryRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
+            'ShareHeartbeat': grpc.unary_unary_rpc_method_handler(
+                    servicer.ShareHeartbeat,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.ShareHeartbeatRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_share__pb2.ShareHeartbeatResponse.SerializeToString,
+            ),
+            'TakeShare': grpc.unary_unary_rpc_method_handler(
+                    servicer.TakeShare,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.TakeShareRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_share__pb2.TakeShareResponse.SerializeToString,
+            ),
+            'FollowShares': grpc.unary_unary_rpc_method_handler(
+                    servicer.FollowShares,
+                    request_deserializer=curve__py_dot_proto_dot_share__pb2.FollowSharesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_share__pb2.FollowSharesResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -1435,6 +1640,330 @@ class MetaService:
             '/curve.v1.MetaService/WatchVolumeMap',
             curve__py_dot_proto_dot_meta__pb2.WatchVolumeMapRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.VolumeMapEvent.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CreateShare(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/CreateShare',
+            curve__py_dot_proto_dot_share__pb2.CreateShareRequest.SerializeToString,
+            curve__py_dot_proto_dot_share__pb2.Share.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetShare(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetShare',
+            curve__py_dot_proto_dot_share__pb2.GetShareRequest.SerializeToString,
+            curve__py_dot_proto_dot_share__pb2.Share.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListShares(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListShares',
+            curve__py_dot_proto_dot_share__pb2.ListSharesRequest.SerializeToString,
+            curve__py_dot_proto_dot_share__pb2.ListSharesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def UpdateShare(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/UpdateShare',
+            curve__py_dot_proto_dot_share__pb2.UpdateShareRequest.SerializeToString,
+            curve__py_dot_proto_dot_share__pb2.Share.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def PublishShare(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/PublishShare',
+            curve__py_dot_proto_dot_share__pb2.PublishShareRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def UnpublishShare(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/UnpublishShare',
+            curve__py_dot_proto_dot_share__pb2.UnpublishShareRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CreateShareDirectory(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/CreateShareDirectory',
+            curve__py_dot_proto_dot_share__pb2.CreateShareDirectoryRequest.SerializeToString,
+            curve__py_dot_proto_dot_share__pb2.ShareDirectory.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ResizeShareDirectory(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ResizeShareDirectory',
+            curve__py_dot_proto_dot_share__pb2.ResizeShareDirectoryRequest.SerializeToString,
+            curve__py_dot_proto_dot_share__pb2.ShareDirectory.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DeleteShareDirectory(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/DeleteShareDirectory',
+            curve__py_dot_proto_dot_share__pb2.DeleteShareDirectoryRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ShareHeartbeat(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ShareHeartbeat',
+            curve__py_dot_proto_dot_share__pb2.ShareHeartbeatRequest.SerializeToString,
+            curve__py_dot_proto_dot_share__pb2.ShareHeartbeatResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def TakeShare(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/TakeShare',
+            curve__py_dot_proto_dot_share__pb2.TakeShareRequest.SerializeToString,
+            curve__py_dot_proto_dot_share__pb2.TakeShareResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FollowShares(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/FollowShares',
+            curve__py_dot_proto_dot_share__pb2.FollowSharesRequest.SerializeToString,
+            curve__py_dot_proto_dot_share__pb2.FollowSharesResponse.FromString,
             options,
             channel_credentials,
             insecure,
