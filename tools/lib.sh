@@ -221,18 +221,28 @@ install_helm() {
   fi
 }
 
+# _private_apt DIRECTORY: empties the directory, and fetches package lists into it for `_apt`. The
+# machine's package lists may be missing or stale, and only root can update them.
+_private_apt() {
+  rm -rf "$1"
+  mkdir -p "$1/lists/partial"
+  _apt "$1" apt-get update || note "   some package lists could not be read"
+}
+
+# _apt DIRECTORY PROGRAM ARGUMENT...: runs apt-get or apt-cache there, with those lists.
+_apt() {
+  (cd "$1" && "$2" -qq -o APT::Sandbox::User= -o "Dir::State::Lists=$1/lists" -o "Dir::Cache=$1" \
+    "${@:3}")
+}
+
 # Unpacks promtool from the distribution's package, which apt verifies. Installing that package
 # would start a Prometheus service on the machine. Debian 12 has promtool in the package
 # prometheus; later releases have a package of its own.
 _unpack_promtool() {
-  local directory=$CURVE_BUILD/promtool package=prometheus options=(-qq -o APT::Sandbox::User=)
-  rm -rf "$directory"
-  mkdir -p "$directory/lists/partial"
-  # The machine's package lists may be missing or stale, and only root can update them.
-  options+=(-o "Dir::State::Lists=$directory/lists" -o "Dir::Cache=$directory")
-  apt-get "${options[@]}" update || note "   some package lists could not be read"
-  [ -z "$(apt-cache "${options[@]}" madison promtool)" ] || package=promtool
-  (cd "$directory" && apt-get "${options[@]}" download "$package") ||
+  local directory=$CURVE_BUILD/promtool package=prometheus
+  _private_apt "$directory"
+  [ -z "$(_apt "$directory" apt-cache madison promtool)" ] || package=promtool
+  _apt "$directory" apt-get download "$package" ||
     die "apt cannot download the package $package, which has promtool; check the machine's" \
       "apt sources (Ubuntu has it in universe)"
   dpkg-deb --fsys-tarfile "$directory"/*.deb |
@@ -242,4 +252,43 @@ _unpack_promtool() {
 install_promtool() {
   mkdir -p "$CURVE_BUILD/bin"
   _once "$CURVE_BUILD/bin/.promtool" "$(sha256sum </etc/os-release)" _unpack_promtool
+}
+
+# Unpacks NFS-Ganesha, and the libraries of it that the machine lacks, from the distribution's
+# packages. Installing them would start Ganesha, rpcbind and D-Bus on the machine.
+_unpack_ganesha() {
+  local root=$CURVE_BUILD/ganesha apt=$CURVE_BUILD/ganesha/apt libraries package triplet
+  rm -rf "$root"
+  _private_apt "$apt"
+  mapfile -t libraries < <(_apt "$apt" apt-get install --simulate --no-install-recommends \
+    nfs-ganesha-vfs | awk '$1 == "Inst" && $2 ~ /^lib/ { print $2 }')
+  _apt "$apt" apt-get download nfs-ganesha nfs-ganesha-vfs "${libraries[@]}" ||
+    die "apt cannot download the package nfs-ganesha-vfs; check the machine's apt sources" \
+      "(Ubuntu has it in universe)"
+  for package in "$apt"/*.deb; do dpkg-deb --extract "$package" "$root"; done
+  rm -rf "$apt"
+  # The default directory of Ganesha's plugins is compiled in, and no variable overrides it. It is
+  # replaced by the path of a descriptor, which the script below opens on the unpacked directory.
+  triplet=$(basename "$(dirname "$root"/usr/lib/*/ganesha)")
+  python3 - "$root/usr/lib/ganesha/libganesha_nfsd.so" "/usr/lib/$triplet/ganesha" <<'PY'
+import pathlib, sys
+
+library, old, new = pathlib.Path(sys.argv[1]), sys.argv[2].encode() + b"\0", b"/proc/self/fd/9\0"
+content = library.read_bytes()
+if old not in content:
+    sys.exit(f"{library} does not name {sys.argv[2]} as the directory of its plugins")
+library.write_bytes(content.replace(old, new + old[len(new) :]))
+PY
+  cat >"$CURVE_BUILD/bin/ganesha.nfsd" <<SCRIPT
+#!/bin/sh
+root=\$(dirname "\$(readlink -f "\$0")")/../ganesha
+export LD_LIBRARY_PATH="\$root/usr/lib/ganesha:\$root/usr/lib/$triplet:\$root/lib/$triplet"
+exec "\$root/usr/bin/ganesha.nfsd" "\$@" 9<"\$root/usr/lib/$triplet/ganesha"
+SCRIPT
+  chmod +x "$CURVE_BUILD/bin/ganesha.nfsd"
+}
+# install_ganesha: provides $CURVE_BUILD/bin/ganesha.nfsd, which finds its libraries and plugins.
+install_ganesha() {
+  mkdir -p "$CURVE_BUILD/bin"
+  _once "$CURVE_BUILD/bin/.ganesha" "$(sha256sum </etc/os-release)" _unpack_ganesha
 }
