@@ -12,15 +12,13 @@ import time
 
 from curve_py.client.attachment import Attached
 from curve_py.client.calls import Operation, Rpc
+from curve_py.client.diagnosis import is_full
 from curve_py.errors import CurveError, NoSpaceError, pool_full_error
-from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.volume_map import decode
 
 _log = logging.getLogger(__name__)
 _ASK_SECONDS = 2.0
-# Chunkservers of version 0.1.0 do not report `full`, and keep some of their blocks back.
-_FULL_SHARE = 0.9
 _SUSPECT_LOOKS = 3  # the metaservers learn of a full store only with its next heartbeat
 _REPEAT_SECONDS = 60.0
 
@@ -47,7 +45,7 @@ def _error_if_full(attachment: Attached) -> Operation[NoSpaceError | None]:
     """None also when no metaserver answers."""
     try:
         answer = yield Rpc("ListChunkservers", pb.ListChunkserversRequest(), _ASK_SECONDS)
-        full = {each.store_id for each in answer.chunkservers if _is_full(each.usage)}
+        full = {each.store_id for each in answer.chunkservers if is_full(each)}
         if not full:
             return None
         volume: pb.Volume = yield _get_volume(attachment)
@@ -56,11 +54,6 @@ def _error_if_full(attachment: Attached) -> Operation[NoSpaceError | None]:
         return None
     stores = {s for pool in pools.pools if pool.id == volume.pool_id for s in pool.store_ids}
     return pool_full_error(volume.pool_name, volume.name) if stores & full else None
-
-
-def _is_full(usage: common_pb2.StoreUsage) -> bool:
-    taken_bytes = usage.used_bytes + usage.reserved_bytes
-    return usage.full or taken_bytes > _FULL_SHARE * usage.capacity_bytes > 0
 
 
 class FullPoolWatch:
