@@ -29,6 +29,13 @@ SharedOption = Annotated[
     bool, typer.Option("--shared", help="Attach beside other shared attachments.")
 ]
 ReadOnlyOption = Annotated[bool, typer.Option("--read-only", help="Attach for reading only.")]
+StripeUnitOption = Annotated[
+    str, typer.Option(metavar="S", help="Bytes in a row on one copyset, like 64KiB.")
+]
+StripeCountOption = Annotated[
+    int, typer.Option(help="Number of copysets (and leaders) that share each 16 GiB.")
+]
+PoolOption = Annotated[str, typer.Option(help="See: curve pool list")]
 MetaserversOption = Annotated[
     list[str] | None,
     typer.Option(

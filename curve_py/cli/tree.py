@@ -62,7 +62,7 @@ class _Root(_Group):
 app = typer.Typer(
     name=PROGRAM,
     cls=_Root,
-    help="Distributed block storage: clusters, volumes, exports.",
+    help="Distributed block storage: clusters, volumes, shares, exports.",
     no_args_is_help=True,
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
@@ -105,6 +105,18 @@ _GROUPS = {
             "check": "volume.check",
             "trace": "volume.trace",
             "headroom": "volume.headroom",
+        },
+    ),
+    "share": _group(
+        "Shares: file systems that many machines mount over NFS.",
+        {
+            "create": "share.create",
+            "list": "share.list_shares",
+            "show": "share.show",
+            "resize": "share.resize",
+            "update": "share.update",
+            "delete": "share.delete",
+            "unpublish": "share.unpublish",
         },
     ),
     "pool": _group(

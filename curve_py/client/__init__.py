@@ -31,10 +31,20 @@ from curve_py.client.records import (
     VolumeInfo,
     VolumeUsage,
 )
+from curve_py.client.share_records import (
+    ShareClientInfo,
+    ShareDirectoryInfo,
+    ShareInfo,
+    ShareList,
+    ShareServerInfo,
+    ShareUsage,
+)
+from curve_py.client.shares import AsyncShares, Shares
 from curve_py.client.volume import Volume
 
 __all__ = [
     "AsyncCluster",
+    "AsyncShares",
     "AsyncVolume",
     "AsyncVolumes",
     "AttachMode",
@@ -51,6 +61,13 @@ __all__ = [
     "RecoveryInfo",
     "ReplicaInfo",
     "Severity",
+    "ShareClientInfo",
+    "ShareDirectoryInfo",
+    "ShareInfo",
+    "ShareList",
+    "ShareServerInfo",
+    "ShareUsage",
+    "Shares",
     "TaskInfo",
     "TaskList",
     "Volume",

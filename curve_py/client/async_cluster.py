@@ -33,6 +33,7 @@ from curve_py.client.records import (
     VolumeUsage,
     attach_mode,
 )
+from curve_py.client.shares import AsyncShares
 from curve_py.client.tracing import VolumeTrace
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
@@ -69,6 +70,10 @@ class AsyncCluster:
     def volumes(self) -> AsyncVolumes:
         """Returns the calls that create, manage and open volumes."""
         return AsyncVolumes(self)
+
+    def shares(self) -> AsyncShares:
+        """Returns the calls that create and manage shares."""
+        return AsyncShares(self.client)
 
     async def status(self) -> ClusterStatus:
         """Returns the state of the servers, pools and copysets."""

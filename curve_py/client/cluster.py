@@ -35,6 +35,7 @@ from curve_py.client.records import (
     VolumeUsage,
     attach_mode,
 )
+from curve_py.client.shares import Shares
 from curve_py.client.tracing import VolumeTrace
 from curve_py.client.volume import Volume
 from curve_py.service.meta_client import MetaClient, check_not_forked
@@ -75,6 +76,10 @@ class Cluster:
     def volumes(self) -> Volumes:
         """Returns the calls that create, manage and open volumes."""
         return Volumes(self)
+
+    def shares(self) -> Shares:
+        """Returns the calls that create and manage shares."""
+        return Shares(self._client)
 
     def status(self) -> ClusterStatus:
         """Returns the state of the servers, pools and copysets."""

@@ -15,6 +15,8 @@ from dataclasses import dataclass, field
 from curve_py.client.findings import NEARLY_FULL_PERCENT, Finding, HealthReport, finding, report_of
 from curve_py.client.placement_warning import placement_cause, placement_remedy
 from curve_py.client.records import metaserver_info
+from curve_py.client.share_diagnosis import share_findings
+from curve_py.client.share_records import ShareList
 from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
@@ -39,6 +41,7 @@ class Survey:
     idle_tasks: Sequence[pb.Task] = ()  # the running moves, if none has copied anything lately
     copysets: Sequence[pb.Copyset] = ()  # of the pools that have a full store, if they came in time
     scrubs: Mapping[bytes, common_pb2.ScrubStatus] = field(default_factory=dict)  # of 0.1.0
+    shares: ShareList = field(default_factory=ShareList)  # if the cluster has any
 
 
 def diagnose(survey: Survey) -> HealthReport:
@@ -55,6 +58,8 @@ def diagnose(survey: Survey) -> HealthReport:
     for pool in status.pools:
         found += _pool_space(pool, survey)
         found += _pool_layout(pool)
+    machines = {each.server for each in status.chunkservers}
+    found += share_findings(survey.shares, is_one_machine=len(machines) == 1)
     if not status.pools:
         remedy = "Start all chunkservers, then run `curve pool create`."
         found.append(finding("no_pool", "", "The cluster has no pool.", remedy))

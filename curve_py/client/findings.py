@@ -33,6 +33,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "copysets_without_leader": (_ERROR, "Copysets have no leader, so their I/O waits."),
     "pool_full": (_ERROR, "Copysets of the pool refuse writes that need new space."),
     "corruption_not_repaired": (_ERROR, "No replica could supply a corrupt sector."),
+    "share_not_served": (_ERROR, "No server serves a share, so its clients wait."),
     "metaserver_down": (_WARN, "A metaserver does not answer this client."),
     "metaserver_cut_off": (_WARN, "A metaserver answers, but knows no leader."),
     "metaserver_changing": (_WARN, "A metaserver is joining, catching up or leaving."),
@@ -69,6 +70,16 @@ CODES: dict[str, tuple[Severity, str]] = {
         _WARN,
         "Replicas share a server or a zone, although their pool was created to keep them apart.",
     ),
+    "share_nearly_full": (
+        _WARN,
+        f"A share has used at least {NEARLY_FULL_PERCENT} % of its space or of its inodes.",
+    ),
+    "share_warning": (_WARN, "A share's server reports a fault that does not stop the share."),
+    "share_sizes_not_enforced": (
+        _WARN,
+        "A share has directories with enforced sizes, and its server has no XFS quotas.",
+    ),
+    "shares_cannot_move": (_WARN, "Only one share server is up, so no other can take over."),
     "pool_forming": (_WARN, "A chunkserver has not created its replicas of a new pool yet."),
     "no_pool": (_WARN, "The cluster has no pool, so no volume can be created."),
     "mixed_versions": (_WARN, "The servers run different versions."),
@@ -81,7 +92,7 @@ class Finding:
 
     code: str
     severity: Severity
-    subject: str  # a store id, a pool's name or a metaserver's address; "": the whole cluster
+    subject: str  # a store id, a pool's or share's name, a metaserver's address; "": the cluster
     message: str
     remedy: str
 

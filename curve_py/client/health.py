@@ -1,17 +1,21 @@
 """The operations (calls.py) that collect what `curve health` and `curve status` judge.
 
-They use only RPCs that version 0.1.0 has. diagnosis.py turns the answers into findings.
+They use only RPCs that version 0.1.0 has, unless the cluster has shares. diagnosis.py turns the
+answers into findings.
 """
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
-from curve_py.client import diagnosis
+from curve_py.client import diagnosis, share_operations
 from curve_py.client.calls import AskEach, Operation, Pause, Rpc
 from curve_py.client.diagnosis import Survey
 from curve_py.client.findings import HealthReport, report_of
+from curve_py.client.share_records import ShareList
 from curve_py.errors import CurveError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
@@ -52,7 +56,8 @@ def survey(timeout_seconds: float) -> Operation[Survey]:
         tasks = list(listed.running)
     copysets = yield from _copysets_on_full_stores(status)
     scrubs = yield from _scrubs_of_release(status)
-    return Survey(status, nodes, tasks, copysets, scrubs)
+    shares = (yield from _shares()) if status.share_count else ShareList()
+    return Survey(status, nodes, tasks, copysets, scrubs, shares)
 
 
 def _ask_nodes(addresses: Sequence[str]) -> Operation[dict[str, pb.NodeStatus | CurveError]]:
@@ -78,6 +83,20 @@ def _copysets_on_full_stores(status: pb.ClusterStatus) -> Operation[list[pb.Copy
             answer = yield from _detail("ListCopysets", request, pb.ListCopysetsResponse())
             copysets += answer.copysets
     return copysets
+
+
+def _shares() -> Operation[ShareList]:
+    """Returns the shares, with the directories of those whose server cannot enforce sizes."""
+    try:
+        listed = yield from share_operations.list_shares(_ANSWER_SECONDS)
+    except CurveError:
+        return ShareList()
+    shares = list(listed.shares)
+    with contextlib.suppress(CurveError):
+        for index, share in enumerate(shares):
+            if share.directory_count and share.usage and not share.usage.enforces_sizes:
+                shares[index] = yield from share_operations.get(share.name, _ANSWER_SECONDS)
+    return replace(listed, shares=tuple(shares))
 
 
 def _scrubs_of_release(status: pb.ClusterStatus) -> Operation[dict[bytes, common_pb2.ScrubStatus]]:

@@ -21,6 +21,11 @@ def _check_positive(what: str, number: int) -> None:
         raise InvalidError(f"{what} is 1 or more, not {number}.")
 
 
+def check_stripes(stripe_unit_bytes: int, stripe_count: int) -> None:
+    _check_positive("The stripe count", stripe_count)
+    _check_positive("The stripe unit", stripe_unit_bytes)
+
+
 # --- The cluster --------------------------------------------------------------------------------
 
 
@@ -90,8 +95,7 @@ def recover_copysets(
 def create_volume(
     name: str, size: int | str, stripe_unit_bytes: int, stripe_count: int, pool: str
 ) -> Operation[records.VolumeInfo]:
-    _check_positive("The stripe count", stripe_count)
-    _check_positive("The stripe unit", stripe_unit_bytes)
+    check_stripes(stripe_unit_bytes, stripe_count)
     request = pb.CreateVolumeRequest(
         name=name,
         pool_name=pool,

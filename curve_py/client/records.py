@@ -106,6 +106,7 @@ class VolumeInfo:
     labels: Mapping[str, str] = field(default_factory=dict)
     content: str = "unknown"  # new, raw, ext4, xfs; unknown: somebody may have written to it
     publications: tuple[PublicationInfo, ...] = ()
+    is_share: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -300,6 +301,7 @@ class ClusterStatus:
     copysets_degraded: int
     copysets_at_risk: int
     recovery: RecoveryInfo
+    share_count: int = 0
 
 
 def volume_info(message: pb.Volume) -> VolumeInfo:
@@ -336,6 +338,7 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
             )
             for publication in message.publications
         ),
+        message.is_share,
     )
 
 
@@ -477,6 +480,7 @@ def cluster_status(message: pb.ClusterStatus) -> ClusterStatus:
         copysets_degraded=message.copysets_degraded,
         copysets_at_risk=message.copysets_at_risk,
         recovery=recovery_info(message.recovery),
+        share_count=message.share_count,
     )
 
 

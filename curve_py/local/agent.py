@@ -14,7 +14,6 @@ import json
 import os
 import pwd
 import shlex
-import time
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -29,14 +28,13 @@ from curve_py.errors import (
     UnsupportedError,
 )
 from curve_py.local.processes import AGENT, AGENT_SECONDS, Processes, console_script
-from curve_py.local.relocation import check_agent_config
+from curve_py.local.relocation import check_service_config
 from curve_py.local.siblings import find_siblings, record_cluster_id
 from curve_py.service import memory
 from curve_py.user_files import expand_home
 
 ENV_SOCKET = "CURVE_AGENT"
 START_SECONDS = 30.0
-_POLL_SECONDS = 0.02
 _SOCKET_PATH_BYTES_MAX = 107
 _ANSWER_SECONDS = 2.0
 _WORKER_MODULE = b"node_agent.worker"
@@ -91,7 +89,7 @@ class LocalAgent:
                 f"No node agent runs for {self._directory.path}.",
                 "It is started by: curve volume attach NAME",
             )
-        self._check_ours(words)
+        self.check_ours(words)
         return AgentClient(self.socket)
 
     def ensure(self, *words: str) -> AgentClient:
@@ -102,8 +100,8 @@ class LocalAgent:
 
     def _ensure(self, words: Sequence[str]) -> None:
         self._end_useless()
-        if not self._foreign and not _may_make_devices(self.pid):
-            remedy = f"Run: {self._as_user('root', words)}"
+        if not self._foreign and not may_make_devices(self.pid):
+            remedy = f"Run: {self.as_user('root', words)}"
             if os.geteuid() == 0:
                 remedy = "Run it outside of the container, or in a privileged one."
             raise UnsupportedError("Block devices need root: CAP_SYS_ADMIN is missing.", remedy)
@@ -132,9 +130,9 @@ class LocalAgent:
     @property
     def waits_for(self) -> str:
         """The command that starts an agent which is down, where this process has not the rights."""
-        if self.state != "down" or self._foreign or _may_make_devices():
+        if self.state != "down" or self._foreign or may_make_devices():
             return ""
-        return self._as_user("root", ("volume", "attach", "NAME"))
+        return self.as_user("root", ("volume", "attach", "NAME"))
 
     def stop(self) -> list[str]:
         """Takes its devices away and ends it. Returns who ran. Raises ConflictError, and leaves it
@@ -142,7 +140,7 @@ class LocalAgent:
         """
         if self._foreign or not self.is_running:
             return []
-        self._check_ours(("down",))
+        self.check_ours(("down",))
         # One that does not answer is ended all the same, and so is a device that waits for the
         # cluster: the next one may be in use.
         unanswered = contextlib.suppress(UnavailableError, CurveTimeoutError)
@@ -176,7 +174,7 @@ class LocalAgent:
     def _is_ours(self) -> bool:
         return os.geteuid() in (0, self._owner)
 
-    def _check_ours(self, words: Sequence[str]) -> None:
+    def check_ours(self, words: Sequence[str]) -> None:
         """Raises ConflictError that names process, user and command."""
         if self._is_ours:
             return
@@ -187,10 +185,10 @@ class LocalAgent:
         process = f"process {self.pid}" if self.pid else str(self.socket)
         raise ConflictError(
             f"The node agent ({process}) belongs to {user}, who alone may use it.",
-            f"Run: {self._as_user(user, words)}",
+            f"Run: {self.as_user(user, words)}",
         )
 
-    def _as_user(self, user: str, words: Sequence[str]) -> str:
+    def as_user(self, user: str, words: Sequence[str]) -> str:
         """The command line for another user, who has neither our PATH nor our home."""
         sudo = ["sudo"] if user == "root" else ["sudo", "-u", user]
         place = ["--dir", str(self._directory.path)]
@@ -202,7 +200,7 @@ class LocalAgent:
         """One that has no devices, and a successor that can do more."""
         if self._foreign or self.pid is None:
             return
-        has_no_rights = _may_make_devices() and not _may_make_devices(self.pid)
+        has_no_rights = may_make_devices() and not may_make_devices(self.pid)
         if self.state != "unattended" and not has_no_rights:
             return
         with self.client() as agent:
@@ -224,7 +222,7 @@ class LocalAgent:
         config = self._directory.config_file(AGENT)
         is_new = not config.exists()
         if not is_new:
-            check_agent_config(self._directory)
+            check_service_config(self._directory, AGENT)
         if is_new:
             addresses = [metaserver.grpc_address for metaserver in description.metaservers]
             config.write_text(
@@ -232,32 +230,16 @@ class LocalAgent:
                 f"directory = {json.dumps(str(self.socket.parent))}\n"
                 f"metaservers = {json.dumps(addresses)}\n"
             )
+        command = [console_script("curve-agent"), "--config", str(config)]
         try:
-            self._start_process(config)
+            self._processes.start_until_ready(
+                AGENT, "The node agent", command, self.socket, START_SECONDS
+            )
         except CurveError:
             if is_new:  # one that has never run is not started again by `curve up`
                 config.unlink()
             raise
         record_cluster_id(self._directory)
-
-    def _start_process(self, config: Path) -> None:
-        self.socket.unlink(missing_ok=True)
-        self._processes.start(AGENT, [console_script("curve-agent"), "--config", str(config)])
-        deadline = time.monotonic() + START_SECONDS
-        while not self.socket.exists():
-            words = self._processes.ended_with(AGENT)
-            if words is not None:
-                raise UnavailableError(
-                    f"The node agent did not start: {words}",
-                    f"See {self._directory.log_file(AGENT)}, and `curve node doctor`.",
-                )
-            if time.monotonic() > deadline:
-                self._processes.stop([AGENT])
-                raise CurveTimeoutError(
-                    f"The node agent did not start within {START_SECONDS:g} s.",
-                    f"See {self._directory.log_file(AGENT)}.",
-                )
-            time.sleep(_POLL_SECONDS)
 
 
 def _has_devices(directory: ClusterDirectory) -> bool:
@@ -268,7 +250,7 @@ def _has_devices(directory: ClusterDirectory) -> bool:
         return False
 
 
-def _may_make_devices(pid: int | None = None) -> bool:
+def may_make_devices(pid: int | None = None) -> bool:
     """Also where it is hidden what rights the process has."""
     try:
         return memory.may_make_devices(pid)

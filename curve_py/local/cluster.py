@@ -35,8 +35,9 @@ from curve_py.errors import (
 )
 from curve_py.files import write_durably
 from curve_py.local.ports import free_addresses
-from curve_py.local.processes import AGENT, Processes, console_script
+from curve_py.local.processes import AGENT, SHARE_SERVER, Processes, console_script
 from curve_py.local.running import listens
+from curve_py.local.share_files import remove_share_server_files
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
 from curve_py.service.secret import create_secret, load_secret
@@ -469,6 +470,7 @@ class LocalCluster:
         """
         directory, path = self.directory, self.directory.path
         names = [*service_names(description), *description.removed]
+        remove_share_server_files(directory)
         if directory.config_file(AGENT).exists():
             shutil.rmtree(path / "agent", ignore_errors=True)
         files = [
@@ -479,12 +481,12 @@ class LocalCluster:
         ]
         files += [
             file
-            for name in (*names, AGENT)
+            for name in (*names, AGENT, SHARE_SERVER)
             for file in (directory.log_file(name), directory.run_dir / f"{name}.pid")
         ]
         files += [*path.glob("log/exporter-*.log"), *path.glob("run/exporter-*.pid")]
         files += [*path.glob("run/exports/exporter-*")]
-        files += [directory.config_file(name) for name in (*names, AGENT)]
+        files += [directory.config_file(name) for name in (*names, AGENT, SHARE_SERVER)]
         files += [directory.secret_file, directory.relocation_file, directory.place_file]
         files += [directory.description_file, directory.lock_file]
         for file in files:

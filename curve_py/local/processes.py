@@ -23,17 +23,18 @@ from pathlib import Path
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.origin import find_origin, is_same_file
-from curve_py.errors import ConfigError, CurveTimeoutError
+from curve_py.errors import ConfigError, CurveTimeoutError, UnavailableError
 from curve_py.types import ENV_PREFIX
 
 AGENT = "agent"  # the node agent
+SHARE_SERVER = "share-server"
 EXPORTER_PROGRAM = "curve-exporter"
 STOP_SECONDS = 20.0
 AGENT_SECONDS = 90.0  # its devices may be in use, and are synced then
 _POLL_SECONDS = 0.02
 _LAST_THREAD_SECONDS = 5.0
 _SENTENCES_MAX = 6
-_PROGRAM = re.compile(r"^curve[ -][a-z]+: ")  # what services print before a sentence
+_PROGRAM = re.compile(r"^curve[ -][a-z-]+: ")  # what services print before a sentence
 _KEPT_VARIABLES = frozenset({"CURVE_TEST_RUN", "CURVE_BUILD", "CURVE_VENV"})
 
 
@@ -131,6 +132,29 @@ class Processes:
             raise
         self._children[name] = child
         return child.pid
+
+    def start_until_ready(
+        self, name: str, subject: str, command: Sequence[str], ready_file: Path, seconds: float
+    ) -> None:
+        """Starts a service that uses devices, and waits until it has created `ready_file`. Raises a
+        CurveError whose sentence begins with `subject`.
+        """
+        ready_file.unlink(missing_ok=True)
+        self.start(name, command)
+        log_file = self._directory.log_file(name)
+        deadline = time.monotonic() + seconds
+        while not ready_file.exists():
+            words = self.ended_with(name)
+            if words is not None:
+                raise UnavailableError(
+                    f"{subject} did not start: {words}", f"See {log_file}, and `curve node doctor`."
+                )
+            if time.monotonic() > deadline:
+                self.stop([name])
+                raise CurveTimeoutError(
+                    f"{subject} did not start within {seconds:g} s.", f"See {log_file}."
+                )
+            time.sleep(_POLL_SECONDS)
 
     def record(self, name: str, pid: int, log_bytes: int = 0) -> None:
         """`log_bytes`: where in the log its own lines begin."""
@@ -261,14 +285,16 @@ def stop_strays(directory: ClusterDirectory, seconds: float = STOP_SECONDS) -> l
     def left() -> list[int]:
         return [pid for pid, started in strays.items() if _started_at(pid) == started]
 
-    # Node agents first: they take their devices away, which needs the others. Who is another's
-    # child is ended by that one; a second signal would end it at once.
-    for agents in (True, False):
-        mine = [pid for pid in left() if (found[pid] == AGENT) is agents]
+    # Share servers need their agents to stop, and agents need the others to take their devices
+    # away. Who is another's child is ended by that one; a second signal would end it at once.
+    for first in (SHARE_SERVER, AGENT, None):
+        mine = [pid for pid in left() if found[pid] == first]
+        if first is None:
+            mine = [pid for pid in left() if found[pid] not in (SHARE_SERVER, AGENT)]
         for pid in mine:
             if parents[pid] not in strays:
                 _signal(pid, signal.SIGTERM)
-        deadline = time.monotonic() + (AGENT_SECONDS if agents else seconds)
+        deadline = time.monotonic() + (AGENT_SECONDS if first else seconds)
         while not set(mine).isdisjoint(left()) and time.monotonic() < deadline:
             time.sleep(_POLL_SECONDS)
     for pid in left():

@@ -33,13 +33,14 @@ from curve_py.errors import ConfigError, ConflictError, CurveError
 from curve_py.files import sync_folder, write_durably
 from curve_py.lists import split_list
 from curve_py.local.ports import free_addresses, is_free
-from curve_py.local.processes import AGENT, Processes
+from curve_py.local.processes import AGENT, SHARE_SERVER, Processes
+from curve_py.local.share_files import remove_share_server_files
 from curve_py.service.secret import create_secret
 from curve_py.user_files import decode_text, expand_home, read_toml
 from curve_py.volume_map import split_address
 
 _PLACE_KEYS = ("data_dir", "store_path", "wal_device", "data_device", "directory", "socket")
-_FOLDERS = ("etc", "log", "run", "run/exports", "data", "agent")
+_FOLDERS = ("etc", "log", "run", "run/exports", "data", AGENT, SHARE_SERVER)
 # A comment, or a string of TOML or JSON in any of its four spellings.
 _TOKEN = re.compile(
     r"#[^\n]*"
@@ -81,6 +82,11 @@ def relocate(directory: ClusterDirectory, *, is_moved: bool = False) -> list[str
     _apply(directory)
     if ports:
         notes.append(f"{origin.describe(directory)}. It has new ports and a new secret now.")
+    if directory.config_file(SHARE_SERVER).exists() and not origin.is_renamed:
+        notes.append(
+            "Shares keep their ports and floating addresses, so only one of the two clusters can "
+            "serve them on this machine at a time."
+        )
     if was_running and not origin.is_renamed:
         notes.append(
             "The original was not stopped with `curve down` before it was copied. Writes made "
@@ -104,11 +110,13 @@ def check_may_stop(directory: ClusterDirectory, *, delete: bool) -> None:
             )
 
 
-def check_agent_config(directory: ClusterDirectory) -> None:
-    """Raises ConflictError where the agent of a running cluster would start at its old place."""
+def check_service_config(directory: ClusterDirectory, service: str) -> None:
+    """Raises ConflictError where the agent or the share server of a running cluster would start at
+    its old place.
+    """
     origin = find_origin(directory)
     if origin is not None:
-        folder = read_toml(directory.config_file(AGENT)).get("directory", "")
+        folder = read_toml(directory.config_file(service)).get("directory", "")
         if not is_same_file(expand_home(folder).parent, directory.path):
             raise _still_running(directory, origin)
 
@@ -270,6 +278,7 @@ def _forget_original(directory: ClusterDirectory, origin: Origin) -> None:
     agent = directory.path / AGENT
     if agent.is_dir() and not origin.is_renamed:
         leftovers += [entry for entry in agent.iterdir() if entry.name != "id"]
+        remove_share_server_files(directory)  # `cp` has also copied the files of mounted shares
     for path in leftovers:
         if path.is_dir() and not path.is_symlink():
             shutil.rmtree(path)

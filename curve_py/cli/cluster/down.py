@@ -1,4 +1,4 @@
-"""curve down: stops devices, exports, chunkservers and metaservers; all data stays."""
+"""curve down: stops shares, devices, exports, chunkservers and metaservers; all data stays."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from curve_py.local.elsewhere import check_meant
 from curve_py.local.exports import Exports
 from curve_py.local.processes import stop_strays
 from curve_py.local.relocation import check_may_stop
+from curve_py.local.share_server import LocalShareServer
 
 
 def run(
@@ -39,9 +40,9 @@ def run(
         cluster = LocalCluster(directory)
         check_may_stop(directory, delete=delete)
         with cluster.locked():
-            agents = LocalAgent(directory, own=True).stop()
+            stopped = LocalShareServer(directory).stop() + LocalAgent(directory, own=True).stop()
             exports = Exports(directory).stop_all()
-            stopped = agents + cluster.stop(description) + stop_strays(directory)
+            stopped += cluster.stop(description) + stop_strays(directory)
             if delete:
                 cluster.delete(description)
         what = f"the data stays in {directory.path}."

@@ -14,7 +14,7 @@ from curve_py.cli.cluster.verdict import finding_lines, health_fields
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.words import progress_sentence
-from curve_py.client import Cluster, calls, health
+from curve_py.client import Cluster, ShareList, calls, health
 from curve_py.client.agent import AgentClient
 from curve_py.client.diagnosis import Survey, diagnose
 from curve_py.client.directory import ClusterDirectory
@@ -27,8 +27,9 @@ from curve_py.client.records import (
 )
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.local.agent import LocalAgent
-from curve_py.local.processes import Processes
+from curve_py.local.processes import SHARE_SERVER, Processes
 from curve_py.local.running import check_running
+from curve_py.local.share_server import LocalShareServer
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 from curve_py.sizes import format_size
 
@@ -71,6 +72,7 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
             "volume_count": status.volume_count,
             "volume_bytes": status.volume_bytes,
             "attachment_count": status.attachment_count,
+            "share_count": status.share_count,
             "deletions_pending": status.deletions_pending,
             "capacity_bytes": status.capacity_bytes,
             "used_bytes": status.used_bytes,
@@ -99,8 +101,18 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
             f"{format_size(status.capacity_bytes)}, replicas counted",
             f"volumes    {status.volume_count} of {format_size(status.volume_bytes)} in sum, "
             f"{status.attachment_count} attachments",
+            *_share_lines(survey.shares),
             f"health     {report.health}",
             *finding_lines(report, names),
+        )
+
+
+def _share_lines(listed: ShareList) -> Iterator[str]:
+    if listed.shares:
+        served = sum(not share.problem for share in listed.shares)
+        yield (
+            f"shares     {len(listed.shares)}, {served} served; "
+            f"{len(listed.servers_up)} of {len(listed.servers)} share servers up"
         )
 
 
@@ -179,7 +191,31 @@ def _services(directory: ClusterDirectory, survey: Survey | None) -> list[dict[s
                 "hostname": socket.gethostname(),
             }
         )
-    return [*rows, *map(reported_chunkserver, up.values()), *_agent(directory)]
+    return [
+        *rows,
+        *map(reported_chunkserver, up.values()),
+        *_agent(directory),
+        *_share_server(directory),
+    ]
+
+
+def _share_server(directory: ClusterDirectory) -> list[dict[str, Any]]:
+    """The directory's own, if it has one. `curve share list` shows those of the whole cluster."""
+    server = LocalShareServer(directory)
+    if not (state := server.state):
+        return []
+    return [
+        {
+            "name": SHARE_SERVER,
+            "role": "share server",
+            "state": state,
+            "pid": server.pid,
+            "address": "",
+            "http_address": "",
+            "version": "",
+            "hostname": socket.gethostname(),
+        }
+    ]
 
 
 def _agent(directory: ClusterDirectory) -> list[dict[str, Any]]:

@@ -11,12 +11,14 @@ import typer
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory, Description
+from curve_py.errors import CurveError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import REPLICAS, LocalCluster, service_names
 from curve_py.local.elsewhere import check_meant
 from curve_py.local.exports import Exports, export_fields
-from curve_py.local.processes import AGENT
+from curve_py.local.processes import AGENT, SHARE_SERVER
 from curve_py.local.relocation import relocate
+from curve_py.local.share_server import LocalShareServer
 from curve_py.sizes import parse_size
 
 
@@ -69,11 +71,7 @@ def run(
         started = cluster.start_missing(description)
         with output.progress() as progress:
             cluster.wait_serving(description, progress)
-        agent = LocalAgent(directory)
-        if agent.start_again():
-            started.append(AGENT)
-        elif agent.waits_for:
-            output.note(f"The node agent needs root and does not run. Start it: {agent.waits_for}")
+        started += _start_node_services(directory, output)
     if is_new and len(description.chunkservers) < REPLICAS:
         output.note(_few_replicas(len(description.chunkservers)))
     elif is_new:
@@ -102,6 +100,26 @@ def run(
     )
     if foreground:
         _stay(cluster, output)
+
+
+def _start_node_services(directory: ClusterDirectory, output: Output) -> list[str]:
+    """Starts the agent and the share server again, if the directory had them."""
+    started = []
+    agent, server = LocalAgent(directory), LocalShareServer(directory)
+    if agent.start_again():
+        started.append(AGENT)
+    elif agent.waits_for:
+        output.note(f"The node agent needs root and does not run. Start it: {agent.waits_for}")
+    try:
+        if server.start_again():
+            started.append(SHARE_SERVER)
+        elif server.waits_for:
+            output.note(
+                f"The share server needs root and does not run. Start it: {server.waits_for}"
+            )
+    except CurveError as error:  # the cluster is of use without its shares
+        output.note(str(error))
+    return started
 
 
 def _summary(description: Description, started: list[str], directory: ClusterDirectory) -> str:
@@ -143,6 +161,7 @@ def _stay(cluster: LocalCluster, output: Output) -> None:
                 return
             time.sleep(0.2)
     finally:
+        LocalShareServer(cluster.directory).stop()
         LocalAgent(cluster.directory).stop()
         Exports(cluster.directory).stop_all()
         if cluster.directory.exists:

@@ -6,7 +6,13 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import (
+    DirOption,
+    JsonOption,
+    PoolOption,
+    StripeCountOption,
+    StripeUnitOption,
+)
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.size import rounding_lines
@@ -17,13 +23,9 @@ from curve_py.sizes import format_size, parse_sector_size, parse_size
 def run(
     name: str,
     size: Annotated[str, typer.Argument(help="Like 10GiB, 500MB or 1.5T; rounded up to 4 KiB.")],
-    stripe_unit: Annotated[
-        str, typer.Option(metavar="S", help="Bytes in a row on one copyset, like 64KiB.")
-    ] = "16MiB",
-    stripe_count: Annotated[
-        int, typer.Option(help="Number of copysets (and leaders) that share each 16 GiB.")
-    ] = 1,
-    pool: Annotated[str, typer.Option(help="See: curve pool list")] = "default",
+    stripe_unit: StripeUnitOption = "16MiB",
+    stripe_count: StripeCountOption = 1,
+    pool: PoolOption = "default",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

@@ -30,6 +30,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
         ("property", "value"),
         [
             ("name", volume.name),
+            *[("share", f"see: curve share show {name}")] * volume.is_share,
             ("id", volume.volume_id),
             ("pool", volume.pool),
             ("size", format_size(volume.size_bytes)),

@@ -9,7 +9,16 @@ from collections.abc import Iterator
 import pytest
 from metaserver_cluster import SECRET
 
-from curve_py.client import AsyncCluster, AsyncVolume, AsyncVolumes, Cluster, Volume, Volumes
+from curve_py.client import (
+    AsyncCluster,
+    AsyncShares,
+    AsyncVolume,
+    AsyncVolumes,
+    Cluster,
+    Shares,
+    Volume,
+    Volumes,
+)
 from curve_py.client.agent import AgentClient, AsyncAgentClient
 from curve_py.errors import ClosedError, InvalidError, NotFoundError
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
@@ -43,6 +52,7 @@ def calls_of(kind, hidden):
     [
         (Cluster, AsyncCluster),
         (Volumes, AsyncVolumes),
+        (Shares, AsyncShares),
         (Volume, AsyncVolume),
         (AgentClient, AsyncAgentClient),
         (MetaClient, AsyncMetaClient),
@@ -50,7 +60,7 @@ def calls_of(kind, hidden):
 )
 def test_both_offer_the_same_calls(blocking, asynchronous):
     hidden = PLUMBING.get(blocking, set())
-    assert "close" in calls_of(blocking, hidden) or "open" in calls_of(blocking, hidden)
+    assert {"close", "create"} & calls_of(blocking, hidden).keys()
     assert calls_of(blocking, hidden) == calls_of(asynchronous, hidden)
 
 

@@ -24,6 +24,7 @@ def blocks() -> dict[str, str]:
     return {
         "library/cluster": _calls(client.Cluster),
         "library/volumes": _calls(client.Volumes),
+        "library/shares": _calls(client.Shares),
         "library/volume": _calls(client.Volume),
         "library/records": _records(),
         "library/errors": _errors(),

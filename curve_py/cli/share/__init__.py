@@ -1,0 +1,1 @@
+"""Verbs of `curve share`: one file each."""

@@ -1,0 +1,144 @@
+"""curve share create NAME SIZE."""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Iterable
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.options import (
+    DirOption,
+    JsonOption,
+    PoolOption,
+    StripeCountOption,
+    StripeUnitOption,
+)
+from curve_py.cli.output import Output
+from curve_py.cli.share.fields import NONE, access_line, mount_lines, share_fields
+from curve_py.cli.volume.size import rounding_lines
+from curve_py.client import Cluster, ShareList, Shares
+from curve_py.client.directory import ClusterDirectory
+from curve_py.client.share_diagnosis import START_A_SERVER
+from curve_py.errors import InvalidError, UnavailableError
+from curve_py.local.processes import SHARE_SERVER
+from curve_py.local.share_server import LocalShareServer
+from curve_py.sizes import format_size, parse_sector_size, parse_size
+
+# A server that has just started, or a new leader of the metaservers, needs one heartbeat.
+_HEARTBEAT_SECONDS = 3.0
+_POLL_SECONDS = 0.1
+
+
+def run(
+    name: str,
+    size: Annotated[str, typer.Argument(help="Like 10GiB or 1.5T; at least 300MiB.")],
+    allow: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="NETWORK",
+            help="An IP address or a network, like 10.0.0.0/24, that may mount it. May be "
+            f"repeated. Default: this machine; `{NONE}` admits only Kubernetes nodes.",
+        ),
+    ] = None,
+    address: Annotated[
+        str,
+        typer.Option(
+            metavar="IP",
+            help="A floating address: an unused IPv4 address in the share servers' subnet, which "
+            "moves with the share.",
+        ),
+    ] = "",
+    stripe_unit: StripeUnitOption = "16MiB",
+    stripe_count: StripeCountOption = 1,
+    pool: PoolOption = "default",
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Create a share, wait until it is served, and print the command that mounts it.
+
+    On a cluster of `curve up`, it starts the node agent and a share server if none runs. That needs
+    root and NFS-Ganesha.
+    """
+    output = Output(json)
+    size_bytes, stripe_unit_bytes = parse_sector_size(size), parse_size(stripe_unit)
+    words = ["share", "create", name, size, *(f"--allow={each}" for each in allow or ())]
+    for option, value, default in (
+        ("address", address, ""),
+        ("stripe-unit", stripe_unit, "16MiB"),
+        ("stripe-count", stripe_count, 1),
+        ("pool", pool, "default"),
+    ):
+        words += [f"--{option}={value}"] * (value != default)
+    with Cluster.connect(dir) as cluster:
+        shares = cluster.shares()
+        listed = _find_servers(shares, ClusterDirectory(dir), words, output)
+        own = [] if allow else _own_addresses(server.address for server in listed.servers_up)
+        shares.create(
+            name,
+            size_bytes,
+            stripe_unit_bytes=stripe_unit_bytes,
+            stripe_count=stripe_count,
+            pool=pool,
+            floating_address="" if address == NONE else address,
+            allow=own + [network for network in allow or () if network != NONE],
+        )
+        share = shares.wait(name)
+        # The route to a floating address is known only once a server has claimed it.
+        if own and not set(more := _own_addresses([share.address])) <= set(own):
+            shares.update(name, allow=more)
+            share = shares.wait(name)
+    admitted = access_line(share)
+    if own:
+        admitted = (
+            f"It admits only this machine ({', '.join(share.allowed_networks)}). To admit others: "
+            f"curve share update {name} --allow NETWORK"
+        )
+    output.result(
+        {"share": share_fields(share)},
+        f"Share '{name}' of {format_size(share.size_bytes)} is served by {share.server}.",
+        *rounding_lines(size, share.size_bytes),
+        admitted,
+        *mount_lines(share, len(listed.servers)),
+    )
+
+
+def _find_servers(
+    shares: Shares, directory: ClusterDirectory, words: list[str], output: Output
+) -> ShareList:
+    """Returns a list in which a server is up, after starting the directory's own if it is needed.
+    Raises CurveError.
+    """
+    listed = shares.list()
+    remedy = START_A_SERVER
+    if not directory.load().elsewhere:
+        local = LocalShareServer(directory)
+        remedy = f"See {directory.log_file(SHARE_SERVER)}."
+        if (local.state == "down" or not listed.servers_up) and local.ensure(*words):
+            output.note("Started a share server on this machine.")
+    deadline = time.monotonic() + _HEARTBEAT_SECONDS
+    while not listed.servers_up:
+        if time.monotonic() > deadline:
+            raise UnavailableError("No share server is up, so no share was created.", remedy)
+        time.sleep(_POLL_SECONDS)
+        listed = shares.list()
+    return listed
+
+
+def _own_addresses(servers: Iterable[str]) -> list[str]:
+    """The addresses from which this machine reaches these IP addresses. Raises InvalidError."""
+    found = set()
+    for server in servers:
+        family = socket.AF_INET6 if ":" in server else socket.AF_INET
+        try:
+            with socket.socket(family, socket.SOCK_DGRAM) as probe:
+                probe.connect((server, 1))  # only looks up the route; no packet is sent
+                found.add(probe.getsockname()[0])
+        except OSError as error:
+            raise InvalidError(
+                f"This machine cannot reach {server}: {error.strerror}.",
+                "Name the machines that will mount the share with --allow NETWORK.",
+            ) from None
+    return sorted(found)

@@ -1,0 +1,48 @@
+"""curve share list."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.cli.share.fields import share_fields, used_text
+from curve_py.client import Cluster
+from curve_py.sizes import format_size
+
+
+def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+    """List the shares and the share servers."""
+    output = Output(json)
+    with Cluster.connect(dir) as cluster:
+        listed = cluster.shares().list()
+    output.table(
+        {
+            "shares": [share_fields(share) for share in listed.shares],
+            "servers": [asdict(server) for server in listed.servers],
+        },
+        ("name", "#size", "#used", "state", "server", "#port", "#clients", "#directories"),
+        [
+            (
+                share.name,
+                format_size(share.size_bytes),
+                used_text(share),
+                share.state,
+                share.server or "-",
+                share.port,
+                share.client_count,
+                share.directory_count,
+            )
+            for share in listed.shares
+        ],
+        empty="There are no shares; create one with `curve share create NAME SIZE`.",
+    )
+    if json:
+        return
+    output.table(
+        {},
+        ("share server", "address", "state", "#shares", "version"),
+        [(s.node_id, s.address, s.state, s.share_count, s.version) for s in listed.servers],
+        empty="No share server runs.",
+    )
+    output.result({}, *(f"{s.name}: {s.problem}" for s in listed.shares if s.problem))

@@ -1,0 +1,38 @@
+"""curve share unpublish NAME."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+from curve_py.errors import NotFoundError
+
+
+def run(
+    name: str,
+    node: Annotated[
+        str, typer.Option(metavar="N", help="Only from this node; by default from all.")
+    ] = "",
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Take a share and its directories away from the Kubernetes nodes that they are published to.
+
+    Kubernetes normally does this. Use it for a node that Kubernetes has forgotten. Programs that
+    still use the share there lose access to it.
+    """
+    with Cluster.connect(dir) as cluster:
+        nodes = cluster.shares().unpublish(name, node)
+    if not nodes:
+        raise NotFoundError(
+            f"Share '{name}' is not published" + (f" to node '{node}'." if node else "."),
+            f"See: curve share show {name}",
+        )
+    Output(json).result(
+        {"unpublished": name, "nodes": nodes},
+        f"Share '{name}' is not published to {', '.join(nodes)} any more.",
+    )

@@ -1,0 +1,65 @@
+"""The findings of `curve health` about shares. diagnosis.py adds them to the others.
+
+Owns: the conditions and the wording of each finding. Does no I/O; any thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from curve_py.client.findings import NEARLY_FULL_PERCENT, Finding, finding
+from curve_py.client.share_records import ShareInfo, ShareList, ShareUsage
+
+START_A_SERVER = (
+    "Run curve-share-server beside the node agent of a host, or set the chart value "
+    "shares.enabled (docs/guides/shares.md)."
+)
+
+
+def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Finding]:
+    """A cluster on one machine cannot outlive that machine, so one share server is enough there."""
+    servers = listed.servers_up
+    for share in listed.shares:
+        if share.problem:
+            look = f"See `curve share show {share.name}` and the log of its share server."
+            message = f"Share '{share.name}' is not being served. {share.problem}"
+            yield finding(
+                "share_not_served", share.name, message, look if servers else START_A_SERVER
+            )
+        if share.warning:
+            message = f"The server of share '{share.name}' reports a fault. {share.warning}"
+            remedy = f"See the log of the share server on {share.server}."
+            yield finding("share_warning", share.name, message, remedy)
+        if share.usage:
+            yield from _space(share, share.usage)
+    if listed.shares and len(servers) == 1 and not is_one_machine:
+        yield finding(
+            "shares_cannot_move",
+            "",
+            f"Only the share server on {servers[0].node_id} is up, so no other can take over.",
+            "Start a share server on a second host. `curve share list` shows the servers.",
+        )
+
+
+def _space(share: ShareInfo, usage: ShareUsage) -> Iterator[Finding]:
+    percent = 100 * (usage.total_bytes - usage.available_bytes) // usage.total_bytes
+    inode_percent = 100 * usage.used_inodes // max(1, usage.total_inodes)
+    if max(percent, inode_percent) >= NEARLY_FULL_PERCENT:
+        used = f"{percent} % of its space"
+        if inode_percent > percent:
+            used = f"{inode_percent} % of its inodes"
+        yield finding(
+            "share_nearly_full",
+            share.name,
+            f"Share '{share.name}' has used {used}.",
+            f"Delete files, or grow it: through its claim, or with `curve share resize "
+            f"{share.name} SIZE`.",
+        )
+    if not usage.enforces_sizes and any(each.enforce_size for each in share.directories):
+        yield finding(
+            "share_sizes_not_enforced",
+            share.name,
+            f"The directories of share '{share.name}' can outgrow their sizes, because the kernel "
+            f"of {share.server} has no XFS quotas.",
+            "Run the share servers on kernels that have CONFIG_XFS_QUOTA.",
+        )
