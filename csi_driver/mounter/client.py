@@ -16,7 +16,7 @@ import socket
 import sys
 from collections.abc import Sequence
 from itertools import count
-from typing import Any
+from typing import Any, Self
 
 import grpc
 
@@ -69,14 +69,16 @@ class Mounter:
         self._receiving = asyncio.create_task(self._receive(reader))
 
     @classmethod
-    async def start(cls) -> Mounter:
+    async def start(cls, module: str = "csi_driver.mounter.process", *arguments: str) -> Self:
+        """`module` is the helper's program. It gets its socket's descriptor, then `arguments`."""
         ours, theirs = socket.socketpair()
         with theirs:
             process = await asyncio.create_subprocess_exec(
                 sys.executable,
                 "-m",
-                "csi_driver.mounter.process",
+                module,
                 str(theirs.fileno()),
+                *arguments,
                 pass_fds=(theirs.fileno(),),
                 stdin=asyncio.subprocess.DEVNULL,
                 start_new_session=True,

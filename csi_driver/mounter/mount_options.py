@@ -65,6 +65,11 @@ def refused_option(device: str, kind: str, options: list[str]) -> str | None:
     return tried[-1]
 
 
+def load_file_system(kind: str) -> None:
+    """Makes the kernel load the file system's module, as a mount would."""
+    _try(kind, [], None)
+
+
 def _try(kind: str, options: list[str], device: str | None) -> int:
     """The errno of giving the options to the kernel, 0 for success. With a device, the file system
     is also opened and closed again.
