@@ -19,6 +19,7 @@ from metaserver.service.inspections import Inspections
 from metaserver.service.metaserver import Metaserver
 from metaserver.service.recovery import Recovery, RecoverySettings
 from metaserver.service.replicator import Replicator
+from metaserver.service.shares import Shares
 from metaserver.service.silences import Silences
 from metaserver.service.write_offs import WriteOffs
 
@@ -40,6 +41,7 @@ class Parts:
     write_offs: WriteOffs
     inspections: Inspections
     headroom: Headroom
+    shares: Shares
     gateway: GrpcChunkserverGateway
 
 
@@ -78,6 +80,7 @@ def assemble(
     cluster_name: str,
     gone_after_seconds: float,
     recovery_settings: RecoverySettings,
+    share_failover_seconds: float,
 ) -> Parts:
     """Everything above the node, not yet running."""
     replicator = Replicator(node, dict(leader_addresses))
@@ -88,13 +91,17 @@ def assemble(
     metaserver = Metaserver(replicator, health, gateway, cluster_id, cluster_name)
     recovery = Recovery(replicator, gateway, health, recovery_settings)
     write_offs = WriteOffs(replicator, gateway, health)
+    shares = Shares(metaserver, share_failover_seconds)
     replicator.duties = [
         metaserver.found_cluster,
         *Duties(replicator, gateway, health).all(),
         *Silences(replicator, health).all(),
         *recovery.all(),
         *write_offs.all(),
+        shares.supervise,
     ]
     inspections = Inspections(replicator, gateway, health)
     headroom = Headroom(replicator, gateway, health)
-    return Parts(node, replicator, metaserver, recovery, write_offs, inspections, headroom, gateway)
+    return Parts(
+        node, replicator, metaserver, recovery, write_offs, inspections, headroom, shares, gateway
+    )

@@ -44,9 +44,17 @@ _PAUSE_SECONDS_MAX = 0.5
 # Keepalive ends it when the server is stopped.
 _LONG_TRY_SECONDS = 24 * 3600.0
 _LONG_METHODS = frozenset({"CheckCopyset", "TraceVolume"})
-# Also those that wait for chunkservers, which may be stopped.
+# Also those that wait for chunkservers or share servers, which may be stopped.
 _SLOW_METHODS = frozenset(
-    {"AttachVolume", "CreatePool", "GetVolumeUsage", "ScrubStores", "UnpublishVolume"}
+    {
+        "AttachVolume",
+        "CreatePool",
+        "GetVolumeUsage",
+        "ScrubStores",
+        "TakeShare",
+        "UnpublishShare",
+        "UnpublishVolume",
+    }
 )
 # May be due to the metaserver that was asked: its clock, its version, its state, its host.
 _REFUSALS = (UnauthenticatedError, UnsupportedError, InternalError, HostError)

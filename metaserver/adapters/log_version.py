@@ -14,7 +14,8 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 
 LONG_NODE_NAMES = 2
-LOG_VERSION = LONG_NODE_NAMES  # the newest that this program reads
+SHARES = 3
+LOG_VERSION = SHARES  # the newest that this program reads
 
 
 async def require_of_all(addresses: Sequence[str], secret: bytes, version: int, what: str) -> None:

@@ -320,6 +320,119 @@ class ConfirmPreferred:
     request_id: bytes = b""
 
 
+@dataclass(frozen=True, slots=True)
+class CreateShare:
+    """Creates the volume and the share together."""
+
+    request_id: bytes
+    volume: CreateVolume  # without a request id
+    floating_address: str
+    allowed_networks: tuple[str, ...]
+    for_directories: bool
+
+
+@dataclass(frozen=True, slots=True)
+class UpdateShare:
+    request_id: bytes
+    volume_id: int
+    allow: tuple[str, ...]
+    disallow: tuple[str, ...]
+    sets_address: bool
+    floating_address: str
+
+
+@dataclass(frozen=True, slots=True)
+class PublishShare:
+    request_id: bytes
+    volume_id: int
+    directory_id: int
+    node_id: str
+    read_only: bool
+    single_node: bool
+
+
+@dataclass(frozen=True, slots=True)
+class UnpublishShare:
+    request_id: bytes
+    volume_id: int
+    directory_id: int
+    node_id: str  # empty: all nodes
+
+
+@dataclass(frozen=True, slots=True)
+class SetShareClientAddress:
+    """Records the address from which a node mounts, in every share that is published to it."""
+
+    node_id: str
+    address: str
+    request_id: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class CreateShareDirectory:
+    request_id: bytes
+    volume_id: int
+    name: str
+    size_bytes: int
+    enforce_size: bool
+    keep: bool
+    labels: tuple[tuple[str, str], ...]  # sorted
+
+
+@dataclass(frozen=True, slots=True)
+class ResizeShareDirectory:
+    request_id: bytes
+    volume_id: int
+    directory_id: int
+    size_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteShareDirectory:
+    request_id: bytes
+    volume_id: int
+    directory_id: int
+
+
+@dataclass(frozen=True, slots=True)
+class ConfirmDirectoriesRemoved:
+    """The share's server has removed the files of these deleted directories."""
+
+    volume_id: int
+    directory_ids: tuple[int, ...]
+    request_id: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class AssignShare:
+    """Changes nothing unless the share still has this generation."""
+
+    volume_id: int
+    generation: int
+    server: str  # empty: none
+    server_address: str
+    request_id: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class TakeShare:
+    """Publishes the volume to the assigned server alone, and fences all others (R12)."""
+
+    request_id: bytes
+    at_ms: int
+    volume_id: int
+    node_id: str
+
+
+@dataclass(frozen=True, slots=True)
+class ConfirmServing:
+    """Ganesha answers in this generation, so the agents may forward clients to it."""
+
+    volume_id: int
+    generation: int
+    request_id: bytes = b""
+
+
 Command = (
     InitCluster
     | RegisterChunkserver
@@ -348,4 +461,16 @@ Command = (
     | EndMove
     | PreferLeader
     | ConfirmPreferred
+    | CreateShare
+    | UpdateShare
+    | PublishShare
+    | UnpublishShare
+    | SetShareClientAddress
+    | CreateShareDirectory
+    | ResizeShareDirectory
+    | DeleteShareDirectory
+    | ConfirmDirectoriesRemoved
+    | AssignShare
+    | TakeShare
+    | ConfirmServing
 )

@@ -11,7 +11,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from metaserver.domain import attachments, moves, publications, topology, volumes
+from metaserver.domain import (
+    attachments,
+    moves,
+    publications,
+    share_takeover,
+    shares,
+    topology,
+    volumes,
+)
 from metaserver.domain import commands as cmd
 from metaserver.domain.codec import decode_command
 from metaserver.domain.entities import Reason, Refusal, RefusedError, Result
@@ -71,4 +79,16 @@ _HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
     cmd.EndMove: moves.end_move,
     cmd.PreferLeader: moves.prefer_leader,
     cmd.ConfirmPreferred: moves.confirm_preferred,
+    cmd.CreateShare: shares.create_share,
+    cmd.UpdateShare: shares.update_share,
+    cmd.PublishShare: shares.publish_share,
+    cmd.UnpublishShare: shares.unpublish_share,
+    cmd.SetShareClientAddress: shares.set_client_address,
+    cmd.CreateShareDirectory: shares.create_directory,
+    cmd.ResizeShareDirectory: shares.resize_directory,
+    cmd.DeleteShareDirectory: shares.delete_directory,
+    cmd.ConfirmDirectoriesRemoved: shares.confirm_directories_removed,
+    cmd.AssignShare: share_takeover.assign_share,
+    cmd.TakeShare: share_takeover.take_share,
+    cmd.ConfirmServing: share_takeover.confirm_serving,
 }

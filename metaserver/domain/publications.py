@@ -116,14 +116,34 @@ def attached_by_hand(volume: Volume | None, node_id: str) -> Attachment | None:
     return next((a for a in volume.attachments if a.node_id == node_id), None)
 
 
-def publish_volume(state: MetaState, command: cmd.PublishVolume) -> Result:
-    volume = state.need_volume("", command.volume_id)
-    node = state.nodes.get(command.node_id)
+def need_node(state: MetaState, node_id: str) -> Node:
+    node = state.nodes.get(node_id)
     if node is None:
         raise RefusedError(
             Reason.NOT_FOUND,
-            f"There is no node '{command.node_id}'.",
+            f"There is no node '{node_id}'.",
             "A node registers when its CSI driver starts.",
+        )
+    return node
+
+
+def _has_most_volumes(state: MetaState, node: Node) -> bool:
+    """The shares that a node serves do not count, because Kubernetes does not know of them."""
+    count = state.published_to(node.node_id)
+    if not 0 < node.volumes_max <= count:
+        return False
+    served = sum(state.volumes[i].publication(node.node_id) is not None for i in state.shares)
+    return count - served >= node.volumes_max
+
+
+def publish_volume(state: MetaState, command: cmd.PublishVolume) -> Result:
+    volume = state.need_volume("", command.volume_id)
+    node = need_node(state, command.node_id)
+    if volume.volume_id in state.shares:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{volume.name}' is a share, so only its share server attaches it.",
+            f"Use the CSI id that `curve share show {volume.name}` prints.",
         )
     single_node = command.single_node or command.mode is AttachMode.EXCLUSIVE
     known = volume.publication(command.node_id)
@@ -156,7 +176,7 @@ def publish_volume(state: MetaState, command: cmd.PublishVolume) -> Result:
         raise RefusedError(
             Reason.CONFLICT, f"A volume is published to at most {command.publications_max} nodes."
         )
-    if node.volumes_max and state.published_to(node.node_id) >= node.volumes_max:
+    if _has_most_volumes(state, node):
         raise RefusedError(
             Reason.FULL,
             f"Node {node.node_id} has {node.volumes_max} volumes, as many as it may.",

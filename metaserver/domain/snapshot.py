@@ -23,6 +23,7 @@ from metaserver.domain.entities import (
     Move,
     Node,
     Pool,
+    Share,
     Silence,
     Volume,
     VolumeIds,
@@ -55,6 +56,7 @@ class Capture:
             dict(state.write_offs),
             dict(state.volume_ids),
             dict(state.silences),
+            dict(state.shares),
         ]
         self._remembered = dict(state.remembered)
         self._remembered_order = list(state.remembered_order)
@@ -183,6 +185,8 @@ class Restorer:
                 state.volume_ids[record.pool_id] = record
             case Silence():
                 state.silences[record.store_id] = record
+            case Share():
+                state.put_share(record)
             case _:
                 raise CodecError(f"A {type(record).__name__} does not belong into a snapshot.")
 

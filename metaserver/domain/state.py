@@ -1,8 +1,8 @@
 """The tables of the metaserver's replicated state, and the indexes that are derived from them.
 
 Must not know: commands (machine.py applies them), time, randomness, the network (R16). Invariant:
-volumes and deletions change only through the methods here, which keep the indexes in step. Thread:
-the asyncio loop.
+volumes, shares and deletions change only through the methods here, which keep the indexes in step.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from metaserver.domain.entities import (
     Reason,
     RefusedError,
     Result,
+    Share,
     Silence,
     Volume,
     VolumeIds,
@@ -85,6 +86,7 @@ class MetaState:
         self.moves: dict[int, Move] = {}  # by copyset
         self.finished_moves: dict[int, FinishedMove] = {}  # the last ones, by move
         self.write_offs: dict[int, WriteOff] = {}  # by copyset
+        self.shares: dict[int, Share] = {}  # by volume
         self.remembered: dict[bytes, Remembered] = {}
         self.remembered_order: deque[bytes] = deque()
         # Derived, never in a snapshot:
@@ -95,6 +97,7 @@ class MetaState:
         self._volume_ids: list[int] = []
         self._volumes_of_pool: dict[int, int] = {}
         self._publications_of_node: Counter[str] = Counter()
+        self._shares_of_node: dict[str, set[int]] = {}
         self._unfenced: dict[int, None] = {}
         self._deletions_of_pool: dict[int, dict[int, Deletion]] = {}
 
@@ -123,6 +126,16 @@ class MetaState:
             called = f"volume '{name}'" if name else f"volume with the id {volume_id}"
             raise RefusedError(Reason.NOT_FOUND, f"There is no {called}.")
         return volume
+
+    def need_share(self, volume_id: int) -> Share:
+        volume = self.need_volume("", volume_id)
+        if volume_id not in self.shares:
+            raise RefusedError(Reason.NOT_FOUND, f"Volume '{volume.name}' is not a share.")
+        return self.shares[volume_id]
+
+    def shares_published_to(self, node_id: str) -> list[Share]:
+        """In order of id."""
+        return [self.shares[i] for i in sorted(self._shares_of_node.get(node_id, ()))]
 
     def volumes_after(self, volume_id: int, limit: int) -> list[Volume]:
         """In order of id."""
@@ -199,6 +212,22 @@ class MetaState:
         self.attachment_count -= len(volume.attachments)
         self._publications_of_node.subtract(p.node_id for p in volume.publications)
         self._unfenced.pop(volume.volume_id, None)
+        if share := self.shares.pop(volume.volume_id, None):
+            self._unindex_clients(share)
+
+    def put_share(self, share: Share) -> None:
+        self.changes.volumes.add(share.volume_id)
+        if before := self.shares.get(share.volume_id):
+            self._unindex_clients(before)
+        self.shares[share.volume_id] = share
+        for client in share.clients:
+            self._shares_of_node.setdefault(client.node_id, set()).add(share.volume_id)
+
+    def _unindex_clients(self, share: Share) -> None:
+        for node_id in {client.node_id for client in share.clients}:
+            self._shares_of_node[node_id].remove(share.volume_id)
+            if not self._shares_of_node[node_id]:
+                del self._shares_of_node[node_id]
 
     def put_deletion(self, deletion: Deletion) -> None:
         self.deletions[deletion.volume_id] = deletion

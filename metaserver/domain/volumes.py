@@ -17,6 +17,7 @@ from metaserver.domain.entities import (
     Reason,
     RefusedError,
     Result,
+    Share,
     Volume,
     freeing,
     refuse_invalid,
@@ -101,7 +102,22 @@ def resize_volume(state: MetaState, command: cmd.ResizeVolume) -> Result:
 
 def delete_volume(state: MetaState, command: cmd.DeleteVolume) -> Result:
     volume = state.need_volume(command.name, command.volume_id)
-    if (volume.attachments or volume.publications) and not command.force:
+    if not command.force:
+        share = state.shares.get(volume.volume_id)
+        if share is not None:
+            _check_share_unused(volume, share)
+        if share is None or volume.stray_attachment() is not None:
+            _check_unused(volume)
+    state.drop_volume(volume)
+    # R12: the id is never used again and the copysets get a fence at infinity; remembered until
+    # all have it.
+    state.put_deletion(Deletion(volume.volume_id, volume.pool_id, volume.name))
+    state.next_version()
+    return Deleted(volume.volume_id)
+
+
+def _check_unused(volume: Volume) -> None:
+    if volume.attachments or volume.publications:
         users = {a.holder for a in volume.attachments}
         users |= {f"published to node {p.node_id}" for p in volume.publications}
         holders = ", ".join(sorted(users))
@@ -112,12 +128,21 @@ def delete_volume(state: MetaState, command: cmd.DeleteVolume) -> Result:
             f"Volume '{volume.name}' is attached ({holders}).",
             f"{freeing(volume, first)}; --force deletes it all the same.",
         )
-    state.drop_volume(volume)
-    # R12: the id is never used again and the copysets get a fence at infinity; remembered until
-    # all have it.
-    state.put_deletion(Deletion(volume.volume_id, volume.pool_id, volume.name))
-    state.next_version()
-    return Deleted(volume.volume_id)
+
+
+def _check_share_unused(volume: Volume, share: Share) -> None:
+    if directories := [d.name for d in share.directories if not d.deleting]:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Share '{volume.name}' has directories that are claims, such as '{directories[0]}'.",
+            "Delete those claims first; --force deletes the share all the same.",
+        )
+    if share.clients:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Share '{volume.name}' is published to node {share.clients[0].node_id}.",
+            "Stop the Pods that use it; --force deletes it all the same.",
+        )
 
 
 def confirm_deleted(state: MetaState, command: cmd.ConfirmDeleted) -> Result:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
+from typing import Any
 
 from curve_py.errors import InvalidError, UnsupportedError
-from curve_py.proto import common_pb2, meta_pb2
-from curve_py.types import PROTOCOL_VERSION, volume_uuid
+from curve_py.proto import common_pb2, meta_pb2, share_pb2
+from curve_py.types import CHUNK_BYTES, PROTOCOL_VERSION, REGION_CHUNKS, volume_uuid
+from metaserver.domain.commands import CreateVolume
 from metaserver.domain.entities import (
     Attachment,
     AttachMode,
@@ -25,6 +27,7 @@ from metaserver.domain.state import MetaState
 from metaserver.service.copyset_condition import CopysetCounts
 from metaserver.service.health import Health
 from metaserver.service.maps import EncodedMap
+from metaserver.service.metaserver import ATTACH_SECONDS, DEFAULT_POOL, now_ms
 
 _MODES = {
     AttachMode.EXCLUSIVE: meta_pb2.ATTACH_MODE_EXCLUSIVE,
@@ -144,6 +147,7 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
             )
             for publication in volume.publications
         ],
+        is_share=volume.volume_id in state.shares,
     )
 
 
@@ -258,4 +262,32 @@ def pool_condition_message(pool_id: int, counts: CopysetCounts) -> meta_pb2.Pool
         copysets_degraded=counts.degraded,
         copysets_at_risk=counts.at_risk,
         copysets_without_leader=counts.without_leader,
+    )
+
+
+def check_reference(name: str, volume_id: int) -> None:
+    if not name and not volume_id:
+        raise InvalidError("The request names no volume.")
+
+
+def seconds_left(context: Any) -> float:
+    """A little less than the caller waits, so that it gets an answer and not a deadline."""
+    left = context.time_remaining()
+    return ATTACH_SECONDS if left is None else max(0.05, left - 0.1)
+
+
+def create_volume_command(
+    request: meta_pb2.CreateVolumeRequest | share_pb2.CreateShareRequest, request_id: bytes
+) -> CreateVolume:
+    return CreateVolume(
+        request_id=request_id,
+        at_ms=now_ms(),
+        name=request.name,
+        pool_name=request.pool_name or DEFAULT_POOL,
+        size_bytes=request.size_bytes,
+        stripe_unit_bytes=request.stripe_unit_bytes or CHUNK_BYTES,
+        stripe_count=request.stripe_count or 1,
+        labels=tuple(sorted(request.labels.items())),
+        content=VolumeContent.NEW,
+        region_chunks=REGION_CHUNKS,
     )

@@ -28,6 +28,7 @@ from metaserver.entrypoints.cluster_metrics import ClusterMetrics
 from metaserver.entrypoints.meta_servicer import MetaServicer
 from metaserver.entrypoints.metrics import MetaserverHttpPort, make_registry
 from metaserver.entrypoints.settings import MetaserverSettings
+from metaserver.entrypoints.share_metrics import ShareMetrics
 
 PROGRAM = "curve-metaserver"
 _log = logging.getLogger(__name__)
@@ -108,11 +109,13 @@ async def serve(
         settings.cluster_name,
         settings.gone_after_seconds,
         settings.recovery,
+        settings.share_failover_seconds,
     )
     replicator = parts.replicator
     cluster_metrics = ClusterMetrics(replicator, parts.metaserver.health, parts.recovery.journal)
     replicator.duties = [*replicator.duties, cluster_metrics.while_leading]
     registry = make_registry(replicator, node, cluster_metrics)
+    registry.register(ShareMetrics(replicator, parts.shares.heartbeats))
     http = MetaserverHttpPort(
         registry,
         cluster_metrics,
@@ -130,6 +133,7 @@ async def serve(
             parts.write_offs,
             parts.inspections,
             parts.headroom,
+            parts.shares,
             node,
             settings.node_id,
             members,

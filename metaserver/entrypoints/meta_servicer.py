@@ -13,8 +13,7 @@ from typing import Any
 
 from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.proto.meta_pb2_grpc import MetaServiceServicer
-from curve_py.types import CHUNK_BYTES, REGION_CHUNKS, TRACE_MS_MAX
+from curve_py.types import TRACE_MS_MAX
 from curve_py.version import VERSION
 from metaserver.adapters import log_version
 from metaserver.bootstrap import Member
@@ -24,7 +23,6 @@ from metaserver.domain.entities import (
     Deleted,
     Detached,
     Volume,
-    VolumeContent,
 )
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import NodeView, RaftNode
@@ -32,12 +30,14 @@ from metaserver.domain.publications import is_first_long_name
 from metaserver.domain.scheduler import Tables
 from metaserver.domain.state import MetaState
 from metaserver.entrypoints import convert, convert_tasks
+from metaserver.entrypoints.share_servicer import ShareServicer
 from metaserver.service.copyset_condition import CopysetCounts, count_by_pool
 from metaserver.service.headroom import Headroom
 from metaserver.service.health import ReportOrder
 from metaserver.service.inspections import Inspections
 from metaserver.service.journal import Journal
-from metaserver.service.metaserver import ATTACH_SECONDS, DEFAULT_POOL, Metaserver, now_ms
+from metaserver.service.metaserver import DEFAULT_POOL, Metaserver, now_ms
+from metaserver.service.shares import Shares
 from metaserver.service.write_offs import WriteOffs
 
 _ROLES = {
@@ -62,7 +62,7 @@ def _member_state(member: Member, view: NodeView) -> pb.MemberState:
     return pb.MEMBER_STATE_VOTER if member.node_id in view.voters else pb.MEMBER_STATE_JOINING
 
 
-class MetaServicer(MetaServiceServicer):
+class MetaServicer(ShareServicer):
     """One per process."""
 
     def __init__(
@@ -72,6 +72,7 @@ class MetaServicer(MetaServiceServicer):
         write_offs: WriteOffs,
         inspections: Inspections,
         headroom: Headroom,
+        shares: Shares,
         node: RaftNode,
         node_id: bytes,
         members: Sequence[Member],
@@ -79,8 +80,7 @@ class MetaServicer(MetaServiceServicer):
         http_address: str,
         secret: bytes,
     ) -> None:
-        self._meta = metaserver
-        self._replicator = metaserver.replicator
+        super().__init__(metaserver, shares, members, secret)
         self._health = metaserver.health
         self._journal = journal
         self._write_offs = write_offs
@@ -88,10 +88,8 @@ class MetaServicer(MetaServiceServicer):
         self._headroom = headroom
         self._node = node
         self._node_id = node_id
-        self._members = members
         self._grpc_address = grpc_address
         self._http_address = http_address
-        self._secret = secret
 
     # --- Cluster --------------------------------------------------------------------------------
 
@@ -130,6 +128,7 @@ class MetaServicer(MetaServiceServicer):
             copysets_at_risk=counts.at_risk,
             recovery=convert_tasks.progress_message(self._journal.progress()),
             pool_conditions=[convert.pool_condition_message(*each) for each in by_pool.items()],
+            share_count=len(state.shares),
         )
 
     def _cluster_info(self) -> pb.ClusterInfo:
@@ -336,13 +335,13 @@ class MetaServicer(MetaServiceServicer):
 
     async def CheckCopyset(self, request: pb.CheckCopysetRequest, _: Any) -> pb.CopysetCheck:
         convert.check_header(request.header)
-        _check_reference(request.name, request.volume_id)
+        convert.check_reference(request.name, request.volume_id)
         volume = await self._meta.get_volume(request.name, request.volume_id)
         return await self._inspections.check(volume, request.copyset_id)
 
     async def TraceVolume(self, request: pb.TraceVolumeRequest, _: Any) -> pb.VolumeTrace:
         convert.check_header(request.header)
-        _check_reference(request.name, request.volume_id)
+        convert.check_reference(request.name, request.volume_id)
         if not 0 < request.duration_ms <= TRACE_MS_MAX:
             raise InvalidError(f"The time of a trace is 1 to {TRACE_MS_MAX} ms.")
         volume = await self._meta.get_volume(request.name, request.volume_id)
@@ -388,25 +387,14 @@ class MetaServicer(MetaServiceServicer):
 
     async def CreateVolume(self, request: pb.CreateVolumeRequest, _: Any) -> pb.Volume:
         result = await self._meta.change(
-            cmd.CreateVolume(
-                request_id=convert.request_id_of(request.header),
-                at_ms=now_ms(),
-                name=request.name,
-                pool_name=request.pool_name or DEFAULT_POOL,
-                size_bytes=request.size_bytes,
-                stripe_unit_bytes=request.stripe_unit_bytes or CHUNK_BYTES,
-                stripe_count=request.stripe_count or 1,
-                labels=tuple(sorted(request.labels.items())),
-                content=VolumeContent.NEW,
-                region_chunks=REGION_CHUNKS,
-            )
+            convert.create_volume_command(request, convert.request_id_of(request.header))
         )
         assert isinstance(result, Volume)
         return convert.volume_message(self._replicator.state, result)
 
     async def GetVolume(self, request: pb.GetVolumeRequest, _: Any) -> pb.Volume:
         convert.check_header(request.header)
-        _check_reference(request.name, request.volume_id)
+        convert.check_reference(request.name, request.volume_id)
         volume = await self._meta.get_volume(request.name, request.volume_id)
         return convert.volume_message(self._replicator.state, volume)
 
@@ -425,7 +413,7 @@ class MetaServicer(MetaServiceServicer):
         return answer
 
     async def ResizeVolume(self, request: pb.ResizeVolumeRequest, _: Any) -> pb.Volume:
-        _check_reference(request.name, request.volume_id)
+        convert.check_reference(request.name, request.volume_id)
         result = await self._meta.change(
             cmd.ResizeVolume(
                 request_id=convert.request_id_of(request.header),
@@ -440,7 +428,7 @@ class MetaServicer(MetaServiceServicer):
     async def DeleteVolume(
         self, request: pb.DeleteVolumeRequest, _: Any
     ) -> pb.DeleteVolumeResponse:
-        _check_reference(request.name, request.volume_id)
+        convert.check_reference(request.name, request.volume_id)
         result = await self._meta.change(
             cmd.DeleteVolume(
                 request_id=convert.request_id_of(request.header),
@@ -454,13 +442,13 @@ class MetaServicer(MetaServiceServicer):
 
     async def OpenHeadroom(self, request: pb.OpenHeadroomRequest, _: Any) -> pb.VolumeHeadroom:
         convert.check_header(request.header)
-        _check_reference(request.name, request.volume_id)
+        convert.check_reference(request.name, request.volume_id)
         volume = await self._meta.get_volume(request.name, request.volume_id)
         return await self._headroom.open(volume, request.seconds, request.automatic)
 
     async def GetVolumeUsage(self, request: pb.GetVolumeUsageRequest, _: Any) -> pb.VolumeUsage:
         convert.check_header(request.header)
-        _check_reference(request.name, request.volume_id)
+        convert.check_reference(request.name, request.volume_id)
         volume = await self._meta.get_volume(request.name, request.volume_id)
         space = await self._meta.volume_space(volume)
         return pb.VolumeUsage(
@@ -478,7 +466,7 @@ class MetaServicer(MetaServiceServicer):
     async def AttachVolume(
         self, request: pb.AttachVolumeRequest, context: Any
     ) -> pb.AttachVolumeResponse:
-        _check_reference(request.name, request.volume_id)
+        convert.check_reference(request.name, request.volume_id)
         if not request.holder or len(request.holder) > _HOLDER_CHARACTERS_MAX:
             raise InvalidError(
                 f"An attach names its holder in 1 to {_HOLDER_CHARACTERS_MAX} characters."
@@ -495,7 +483,9 @@ class MetaServicer(MetaServiceServicer):
             published=request.published,
             continues=request.continues_attachment_id,
         )
-        answer = await self._meta.attach(command, _seconds_left(context), request.continues_epoch)
+        answer = await self._meta.attach(
+            command, convert.seconds_left(context), request.continues_epoch
+        )
         return pb.AttachVolumeResponse(
             attachment=convert.attachment_message(answer.volume, answer.attachment),
             map=convert.map_message(self._meta.encode_map(answer.volume, answer.attachment)),
@@ -515,7 +505,7 @@ class MetaServicer(MetaServiceServicer):
         )
         assert isinstance(result, Detached)
         if request.wait_fenced:
-            await self._meta.shut_out(result.volume_id, _seconds_left(context))
+            await self._meta.shut_out(result.volume_id, convert.seconds_left(context))
         return pb.DetachVolumeResponse(was_attached=result.was_attached)
 
     async def RegisterNode(self, request: pb.RegisterNodeRequest, _: Any) -> pb.Node:
@@ -527,9 +517,7 @@ class MetaServicer(MetaServiceServicer):
             volumes_max=request.volumes_max,
         )
         if is_first_long_name(self._replicator.state, command):
-            await log_version.require_of_all(
-                [member.grpc_address for member in self._members if not member.leaving],
-                self._secret,
+            await self._require_log_version(
                 log_version.LONG_NODE_NAMES,
                 f"A node name of more than {cmd.NODE_CHARACTERS_MAX_FORMERLY} characters",
             )
@@ -541,7 +529,7 @@ class MetaServicer(MetaServiceServicer):
         return pb.ListNodesResponse(nodes=[convert.node_message(n) for n in state.nodes.values()])
 
     async def PublishVolume(self, request: pb.PublishVolumeRequest, _: Any) -> pb.Volume:
-        _check_reference("", request.volume_id)
+        convert.check_reference("", request.volume_id)
         await self._meta.publish(
             cmd.PublishVolume(
                 request_id=convert.request_id_of(request.header),
@@ -558,17 +546,17 @@ class MetaServicer(MetaServiceServicer):
     async def UnpublishVolume(
         self, request: pb.UnpublishVolumeRequest, context: Any
     ) -> pb.UnpublishVolumeResponse:
-        _check_reference("", request.volume_id)
+        convert.check_reference("", request.volume_id)
         command = cmd.UnpublishVolume(
             request_id=convert.request_id_of(request.header),
             volume_id=request.volume_id,
             node_id=request.node_id,
         )
-        result = await self._meta.unpublish(command, _seconds_left(context))
+        result = await self._meta.unpublish(command, convert.seconds_left(context))
         return pb.UnpublishVolumeResponse(was_published=result.was_published)
 
     async def SetVolumeContent(self, request: pb.SetVolumeContentRequest, _: Any) -> pb.Volume:
-        _check_reference("", request.volume_id)
+        convert.check_reference("", request.volume_id)
         result = await self._meta.change(
             cmd.SetVolumeContent(
                 request_id=convert.request_id_of(request.header),
@@ -597,14 +585,3 @@ class MetaServicer(MetaServiceServicer):
                 yield pb.VolumeMapEvent(map=convert.map_message(encoded))
         except FencedError as error:
             yield pb.VolumeMapEvent(lost=pb.AttachmentLost(reason=error.message))
-
-
-def _check_reference(name: str, volume_id: int) -> None:
-    if not name and not volume_id:
-        raise InvalidError("The request names no volume.")
-
-
-def _seconds_left(context: Any) -> float:
-    """A little less than the caller waits, so that it gets an answer and not a deadline."""
-    left = context.time_remaining()
-    return ATTACH_SECONDS if left is None else max(0.05, left - 0.1)

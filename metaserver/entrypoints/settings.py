@@ -89,6 +89,13 @@ class MetaserverSettings(ServiceSettings):
         description="After a chunkserver has missed its heartbeats for this long, its replicas "
         "are rebuilt elsewhere.",
     )
+    share_failover_seconds: float = Field(
+        4.0,
+        ge=2,
+        le=600,
+        description="After a share server has missed its heartbeats for this long, its shares "
+        "move to other servers.",
+    )
     sync_bytes_per_second: BytesPerSecond = Field(
         64 * 1024 * 1024,
         description="Backfill rate that each chunkserver may receive. 0: no limit.",

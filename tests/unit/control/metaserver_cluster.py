@@ -51,6 +51,7 @@ class Cluster:
                 peer_listen="127.0.0.1:1",
                 http_listen=self.http[number],
                 cluster_id=CLUSTER,
+                share_failover_seconds=2,
             )
             self._settings.append(settings)
             self.group.node(node_id)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from curve_py import types
 from curve_py.sizes import format_size
-from metaserver.domain import limits, publications
+from metaserver.domain import limits, publications, shares
 
 from doctools.markdown import table
 
@@ -32,5 +32,10 @@ def blocks() -> dict[str, str]:
         ),
         ("Nodes that one volume is published to", f"at most {publications.PUBLICATIONS_MAX:,}"),
         ("Nodes of a cluster", f"at most {publications.NODES_MAX:,}"),
+        ("Shares of a cluster", f"at most {len(types.SHARE_PORTS):,}"),
+        ("Size of a share", f"at least {format_size(types.SHARE_BYTES_MIN)}"),
+        ("Directories (claims) of a share", f"at most {shares.DIRECTORIES_MAX:,}"),
+        ("Publications of a share and its directories", f"at most {shares.CLIENTS_MAX:,}"),
+        ("Addresses and networks that a share allows", f"at most {shares.NETWORKS_MAX}"),
     )
     return {"limits": table(("quantity", "limit"), rows)}

@@ -6,14 +6,14 @@ from chunkserver import metrics as chunkserver
 from csi_driver import upkeep
 from curve_py.export import metrics as export_metrics
 from curve_py.service import rpc_metrics, volume_metrics
-from metaserver.entrypoints import cluster_metrics
+from metaserver.entrypoints import cluster_metrics, share_metrics
 from metaserver.entrypoints import metrics as metaserver
 from node_agent import metrics as agent
 
 from doctools.markdown import code, codes, prose, table
 
 _METRICS = {
-    "cluster": cluster_metrics.METRICS,
+    "cluster": (*cluster_metrics.METRICS, *share_metrics.METRICS),
     "volume": volume_metrics.METRICS,
     "metaserver": metaserver.METRICS,
     "chunkserver": chunkserver.METRICS,

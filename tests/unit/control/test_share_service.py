@@ -1,0 +1,200 @@
+"""The metaservers' side of serving shares. The test plays the share servers and the agents."""
+
+import asyncio
+
+import pytest
+
+from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundError
+from curve_py.proto import meta_pb2
+from curve_py.proto import share_pb2 as pb
+from metaserver.adapters import log_version
+from metaserver.service.share_heartbeats import ShareHeartbeats
+
+
+class Node:
+    """Polls as a share server and as an agent, until told to stop."""
+
+    def __init__(self, cluster, number):
+        self.cluster, self.name, self.address = cluster, f"n{number}", f"10.0.0.{number}"
+        self.assignments, self.routes, self.reports = {}, [], {}
+        self.leaving = False
+        self.applies = self.acknowledges = True
+        self.tasks = {"server": asyncio.create_task(self._serve())}
+
+    async def _serve(self):
+        while True:
+            for volume_id, report in self.reports.items():
+                if self.applies and volume_id in self.assignments:
+                    report.applied_version = self.assignments[volume_id].version
+            request = pb.ShareHeartbeatRequest(
+                node_id=self.name,
+                address=self.address,
+                leaving=self.leaving,
+                reports=self.reports.values(),
+                known_versions={i: each.version for i, each in self.assignments.items()},
+            )
+            answer = await self.cluster.call("ShareHeartbeat", request)
+            self.assignments = {
+                each.volume_id: self.assignments[each.volume_id] if each.unchanged else each
+                for each in answer.assignments
+            }
+            self.reports = {i: each for i, each in self.reports.items() if i in self.assignments}
+
+    async def _follow(self):
+        while True:
+            request = pb.FollowSharesRequest(
+                node_id=self.name, address=self.address, applied=self.routes
+            )
+            routes = list((await self.cluster.call("FollowShares", request)).routes)
+            if self.acknowledges:
+                self.routes = routes
+            await asyncio.sleep(0.01)
+
+    async def mount(self, share):
+        await self.cluster.call(
+            "RegisterNode", meta_pb2.RegisterNodeRequest(node_id=self.name, zone="z")
+        )
+        await self.cluster.call(
+            "PublishShare", pb.PublishShareRequest(volume_id=share.volume_id, node_id=self.name)
+        )
+        self.tasks["agent"] = asyncio.create_task(self._follow())
+        await until(lambda: self.routes and self.routes[0].admitted)
+
+    async def take(self, share):
+        await until(lambda: share.volume_id in self.assignments)
+        request = pb.TakeShareRequest(volume_id=share.volume_id, node_id=self.name)
+        taken = await self.cluster.call("TakeShare", request)
+        self.reports[share.volume_id] = pb.ShareReport(
+            volume_id=share.volume_id, generation=taken.generation, serving=True
+        )
+        return taken
+
+    def stop(self, *parts):
+        for part in parts or list(self.tasks):
+            self.tasks[part].cancel()
+
+
+async def until(condition):
+    async with asyncio.timeout(60):
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+
+async def create(cluster, name="s", **fields):
+    request = pb.CreateShareRequest(name=name, size_bytes=1 << 30, **fields)
+    return await cluster.call("CreateShare", request)
+
+
+async def show(cluster, share):
+    return await cluster.call("GetShare", pb.GetShareRequest(volume_id=share.volume_id))
+
+
+@pytest.fixture
+async def served(cluster, eventually):
+    """A share that the first of three nodes serves, and that the first and the last mount."""
+    await cluster.ready(eventually)
+    share = await create(cluster)
+    assert "No share server is running" in share.problem
+    nodes = [Node(cluster, 1)]
+    await nodes[0].take(share)
+    nodes += [Node(cluster, 2), Node(cluster, 3)]
+    nodes[2].stop("server")
+    await asyncio.gather(nodes[0].mount(share), nodes[2].mount(share))
+    yield share, *nodes
+    for node in nodes:
+        node.stop()
+        await asyncio.gather(*node.tasks.values(), return_exceptions=True)
+
+
+async def test_a_dead_node_loses_its_share_and_its_recovery_record(cluster, served):
+    share, first, second, client = served
+    assert first.assignments[share.volume_id].read_write == [first.address, client.address]
+    first.stop()
+    await until(lambda: share.volume_id in second.assignments)
+    assert (await second.take(share)).dead_addresses == [first.address]
+    await until(lambda: client.routes[0].server_address == second.address)
+    shown = await show(cluster, share)
+    assert (shown.server, shown.takeovers, shown.problem) == (second.name, 1, "")
+    with pytest.raises(FencedError):
+        await first.take(share)
+
+
+async def test_a_node_whose_agent_lives_keeps_its_recovery_record(served):
+    share, first, second, _ = served
+    first.stop("server")
+    assert (await second.take(share)).dead_addresses == []
+
+
+async def test_the_fence_waits_until_the_clients_have_turned_away(cluster, served):
+    share, first, second, client = served
+    client.acknowledges, first.leaving = False, True
+    await until(lambda: share.volume_id in second.assignments and not first.reports)
+    taking = asyncio.create_task(second.take(share))
+    await until(lambda: not first.routes[0].server_address)
+    for _ in range(3):
+        assert (await show(cluster, share)).state == pb.SHARE_STATE_ASSIGNED
+    client.acknowledges = True
+    await taking
+    assert not client.routes[0].server_address
+
+
+async def test_an_unpublish_is_answered_once_the_server_has_applied_it(cluster, served):
+    share, first, _, client = served
+    first.applies = False
+    request = pb.UnpublishShareRequest(volume_id=share.volume_id, node_id=client.name)
+    unpublishing = asyncio.create_task(cluster.call("UnpublishShare", request))
+    await until(lambda: first.assignments[share.volume_id].read_write == [first.address])
+    await until(lambda: not client.routes)
+    assert not unpublishing.done()
+    first.applies = True
+    await unpublishing
+
+
+async def test_a_new_leader_leaves_the_routes_alone(cluster, served):
+    share, _, _, client = served
+    before = client.routes[0]
+    cluster.group.elect(cluster.group.nodes[1])
+    while not (shown := await show(cluster, share)).report.serving:
+        assert shown.problem == ""
+    await until(lambda: client.routes == [before])
+
+
+async def test_the_first_share_waits_for_all_metaservers(cluster, eventually, monkeypatch):
+    await cluster.ready(eventually)
+    volume = await cluster.create("plain")
+    with monkeypatch.context() as older:
+        older.setattr(log_version, "LOG_VERSION", 2)
+        with pytest.raises(ConflictError, match="is older or does not answer"):
+            await create(cluster)
+        with pytest.raises(NotFoundError, match="is not a share"):
+            await cluster.call("PublishShare", pb.PublishShareRequest(volume_id=volume.id))
+    await create(cluster)
+    await cluster.stop(2)
+    await create(cluster, "second")
+
+
+async def test_addresses_are_checked_and_normalized(cluster, eventually):
+    await cluster.ready(eventually)
+    share = await create(
+        cluster, floating_address="10.0.0.9/24", allowed_networks=[" 10.1.2.3/16", "FD00::1"]
+    )
+    assert share.floating_address == "10.0.0.9"
+    assert share.allowed_networks == ["10.1.0.0/16", "fd00::1/128"]
+    for bad in ("host", "*", "10.0.0.0/33", 'fe80::1%";}', ""):
+        with pytest.raises(InvalidError, match="not an IP address or a network"):
+            await create(cluster, "bad", allowed_networks=[bad])
+    for bad in ("fd00::1", "0.0.0.0", "224.0.0.1", "255.255.255.255"):
+        with pytest.raises(InvalidError, match="cannot be a floating address"):
+            await create(cluster, "bad", floating_address=bad)
+
+
+def test_silence_counts_only_while_the_leader_listens():
+    now = [100.0]
+    heartbeats = ShareHeartbeats(4, lambda: now[0])
+    heartbeats.hear_server(pb.ShareHeartbeatRequest(node_id="n1"))
+    now[0] += 30
+    heartbeats.listen_anew()
+    assert not heartbeats.is_server_silent("n1")
+    assert heartbeats.available_servers() == []
+    now[0] += 4
+    assert heartbeats.is_server_silent("n1")
