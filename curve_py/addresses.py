@@ -1,11 +1,12 @@
 """Network addresses as people write them: HOST:PORT, lists of them, and host names.
 
 Owns: the normal form of an address, and the choice among the IP addresses of a name. Only
-`numeric_address` may block. Any thread.
+`numeric_address` and `source_address` may block. Any thread.
 """
 
 from __future__ import annotations
 
+import contextlib
 import ipaddress
 import re
 import socket
@@ -55,6 +56,24 @@ def numeric_address(address: str, *, prefer_ipv4: bool = True) -> str:
     if prefer_ipv4:
         found.sort(key=lambda each: each[0] != socket.AF_INET)
     return _joined(str(found[0][4][0]), port)
+
+
+def source_address(peers: Iterable[str]) -> str:
+    """The IP address from which this machine reaches the first of these HOST:PORT that it has a
+    route to. Sends nothing. Raises ConfigError. Blocks (name service).
+    """
+    peers = list(peers)
+    for peer in peers:
+        with contextlib.suppress(ConfigError, OSError):
+            host, port = split_address(numeric_address(peer))
+            family = socket.AF_INET6 if ":" in host else socket.AF_INET
+            with socket.socket(family, socket.SOCK_DGRAM) as probe:
+                probe.connect((host, port))
+                return str(probe.getsockname()[0])
+    raise ConfigError(
+        f"This machine has no route to {', '.join(peers)}, so its own address is not known.",
+        "Check the network and the name service.",
+    )
 
 
 def _joined(host: str, port: int) -> str:

@@ -15,6 +15,7 @@ from curve_py.version import VERSION
 from node_agent.devices import Devices
 from node_agent.handover import Holder
 from node_agent.settings import AgentSettings
+from node_agent.share_routes import ShareRoutes
 
 _TYPES = {"fuse": pb.DEVICE_TYPE_FUSE, "nbd": pb.DEVICE_TYPE_NBD}
 
@@ -22,10 +23,13 @@ _TYPES = {"fuse": pb.DEVICE_TYPE_FUSE, "nbd": pb.DEVICE_TYPE_NBD}
 class AgentServicer(NodeAgentServicer):
     """One per process."""
 
-    def __init__(self, devices: Devices, settings: AgentSettings, holder: Holder) -> None:
+    def __init__(
+        self, devices: Devices, shares: ShareRoutes, settings: AgentSettings, holder: Holder
+    ) -> None:
         self._devices, self._node_id = devices, settings.node_id
         self._device_type = settings.device_type
         self._holder = holder
+        self._shares = shares
 
     async def Attach(self, request: pb.AttachDeviceRequest, _: Any) -> pb.Device:
         # What was begun ends, also when the caller has gone: asked again, it has the device.
@@ -36,11 +40,17 @@ class AgentServicer(NodeAgentServicer):
 
     async def List(self, _request: pb.ListDevicesRequest, _: Any) -> pb.ListDevicesResponse:
         return pb.ListDevicesResponse(
-            node_id=self._node_id, devices=self._devices.messages(), version=VERSION
+            node_id=self._node_id,
+            devices=self._devices.messages(),
+            version=VERSION,
+            shares=self._shares.messages(),
         )
 
     async def Refresh(self, request: pb.RefreshDeviceRequest, _: Any) -> pb.Device:
         return await asyncio.shield(self._devices.refresh(request))
+
+    async def RouteShare(self, request: pb.RouteShareRequest, _: Any) -> pb.RoutedShare:
+        return await self._shares.route(request.volume_id)
 
     async def Doctor(self, _request: pb.DoctorRequest, _: Any) -> pb.DoctorReport:
         found = await asyncio.to_thread(examine, self._device_type)

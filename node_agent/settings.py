@@ -9,7 +9,7 @@ import socket as socket_module
 from pathlib import Path
 from typing import Literal
 
-from pydantic import Field, model_validator
+from pydantic import Field, IPvAnyAddress, model_validator
 
 from curve_py.config import Addresses, ServiceSettings, UserPath
 from curve_py.types import NODE_CHARACTERS_MAX
@@ -38,6 +38,11 @@ class AgentSettings(ServiceSettings):
     )
     device_type: Literal["auto", "fuse", "nbd"] = Field(
         "auto", description="Device type for requests that name none: auto, fuse or nbd."
+    )
+    share_address: IPvAnyAddress | None = Field(
+        None,
+        description="IP address of this node from which it mounts shares. The share servers must "
+        "be able to reach it. Default: the address from which the node reaches the metaservers.",
     )
     stop_seconds: float = Field(
         60,

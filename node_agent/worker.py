@@ -38,6 +38,7 @@ from node_agent.identity import Identity, load_identity
 from node_agent.records import Records
 from node_agent.servicer import AgentServicer
 from node_agent.settings import AgentSettings
+from node_agent.share_routes import ShareRoutes
 
 PROGRAM = "curve-agent"
 _THREADS_MAX = 64
@@ -116,8 +117,10 @@ async def serve(
     cluster = AsyncCluster(settings.metaservers, secret)
     records = Records(settings.directory)
     devices = Devices(cluster, identity, records, holder, settings.device_type)
+    shares = ShareRoutes(cluster.client, settings)
     try:
         await asyncio.to_thread(records.make)
+        shares.resume()
         await devices.resume()
         metrics.register(registry, devices)
         http_address = ""
@@ -127,7 +130,7 @@ async def serve(
 
             http = HttpPort(registry, lambda: Health(True, "serving"))
             http_address = await http.start(settings.http_listen)
-        servicer = AgentServicer(devices, settings, holder)
+        servicer = AgentServicer(devices, shares, settings, holder)
         holder.watch(asyncio.get_running_loop(), _say_unattended)
         add_NodeAgentServicer_to_server(servicer, server)
         listen_unix(server, settings.control_socket)
@@ -155,6 +158,7 @@ async def serve(
             ready.cancel()
         with contextlib.suppress(grpc.RpcError):
             await server.stop(GRACE_SECONDS)
+        await shares.close()
         await devices.close()
         await cluster.close()
         if http is not None:

@@ -27,6 +27,7 @@ from curve_py.user_files import expand_home
 # waits for the metaservers, so that its reason is heard.
 ATTACH_SECONDS = ATTACHED_SECONDS + 30.0
 CALL_SECONDS = 30.0
+ROUTE_SECONDS = 60.0  # longer than the agent waits for a share's server
 # An agent that is being replaced is back by then; every call may be made twice.
 REPLACED_SECONDS = 5.0
 _PAUSE_SECONDS = 0.05
@@ -139,6 +140,12 @@ class AgentClient:
         device: pb.Device = self._call("Refresh", request, seconds)
         return device
 
+    def route_share(self, volume_id: int, seconds: float = ROUTE_SECONDS) -> pb.RoutedShare:
+        """Where this node mounts a share that is published to it. Raises CurveError."""
+        request = pb.RouteShareRequest(volume_id=volume_id)
+        share: pb.RoutedShare = self._call("RouteShare", request, seconds)
+        return share
+
     def doctor(self, seconds: float = CALL_SECONDS) -> pb.DoctorReport:
         report: pb.DoctorReport = self._call("Doctor", pb.DoctorRequest(), seconds)
         return report
@@ -226,6 +233,12 @@ class AsyncAgentClient:
         request = pb.RefreshDeviceRequest(volume_name=volume_name, volume_id=volume_id)
         device: pb.Device = await self._call("Refresh", request, seconds)
         return device
+
+    async def route_share(self, volume_id: int, seconds: float = ROUTE_SECONDS) -> pb.RoutedShare:
+        """As AgentClient.route_share."""
+        request = pb.RouteShareRequest(volume_id=volume_id)
+        share: pb.RoutedShare = await self._call("RouteShare", request, seconds)
+        return share
 
     async def doctor(self, seconds: float = CALL_SECONDS) -> pb.DoctorReport:
         report: pb.DoctorReport = await self._call("Doctor", pb.DoctorRequest(), seconds)
