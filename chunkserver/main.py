@@ -117,9 +117,12 @@ async def serve(
     """Runs one chunkserver until `stop` is set. Raises CurveError."""
     store = Store(native)
     registry = make_registry(native)
-    http = HttpPort(
-        registry, lambda: _health(store), lambda: heartbeats.readiness(_readiness(store))
-    )
+    heartbeats: Heartbeats | None = None  # needs the address of the HTTP port
+
+    def readiness() -> Health:
+        return heartbeats.readiness(_readiness(store)) if heartbeats else Health(False, "starting")
+
+    http = HttpPort(registry, lambda: _health(store), readiness)
     server = make_server(secret, registry)
     client = AsyncMetaClient(settings.metaservers, secret)
     beating: asyncio.Task[FencedError | ExistsError] | None = None
