@@ -10,22 +10,17 @@ from collections.abc import Iterator
 from curve_py.client.findings import NEARLY_FULL_PERCENT, Finding, finding
 from curve_py.client.share_records import ShareInfo, ShareList, ShareUsage
 
-START_A_SERVER = (
-    "Run curve-share-server beside the node agent of a host, or set the chart value "
-    "shares.enabled (docs/guides/shares.md)."
-)
-
 
 def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Finding]:
     """A cluster on one machine cannot outlive that machine, so one share server is enough there."""
     servers = listed.servers_up
     for share in listed.shares:
         if share.problem:
-            look = f"See `curve share show {share.name}` and the log of its share server."
+            remedy = f"See `curve share show {share.name}` and the log of its share server."
+            if not servers:
+                remedy = "Start the share servers (on one machine: `curve up`, as root)."
             message = f"Share '{share.name}' is not being served. {share.problem}"
-            yield finding(
-                "share_not_served", share.name, message, look if servers else START_A_SERVER
-            )
+            yield finding("share_not_served", share.name, message, remedy)
         if share.warning:
             message = f"The server of share '{share.name}' reports a fault. {share.warning}"
             remedy = f"See the log of the share server on {share.server}."

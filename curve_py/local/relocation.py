@@ -278,6 +278,7 @@ def _forget_original(directory: ClusterDirectory, origin: Origin) -> None:
     agent = directory.path / AGENT
     if agent.is_dir() and not origin.is_renamed:
         leftovers += [entry for entry in agent.iterdir() if entry.name != "id"]
+    if not origin.is_renamed:
         remove_share_server_files(directory)  # `cp` has also copied the files of mounted shares
     for path in leftovers:
         if path.is_dir() and not path.is_symlink():

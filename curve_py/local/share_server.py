@@ -9,9 +9,11 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import CurveError, UnsupportedError
 from curve_py.local.agent import LocalAgent, may_make_devices
@@ -69,6 +71,13 @@ class LocalShareServer:
     def start_again(self) -> bool:
         """After a stop, a crash or a reboot, if there was one. Returns whether it was started."""
         return self.state == "down" and may_make_devices() and self.ensure("up")
+
+    def wait_serving(self) -> None:
+        """Waits until the shares are served again. Raises CurveError for one that is not."""
+        deadline = time.monotonic() + START_SECONDS
+        with Cluster.connect(self._directory.path) as cluster:
+            for share in cluster.shares().list().shares:
+                cluster.shares().wait(share.name, max(1, round(deadline - time.monotonic())))
 
     def stop(self) -> list[str]:
         """Returns the names of the processes that ran. Raises ConflictError for another user's."""
@@ -129,7 +138,7 @@ class LocalShareServer:
             "agent_socket": str(agent_socket),
             "directory": str(directory.path / SHARE_SERVER),
             "ready_file": str(self._ready_file),
-            "ganesha": _find_program(_GANESHA),  # a later `sudo curve up` has another PATH
+            "ganesha": _find_program(_GANESHA) or _GANESHA,  # `sudo curve up` has another PATH
         }
         lines = (f"{key} = {json.dumps(v, ensure_ascii=False)}\n" for key, v in settings.items())
         self._config.write_text("".join(lines))

@@ -113,6 +113,7 @@ def _start_node_services(directory: ClusterDirectory, output: Output) -> list[st
     try:
         if server.start_again():
             started.append(SHARE_SERVER)
+            server.wait_serving()
         elif server.waits_for:
             output.note(
                 f"The share server needs root and does not run. Start it: {server.waits_for}"

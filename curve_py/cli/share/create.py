@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import socket
 import time
 from collections.abc import Iterable
 from typing import Annotated
 
 import typer
 
+from curve_py.addresses import source_address
 from curve_py.cli.options import (
     DirOption,
     JsonOption,
@@ -21,8 +21,7 @@ from curve_py.cli.share.fields import NONE, access_line, mount_lines, share_fiel
 from curve_py.cli.volume.size import rounding_lines
 from curve_py.client import Cluster, ShareList, Shares
 from curve_py.client.directory import ClusterDirectory
-from curve_py.client.share_diagnosis import START_A_SERVER
-from curve_py.errors import InvalidError, UnavailableError
+from curve_py.errors import ConfigError, UnavailableError
 from curve_py.local.processes import SHARE_SERVER
 from curve_py.local.share_server import LocalShareServer
 from curve_py.sizes import format_size, parse_sector_size, parse_size
@@ -112,7 +111,10 @@ def _find_servers(
     Raises CurveError.
     """
     listed = shares.list()
-    remedy = START_A_SERVER
+    remedy = (
+        "Run curve-share-server beside the node agent of a host; on Kubernetes, check the chart "
+        "value shares.enabled. See docs/guides/shares.md."
+    )
     if not directory.load().elsewhere:
         local = LocalShareServer(directory)
         remedy = f"See {directory.log_file(SHARE_SERVER)}."
@@ -128,17 +130,14 @@ def _find_servers(
 
 
 def _own_addresses(servers: Iterable[str]) -> list[str]:
-    """The addresses from which this machine reaches these IP addresses. Raises InvalidError."""
+    """The addresses from which this machine reaches these IP addresses. Raises ConfigError."""
     found = set()
     for server in servers:
-        family = socket.AF_INET6 if ":" in server else socket.AF_INET
         try:
-            with socket.socket(family, socket.SOCK_DGRAM) as probe:
-                probe.connect((server, 1))  # only looks up the route; no packet is sent
-                found.add(probe.getsockname()[0])
-        except OSError as error:
-            raise InvalidError(
-                f"This machine cannot reach {server}: {error.strerror}.",
-                "Name the machines that will mount the share with --allow NETWORK.",
+            found.add(source_address([f"[{server}]:1" if ":" in server else f"{server}:1"]))
+        except ConfigError:
+            raise ConfigError(
+                f"This machine has no route to {server}, so it cannot mount the share.",
+                "Name the machines that will mount it with --allow NETWORK.",
             ) from None
     return sorted(found)

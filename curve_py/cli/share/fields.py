@@ -18,6 +18,11 @@ def share_fields(share: ShareInfo) -> dict[str, Any]:
     return {**asdict(share), "csi_id": share.csi_id, "mount_command": share.mount_command}
 
 
+def state_text(share: ShareInfo) -> str:
+    """A share keeps the state `serving` while its server is silent and no other takes it over."""
+    return "not served" if share.problem and share.state == "serving" else share.state
+
+
 def used_text(share: ShareInfo) -> str:
     return format_size(share.usage.used_bytes) if share.usage else "-"
 

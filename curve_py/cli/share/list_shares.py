@@ -6,7 +6,7 @@ from dataclasses import asdict
 
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.cli.share.fields import share_fields, used_text
+from curve_py.cli.share.fields import share_fields, state_text, used_text
 from curve_py.client import Cluster
 from curve_py.sizes import format_size
 
@@ -27,7 +27,7 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
                 share.name,
                 format_size(share.size_bytes),
                 used_text(share),
-                share.state,
+                state_text(share),
                 share.server or "-",
                 share.port,
                 share.client_count,

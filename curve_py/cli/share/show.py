@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.cli.share.fields import access_line, mount_lines, share_fields
+from curve_py.cli.share.fields import access_line, mount_lines, share_fields, state_text
 from curve_py.client import Cluster, ShareDirectoryInfo, ShareInfo
 from curve_py.sizes import format_size
 
@@ -37,7 +37,7 @@ def _properties(share: ShareInfo) -> Iterator[tuple[str, object]]:
     if usage := share.usage:
         used, available = format_size(usage.used_bytes), format_size(usage.available_bytes)
         yield "usage", f"{used} used, {available} available, {usage.used_inodes} inodes"
-    yield "state", share.state
+    yield "state", state_text(share)
     yield "problem", share.problem
     yield "warning", share.warning
     yield "server", share.server and f"{share.server} ({share.server_address})"

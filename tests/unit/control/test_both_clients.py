@@ -20,7 +20,7 @@ from curve_py.client import (
     Volumes,
 )
 from curve_py.client.agent import AgentClient, AsyncAgentClient
-from curve_py.errors import ClosedError, InvalidError, NotFoundError
+from curve_py.errors import ClosedError, CurveTimeoutError, InvalidError, NotFoundError
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
 
 # The node agent and the open volumes use these. They are not part of the library's interface.
@@ -87,6 +87,22 @@ async def either(request, cluster, eventually):
     client = kind.connect(metaservers=cluster.addresses, secret=SECRET)
     yield client, call
     await call(client.close)
+
+
+async def test_the_calls_of_shares(either):
+    client, call = either
+    shares = client.shares()
+    created = await call(shares.create, "s", "1GiB", allow=["10.0.0.0/24, 10.1.0.1"])
+    assert created.allowed_networks == ("10.0.0.0/24", "10.1.0.1/32")
+    assert (await call(shares.resize, "s", "2GiB")).size_bytes == 2 << 30
+    updated = await call(shares.update, "s", disallow=["10.1.0.1"], floating_address="10.0.0.9")
+    assert (updated.allowed_networks, updated.address) == (("10.0.0.0/24",), "10.0.0.9")
+    assert (await call(shares.list)).shares == (await call(shares.get, "s"),)
+    with pytest.raises(CurveTimeoutError, match="No share server is running"):
+        await call(shares.wait, "s", 0)
+    assert await call(shares.unpublish, "s") == []
+    await call(shares.delete, "s")
+    assert not (await call(shares.list)).shares
 
 
 async def test_the_calls_of_a_cluster(either):

@@ -19,6 +19,7 @@ from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import Processes, stop_strays
 from curve_py.local.relocation import check_may_stop, relocate
+from curve_py.local.share_server import LocalShareServer
 from curve_py.volume_map import split_address
 
 STORE = "chunkserver-1"
@@ -180,3 +181,19 @@ def test_the_agent_of_the_original_is_not_the_copys(original):
     finally:
         os.kill(pid, signal.SIGKILL)
         processes.pid("agent")  # reaps it
+
+
+def test_a_copy_gets_its_own_share_server(original):
+    server = LocalShareServer(original)
+    server._write_config(LocalAgent(original).socket)
+    copied_file = original.path / "share-server" / "mount" / "file"
+    copied_file.parent.mkdir(parents=True)
+    copied_file.touch()
+    copy = copy_of(original)
+    assert any("Shares keep their ports" in note for note in relocate(copy))
+    new = settings(copy, "share-server")
+    assert new["metaservers"] == [each.grpc_address for each in copy.load().metaservers]
+    for key in ("secret_file", "agent_socket", "directory", "ready_file"):
+        assert new[key].startswith(f"{copy.path}/")
+    assert copied_file.exists()
+    assert not (copy.path / "share-server").exists()
