@@ -11,10 +11,12 @@ from dataclasses import dataclass
 
 from csi_driver.failures import invalid
 from csi_driver.proto import csi_pb2 as csi
+from csi_driver.shares.nfs_options import nfs_options
 from curve_py.client.records import AttachMode
 
 DEFAULT_FILE_SYSTEM = "ext4"
 FILE_SYSTEMS = ("ext4", "xfs")
+SHARE_FILE_SYSTEM = "xfs"
 
 _Mode = csi.VolumeCapability.AccessMode
 _SINGLE_NODE_WRITERS = (
@@ -75,9 +77,19 @@ def parse_file_system(text: str) -> str:
     return text.lower()
 
 
-def parse_access(capability: csi.VolumeCapability, file_system: str = "") -> Access:
-    """`file_system` is the volume's parameter fsType, for a capability that names none. Raises
-    CsiError (INVALID_ARGUMENT) for what this driver does not do.
+def wants_share(capabilities: Iterable[csi.VolumeCapability]) -> bool:
+    """Whether many nodes are to write to one file system."""
+    return any(
+        each.HasField("mount") and each.access_mode.mode == _Mode.MULTI_NODE_MULTI_WRITER
+        for each in capabilities
+    )
+
+
+def parse_access(
+    capability: csi.VolumeCapability, file_system: str = "", *, of_share: bool = False
+) -> Access:
+    """`file_system` is the volume's parameter fsType, for a capability that names none. A share
+    ignores both. Raises CsiError (INVALID_ARGUMENT) for what this driver does not do.
     """
     mode = capability.access_mode.mode
     kind = capability.WhichOneof("access_type")
@@ -88,13 +100,19 @@ def parse_access(capability: csi.VolumeCapability, file_system: str = "") -> Acc
     if mode not in _Mode.Mode.values():
         raise invalid(f"The access mode {mode} is not known.")
     if kind == "block":
+        if of_share:
+            raise invalid(
+                "A share or a directory of one cannot be a raw block device. Use volumeMode "
+                "Filesystem, or for a raw block claim a StorageClass without the parameter 'share'."
+            )
         return Access(mode, "")
-    if mode == _Mode.MULTI_NODE_MULTI_WRITER:
+    if mode == _Mode.MULTI_NODE_MULTI_WRITER and not of_share:
         raise invalid(
-            "A volume is written from many nodes as a raw block device only: ext4 and xfs do not "
-            "know of each other."
+            "This volume is not a share, so many nodes can write to it only as a raw block device. "
+            "For a shared file system, create a new claim with ReadWriteMany."
         )
-    file_system = parse_file_system(capability.mount.fs_type or file_system or DEFAULT_FILE_SYSTEM)
+    named = capability.mount.fs_type or file_system or DEFAULT_FILE_SYSTEM
+    file_system = SHARE_FILE_SYSTEM if of_share else parse_file_system(named)
     flags = tuple(capability.mount.mount_flags)
     for number, flag in enumerate(flags, 1):
         if not flag or any(character in flag for character in "\n\0") or flag.startswith("-"):
@@ -102,6 +120,8 @@ def parse_access(capability: csi.VolumeCapability, file_system: str = "") -> Acc
                 f"Mount option number {number} is empty, begins with '-' or has a control "
                 "character in it. Write each option as NAME or NAME=VALUE."
             )
+    if of_share:
+        nfs_options(flags)
     return Access(mode, file_system, flags)
 
 
@@ -110,10 +130,10 @@ def _mode_name(mode: csi.VolumeCapability.AccessMode.Mode) -> str:
 
 
 def parse_accesses(
-    capabilities: Iterable[csi.VolumeCapability], file_system: str = ""
+    capabilities: Iterable[csi.VolumeCapability], file_system: str = "", *, of_share: bool = False
 ) -> tuple[Access, ...]:
     """Of a volume; at least one. Raises CsiError."""
-    accesses = tuple(parse_access(capability, file_system) for capability in capabilities)
+    accesses = tuple(parse_access(each, file_system, of_share=of_share) for each in capabilities)
     if not accesses:
         raise invalid("The request has no volume capabilities.")
     kinds = {access.file_system for access in accesses}

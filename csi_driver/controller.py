@@ -2,44 +2,38 @@
 
 Keeps nothing itself: a volume's normal form of the request that made it is kept with the volume, as
 labels; who may attach it is its publications. Invariants: every call can be repeated; an unpublish
-is answered only after every copyset has fenced the node (R12, UnpublishVolume). Thread: the asyncio
-loop.
+is answered only after every copyset has fenced the node (R12, UnpublishVolume). Calls about shares
+go on to shares/controller.py. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
 import contextlib
-import hashlib
-import json
 import re
-from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Any
 
-from csi_driver.capabilities import Access, check_attachable, parse_access, parse_accesses
-from csi_driver.capacity import BYTES_MAX, MIB, check_range, grown_size, in_range, size_for
-from csi_driver.failures import CsiError, aborted, already_exists, exhausted, invalid, not_found
-from csi_driver.handle import Handle, parse_handle
+from csi_driver.capabilities import parse_access, parse_accesses, wants_share
+from csi_driver.capacity import BYTES_MAX, MIB, size_for
+from csi_driver.expansion import expand_volume
+from csi_driver.failures import CsiError, aborted, exhausted, invalid, not_found
+from csi_driver.handle import Handle, ShareHandle, parse_handle, parse_share_handle
 from csi_driver.in_flight import InFlight
-from csi_driver.mkfs_options import checked_mkfs_options
-from csi_driver.parameters import CONTEXT_KEYS, KUBERNETES_PREFIX, Parameters, parse_parameters
+from csi_driver.listing import describe_volume, list_volumes
+from csi_driver.parameters import parse_parameters
 from csi_driver.pools import Pools
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.proto.csi_pb2_grpc import ControllerServicer
+from csi_driver.shares.controller import ShareController
+from csi_driver.volume_request import VolumeRequest, context_of, parse_request, volume_name
 from curve_py.client.attachment import FENCE_SECONDS
 from curve_py.client.records import MODE_TO_PROTO
-from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
+from curve_py.errors import ExistsError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
-from curve_py.types import NAME_CHARACTERS_MAX
 
-LABEL_NAME = "csi.name"
-LABEL_REQUEST = "csi.request"
-LABEL_CLAIM = "kubernetes.claim"
 CONTEXT_MODE = "attachMode"
 CONTEXT_FILE_SYSTEM = "fsType"
 CONTEXT_READ_ONLY = "readOnly"  # for drivers that know no attachMode
-_LIST_MAX = 1000
 _Rpc = csi.ControllerServiceCapability.RPC
 _CAPABILITIES = (
     _Rpc.CREATE_DELETE_VOLUME,
@@ -54,47 +48,12 @@ _CAPABILITIES = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class _Wanted:
-    """A CreateVolume request, checked and in its normal form."""
-
-    name: str
-    capacity: csi.CapacityRange
-    accesses: tuple[Access, ...]
-    parameters: Parameters
-    zones: tuple[str, ...]  # of the topology requirement; empty: none
-    claim: str
-
-    @property
-    def file_system(self) -> str:
-        return next((a.file_system for a in self.accesses if a.file_system), "")
-
-    def normal(self) -> str:
-        """What is kept with the volume: the same text for requests that mean the same."""
-        return json.dumps(
-            {
-                "version": 1,
-                "required_bytes": self.capacity.required_bytes,
-                "limit_bytes": self.capacity.limit_bytes,
-                "capabilities": sorted({access.text() for access in self.accesses}),
-                "parameters": self.parameters.normal(),
-            },
-            sort_keys=True,
-            separators=(",", ":"),
-        )
-
-    def labels(self) -> dict[str, str]:
-        labels = {LABEL_NAME: self.name, LABEL_REQUEST: self.normal()}
-        if self.claim:
-            labels[LABEL_CLAIM] = self.claim
-        return labels
-
-
 class Controller(ControllerServicer):
     def __init__(self, client: AsyncMetaClient, topology_key: str, server_claims: str = "") -> None:
         self._server_claims = re.compile(server_claims)
         self._client = client
         self._pools = Pools(client)
+        self._shares = ShareController(client, self._pools)
         self._topology_key = topology_key
         self._in_flight = InFlight()
 
@@ -103,57 +62,22 @@ class Controller(ControllerServicer):
     async def CreateVolume(
         self, request: csi.CreateVolumeRequest, _: Any
     ) -> csi.CreateVolumeResponse:
-        wanted = self._wanted(request)
+        wanted = parse_request(request, self._topology_key, self._server_claims)
         name = volume_name(wanted.name)
         with self._in_flight.holding(f"volume {wanted.name}"):
             topology = await self._topology(wanted)
-            volume = await self._volume_named(name)
-            if volume is None:
-                volume = await self._create(name, wanted)
-            self._check_serves(volume, wanted)
-        answer = self._volume_message(volume)
+            if wanted.is_share:
+                answer = await self._shares.create(wanted)
+            else:
+                volume = await self._volume_named(name)
+                if volume is None:
+                    volume = await self._create(name, wanted)
+                wanted.check_served_by(volume)
+                answer = describe_volume(volume).volume
         answer.accessible_topology.extend(topology)
         return csi.CreateVolumeResponse(volume=answer)
 
-    def _wanted(self, request: csi.CreateVolumeRequest) -> _Wanted:
-        if not request.name:
-            raise invalid("The request names no volume.")
-        if len(request.name) > NAME_CHARACTERS_MAX:
-            raise invalid(f"A volume's name has at most {NAME_CHARACTERS_MAX} characters.")
-        if request.HasField("volume_content_source"):
-            raise invalid("Volumes are not made of snapshots or of other volumes here yet.")
-        if request.mutable_parameters:
-            raise invalid("This driver has no parameters that can be changed.")
-        check_range(request.capacity_range)
-        given = request.parameters
-        claim = "/".join(
-            given[key]
-            for part in ("namespace", "name")
-            if (key := f"{KUBERNETES_PREFIX}pvc/{part}") in given
-        )
-        if claim and self._server_claims.fullmatch(claim):
-            raise invalid(
-                f"{claim} is a claim of Curve's own servers, which cannot keep their data on a "
-                "Curve volume. It got Curve's StorageClass, probably as the default class. Delete "
-                "the claim and create it with the storageClassName of local disks."
-            )
-        requirement = request.accessibility_requirements
-        zones = [topology.segments.get(self._topology_key) for topology in requirement.requisite]
-        parameters = parse_parameters(given)
-        accesses = parse_accesses(request.volume_capabilities, parameters.file_system)
-        check_attachable(accesses)
-        for file_system in {access.file_system for access in accesses} - {""}:
-            checked_mkfs_options(parameters.mkfs_options, file_system)
-        return _Wanted(
-            request.name,
-            request.capacity_range,
-            accesses,
-            parameters,
-            tuple(zone for zone in zones if zone),
-            claim,
-        )
-
-    async def _create(self, name: str, wanted: _Wanted) -> pb.Volume:
+    async def _create(self, name: str, wanted: VolumeRequest) -> pb.Volume:
         request = pb.CreateVolumeRequest(
             name=name,
             size_bytes=size_for(wanted.capacity, wanted.file_system),
@@ -173,30 +97,15 @@ class Controller(ControllerServicer):
             raise invalid(error.message) from None
         return volume
 
-    def _check_serves(self, volume: pb.Volume, wanted: _Wanted) -> None:
-        """Raises CsiError (ALREADY_EXISTS) where the volume is another than the one asked for."""
-        kept = volume.labels.get(LABEL_REQUEST)
-        if kept is None or volume.labels.get(LABEL_NAME) != wanted.name:
-            raise already_exists(
-                f"There is a volume '{volume.name}' already, which this driver has not made."
-            )
-        if kept == wanted.normal():
-            return
-        made, asked = json.loads(kept), json.loads(wanted.normal())
-        for what in ("capabilities", "parameters"):
-            if made.get(what) != asked[what]:
-                raise already_exists(f"Volume {wanted.name} exists, with other {what}.")
-        if not in_range(volume.size_bytes, wanted.capacity):
-            raise already_exists(f"Volume {wanted.name} exists, with {volume.size_bytes} bytes.")
-
     async def DeleteVolume(
         self, request: csi.DeleteVolumeRequest, _: Any
     ) -> csi.DeleteVolumeResponse:
         if not request.volume_id:
             raise invalid("The request names no volume.")
         with self._in_flight.holding(request.volume_id):
-            volume = await self._volume(request.volume_id)
-            if volume is not None:
+            if share := parse_share_handle(request.volume_id):
+                await self._shares.delete(share)
+            elif (volume := await self._volume(request.volume_id)) and not volume.is_share:
                 with contextlib.suppress(NotFoundError):
                     await self._client.call(
                         "DeleteVolume", pb.DeleteVolumeRequest(volume_id=volume.id)
@@ -212,6 +121,10 @@ class Controller(ControllerServicer):
             raise invalid("The request names no volume or no node.")
         if not request.HasField("volume_capability"):
             raise invalid("The request has no volume capability.")
+        if share := parse_share_handle(request.volume_id):
+            with self._in_flight.holding(_place(request)):
+                await self._shares.publish(share, request)
+            return csi.ControllerPublishVolumeResponse()
         access = parse_access(request.volume_capability)
         mode = access.attach_mode(request.readonly)
         with self._in_flight.holding(_place(request)):
@@ -238,8 +151,10 @@ class Controller(ControllerServicer):
             raise invalid("The request names no volume.")
         handle = parse_handle(request.volume_id)
         with self._in_flight.holding(_place(request)):
+            if share := parse_share_handle(request.volume_id):
+                await self._shares.unpublish(share, request.node_id)
             # Also when the volume is gone: a deletion by force may still be fencing the node.
-            if handle is not None and await self._is_ours(handle):
+            elif handle is not None and await self._may_fence(handle):
                 await self._client.call(
                     "UnpublishVolume",
                     pb.UnpublishVolumeRequest(volume_id=handle.volume_id, node_id=request.node_id),
@@ -256,14 +171,20 @@ class Controller(ControllerServicer):
             raise invalid("The request names no volume.")
         if not request.volume_capabilities:
             raise invalid("The request has no volume capabilities.")
-        volume = await self._existing(request.volume_id)
+        volume = None
+        if share := parse_share_handle(request.volume_id):
+            await self._shares.describe(share)
+        else:
+            volume = await self._existing(request.volume_id)
         try:
             if request.mutable_parameters:
                 raise invalid("This driver has no parameters that can be changed.")
-            file_system = context_of(volume).get(CONTEXT_FILE_SYSTEM, "")
-            accesses = parse_accesses(request.volume_capabilities, file_system)
+            file_system = context_of(volume).get(CONTEXT_FILE_SYSTEM, "") if volume else ""
+            accesses = parse_accesses(
+                request.volume_capabilities, file_system, of_share=share is not None
+            )
             made = {access.file_system for access in accesses} - {""}
-            if made and not _can_hold(volume, made.pop()):
+            if volume and made and not _can_hold(volume, made.pop()):
                 raise invalid("The volume holds something else.")
             if request.parameters:
                 parse_parameters(request.parameters)
@@ -278,42 +199,23 @@ class Controller(ControllerServicer):
         )
 
     async def ListVolumes(self, request: csi.ListVolumesRequest, _: Any) -> csi.ListVolumesResponse:
-        """Tokens are the last volume's number: right however many come and go between pages."""
         if request.max_entries < 0:
             raise invalid("max_entries cannot be negative.")
-        after = 0
-        if request.starting_token:
-            if not request.starting_token.isascii() or not request.starting_token.isdigit():
-                raise aborted(f"'{request.starting_token}' is no token of an earlier page.")
-            after = int(request.starting_token)
-            if after >= 1 << 63:
-                raise aborted(f"'{request.starting_token}' is no token of an earlier page.")
-        limit = min(request.max_entries or _LIST_MAX, _LIST_MAX)
-        page = await self._client.call(
-            "ListVolumes", pb.ListVolumesRequest(after_volume_id=after, limit=limit)
-        )
-        response = csi.ListVolumesResponse()
-        for volume in page.volumes:
-            response.entries.add(
-                volume=self._volume_message(volume),
-                status=csi.ListVolumesResponse.VolumeStatus(
-                    published_node_ids=list(published_nodes(volume))
-                ),
-            )
-        if page.next_after_volume_id:
-            response.next_token = str(page.next_after_volume_id)
-        return response
+        return await list_volumes(self._client, request.starting_token, request.max_entries)
 
     async def ControllerGetVolume(
         self, request: csi.ControllerGetVolumeRequest, _: Any
     ) -> csi.ControllerGetVolumeResponse:
         if not request.volume_id:
             raise invalid("The request names no volume.")
-        volume = await self._existing(request.volume_id)
+        if share := parse_share_handle(request.volume_id):
+            entry = await self._shares.describe(share)
+        else:
+            entry = describe_volume(await self._existing(request.volume_id))
         return csi.ControllerGetVolumeResponse(
-            volume=self._volume_message(volume),
+            volume=entry.volume,
             status=csi.ControllerGetVolumeResponse.VolumeStatus(
-                published_node_ids=list(published_nodes(volume))
+                published_node_ids=entry.status.published_node_ids
             ),
         )
 
@@ -321,8 +223,9 @@ class Controller(ControllerServicer):
         response = csi.GetCapacityResponse()
         response.minimum_volume_size.value = MIB
         response.maximum_volume_size.value = BYTES_MAX
+        is_share = wants_share(request.volume_capabilities) or bool(request.parameters.get("share"))
         try:
-            parse_accesses(request.volume_capabilities or [])
+            parse_accesses(request.volume_capabilities or [], of_share=is_share)
         except CsiError:
             if request.volume_capabilities:
                 return response  # nothing of that kind can be made
@@ -332,6 +235,8 @@ class Controller(ControllerServicer):
         if zone and parameters.pool_zones_only and zone not in pool.zones:
             return response
         response.available_capacity = pool.free_bytes
+        if is_share:
+            await self._shares.limit_capacity(response, parameters)
         return response
 
     async def ControllerExpandVolume(
@@ -342,20 +247,16 @@ class Controller(ControllerServicer):
         if not request.HasField("capacity_range"):
             raise invalid("The request does not say how large the volume is to be.")
         with self._in_flight.holding(request.volume_id):
+            if share := parse_share_handle(request.volume_id):
+                size_bytes = await self._shares.expand(share, request.capacity_range)
+                return csi.ControllerExpandVolumeResponse(capacity_bytes=size_bytes)
             volume = await self._existing(request.volume_id)
-            size = grown_size(request.capacity_range, volume.size_bytes)
-            if size > volume.size_bytes:
-                try:
-                    volume = await self._client.call(
-                        "ResizeVolume", pb.ResizeVolumeRequest(volume_id=volume.id, size_bytes=size)
-                    )
-                except ConflictError:  # it never shrinks, and may have grown by itself meanwhile
-                    volume = await self._existing(request.volume_id)
-                    if grown_size(request.capacity_range, volume.size_bytes) > volume.size_bytes:
-                        raise
+            size_bytes = await expand_volume(
+                self._client, volume.id, volume.size_bytes, request.capacity_range
+            )
         # The node's half may be hours away, or have been done by somebody else: it looks itself.
         return csi.ControllerExpandVolumeResponse(
-            capacity_bytes=volume.size_bytes, node_expansion_required=True
+            capacity_bytes=size_bytes, node_expansion_required=True
         )
 
     async def ControllerGetCapabilities(
@@ -369,7 +270,7 @@ class Controller(ControllerServicer):
 
     # --- Volumes --------------------------------------------------------------------------------
 
-    async def _topology(self, wanted: _Wanted) -> list[csi.Topology]:
+    async def _topology(self, wanted: VolumeRequest) -> list[csi.Topology]:
         """Where the volume can be used; empty: everywhere. Raises CsiError."""
         if not wanted.parameters.pool_zones_only:
             return []
@@ -404,17 +305,19 @@ class Controller(ControllerServicer):
         volume = await self._volume(text)
         if volume is None:
             raise not_found(f"There is no volume {text} in this cluster.")
+        if volume.is_share:
+            raise not_found(
+                f"'{volume.name}' is a share. Give its PersistentVolume the volumeHandle "
+                f"{ShareHandle(volume.id, volume.uuid)}."
+            )
         return volume
 
-    async def _is_ours(self, handle: Handle) -> bool:
+    async def _may_fence(self, handle: Handle) -> bool:
+        """Not the server of a share, which a PersistentVolume may name by a wrong id."""
+        volume = await self._volume(str(handle))
+        if volume is not None:
+            return not volume.is_share
         return await self._pools.uuid_of(handle.volume_id) == handle.uuid
-
-    def _volume_message(self, volume: pb.Volume) -> csi.Volume:
-        return csi.Volume(
-            volume_id=str(Handle(volume.id, volume.uuid)),
-            capacity_bytes=volume.size_bytes,
-            volume_context=context_of(volume),
-        )
 
 
 def _place(
@@ -424,27 +327,6 @@ def _place(
     return f"{request.volume_id} {request.node_id}"
 
 
-def published_nodes(volume: pb.Volume) -> Iterator[str]:
-    return (publication.node_id for publication in volume.publications)
-
-
-def volume_name(name: str) -> str:
-    """The volume's name in the cluster, for a name that may be any text."""
-    allowed = name.isascii() and name[0].isalnum()
-    if allowed and all(letter.isalnum() or letter in "._-" for letter in name):
-        return name
-    return "csi-" + hashlib.sha256(name.encode()).hexdigest()[:48]
-
-
 def _can_hold(volume: pb.Volume, file_system: str) -> bool:
     held = {pb.VOLUME_CONTENT_EXT4: "ext4", pb.VOLUME_CONTENT_XFS: "xfs"}.get(volume.content)
     return volume.content != pb.VOLUME_CONTENT_RAW and held in (None, file_system)
-
-
-def context_of(volume: pb.Volume) -> dict[str, str]:
-    """What nodes are told of a volume; nothing of one that somebody else has made."""
-    try:
-        kept = json.loads(volume.labels[LABEL_REQUEST])["parameters"]
-        return parse_parameters({k: v for k, v in kept.items() if k in CONTEXT_KEYS}).context()
-    except (KeyError, ValueError, CsiError):
-        return {}  # made by somebody else

@@ -27,6 +27,8 @@ from csi_driver.proto.csi_pb2_grpc import (
 )
 from csi_driver.server import Funnel, listen, make_server
 from csi_driver.settings import CsiSettings
+from csi_driver.shares.node import ShareNode
+from csi_driver.shares.takeover_watch import TakeoverWatch
 from csi_driver.upkeep import Upkeep
 from curve_py.client.agent import AsyncAgentClient
 from curve_py.config import load_settings
@@ -74,7 +76,9 @@ async def serve(settings: CsiSettings, secret: bytes, stop: asyncio.Event) -> No
         if mounter is not None:
             devices = Devices(agent, mounter)
             in_flight = InFlight()
-            node = Node(settings, client, devices, mounter, in_flight)
+            watch = TakeoverWatch(agent, mounter)
+            shares = ShareNode(settings.node_id, client, agent, mounter, watch)
+            node = Node(settings, client, devices, mounter, in_flight, shares)
             add_NodeServicer_to_server(node, server)
             upkeep = Upkeep(client, devices, mounter, in_flight, settings.watch_seconds, registry)
             if not await mounter.may_grow_ext4():
@@ -82,6 +86,7 @@ async def serve(settings: CsiSettings, secret: bytes, stop: asyncio.Event) -> No
             tending = [
                 asyncio.create_task(upkeep.run()),
                 asyncio.create_task(node.keep_registered()),
+                asyncio.create_task(watch.run()),
             ]
         listen(server, settings.socket)
         await server.start()

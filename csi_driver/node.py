@@ -2,7 +2,8 @@
 
 Keeps nothing: what is staged and published is read from the mount table and asked of the agent.
 Invariants: every call can be repeated; a second call for a volume is ABORTED while one works; the
-target is made and removed here, the staging directory by the kubelet. Thread: the asyncio loop.
+target is made and removed here, the staging directory by the kubelet. Calls about shares go on to
+shares/node.py. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -24,14 +25,16 @@ from csi_driver.failures import (
     unavailable,
 )
 from csi_driver.full_pool import naming_a_full_pool
-from csi_driver.handle import Handle, parse_handle
+from csi_driver.handle import Handle, parse_handle, parse_share_handle
 from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
 from csi_driver.mounter.mount_table import Mount, mounts_at
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.proto.csi_pb2_grpc import NodeServicer
 from csi_driver.settings import CsiSettings
+from csi_driver.shares.node import ShareNode
 from csi_driver.staging import Staging
+from csi_driver.targets import check_only_target, confirm_target
 from curve_py.client.records import AttachMode
 from curve_py.errors import CurveError
 from curve_py.proto import agent_pb2
@@ -61,12 +64,14 @@ class Node(NodeServicer):
         devices: Devices,
         mounter: Mounter,
         in_flight: InFlight,
+        shares: ShareNode,
     ) -> None:
         self._settings = settings
         self._client = client
         self._devices = devices
         self._mounter = mounter
         self._in_flight = in_flight
+        self._shares = shares
         self._staging = Staging(client, devices, mounter)
 
     # --- Stage ----------------------------------------------------------------------------------
@@ -76,6 +81,10 @@ class Node(NodeServicer):
     ) -> csi.NodeStageVolumeResponse:
         access = _access_of(request)
         path = await self._path(request.staging_target_path, "staging_target_path")
+        if share := parse_share_handle(request.volume_id):
+            with self._in_flight.holding(str(share)):
+                await self._shares.stage(share, access, path)
+            return csi.NodeStageVolumeResponse()
         handle = _handle_of(request.volume_id)
         with self._in_flight.holding(str(handle)):
             await self._staging.stage(handle, access, _mode_of(request, access), path)
@@ -90,6 +99,9 @@ class Node(NodeServicer):
         if handle is not None:
             with self._in_flight.holding(str(handle)):
                 await self._staging.unstage(handle, path)
+        elif share := parse_share_handle(request.volume_id):
+            with self._in_flight.holding(str(share)):
+                await self._shares.unstage(share, path)
         return csi.NodeUnstageVolumeResponse()
 
     # --- Publish --------------------------------------------------------------------------------
@@ -100,6 +112,10 @@ class Node(NodeServicer):
         access = _access_of(request)
         target = await self._path(request.target_path, "target_path")
         staging = await self._path(request.staging_target_path, "staging_target_path")
+        if share := parse_share_handle(request.volume_id):
+            with self._in_flight.holding(str(share)):
+                await self._shares.publish(share, access, staging, target, request.readonly)
+            return csi.NodePublishVolumeResponse()
         handle = _handle_of(request.volume_id)
         with self._in_flight.holding(str(handle)):
             mounts = await self._mounter.mounts()
@@ -129,7 +145,8 @@ class Node(NodeServicer):
                 reads_only = request.readonly or device.read_only or access.mounts_read_only
             if await self._is_published(handle, target, reads_only):
                 return csi.NodePublishVolumeResponse()
-            await self._check_single_writer(mounts, device, access, staging, target)
+            if access.single_writer:
+                check_only_target(await self._devices.mounted(mounts, device), staging, target)
             if access.is_block:
                 await self._mounter.make_file(target)
             else:
@@ -188,33 +205,10 @@ class Node(NodeServicer):
                     f"{target} has {found[-1].source} mounted, not this volume."
                 )
             if owner is Owner.VOLUME:
-                asked = await self._mounter.bound_read_only(target)
-                if asked is None:  # published by an older driver, which may have been cut off
-                    asked = reads_only or found[-1].read_only
-                if asked != reads_only:
-                    how = "read-only" if asked else "for writing"
-                    raise already_exists(f"The volume is published at {target} already, {how}.")
-                if reads_only and not found[-1].read_only:
-                    await self._mounter.make_read_only(target)
+                await confirm_target(self._mounter, found[-1], reads_only)
                 return True
             await self._mounter.unmount(target, lazily=True)
         return False
-
-    async def _check_single_writer(
-        self,
-        mounts: list[Mount],
-        device: agent_pb2.Device,
-        access: Access,
-        staging: str,
-        target: str,
-    ) -> None:
-        if not access.single_writer:
-            return
-        for mount in await self._devices.mounted(mounts, device):
-            if mount.target not in (staging, target):
-                raise failed_precondition(
-                    f"The volume is for a single workload and is published at {mount.target}."
-                )
 
     async def NodeUnpublishVolume(
         self, request: csi.NodeUnpublishVolumeRequest, _: Any
@@ -226,6 +220,9 @@ class Node(NodeServicer):
             with self._in_flight.holding(str(handle)):
                 await self._staging.unmount(handle, target)
                 await self._mounter.remove(target)
+        elif share := parse_share_handle(request.volume_id):
+            with self._in_flight.holding(str(share)):
+                await self._shares.unpublish(share, target)
         return csi.NodeUnpublishVolumeResponse()
 
     # --- Stats, expansion -----------------------------------------------------------------------
@@ -235,6 +232,8 @@ class Node(NodeServicer):
     ) -> csi.NodeGetVolumeStatsResponse:
         _need(request.volume_id, "volume_id")
         _need(request.volume_path, "volume_path")
+        if share := parse_share_handle(request.volume_id):
+            return await self._shares.stats(share, await self._volume_path(request.volume_path))
         device, mount = await self._at_path(request.volume_id, request.volume_path)
         response = csi.NodeGetVolumeStatsResponse()
         response.volume_condition.message = "in order"
@@ -274,6 +273,9 @@ class Node(NodeServicer):
     ) -> csi.NodeExpandVolumeResponse:
         _need(request.volume_id, "volume_id")
         _need(request.volume_path, "volume_path")
+        if share := parse_share_handle(request.volume_id):
+            size_bytes = await self._shares.size(share)  # its server has grown the file system
+            return csi.NodeExpandVolumeResponse(capacity_bytes=size_bytes)
         handle = _handle_of(request.volume_id)
         with self._in_flight.holding(str(handle)):
             await self._device_here(handle)
@@ -304,7 +306,7 @@ class Node(NodeServicer):
         """The device, and its mount at `path`; None for a raw block device. Raises NOT_FOUND."""
         handle = _handle_of(volume_id)
         device = await self._device_here(handle)
-        target = await self._path(path, "volume_path") if path.startswith("/") else path
+        target = await self._volume_path(path)
         mounts = await self._mounter.mounts()
         found = mounts_at(mounts, target)
         if found and found[-1].device == number_of(device):
@@ -370,6 +372,9 @@ class Node(NodeServicer):
             ),
         )
 
+    async def _volume_path(self, path: str) -> str:
+        return await self._path(path, "volume_path") if path.startswith("/") else path
+
     async def _path(self, path: str, name: str) -> str:
         """As the mount table writes it."""
         _need(path, name)
@@ -392,7 +397,9 @@ def _access_of(request: csi.NodeStageVolumeRequest | csi.NodePublishVolumeReques
     if not request.HasField("volume_capability"):
         raise invalid("The request has no volume capability.")
     return parse_access(
-        request.volume_capability, request.publish_context.get(CONTEXT_FILE_SYSTEM, "")
+        request.volume_capability,
+        request.publish_context.get(CONTEXT_FILE_SYSTEM, ""),
+        of_share=parse_share_handle(request.volume_id) is not None,
     )
 
 

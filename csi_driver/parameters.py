@@ -20,7 +20,7 @@ from csi_driver.failures import invalid
 from csi_driver.mkfs_options import split_mkfs_options
 from curve_py.errors import CurveError
 from curve_py.sizes import exact_size, parse_size
-from curve_py.types import VOLUME_BYTES_MAX
+from curve_py.types import NAME_CHARACTERS_MAX, VOLUME_BYTES_MAX
 
 KUBERNETES_PREFIX = "csi.storage.k8s.io/"
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
@@ -48,6 +48,23 @@ class AutoGrow:
 
 
 @dataclass(frozen=True, slots=True)
+class DirectoryClass:
+    """Of a StorageClass whose claims are directories of one share."""
+
+    share: str
+    share_bytes: int  # 0: the share is not created by a claim
+    keep: bool
+    enforce_size: bool
+
+    def normal(self) -> dict[str, str]:
+        """What distinguishes requests for one directory of the share."""
+        return {
+            "onDelete": "keep" if self.keep else "delete",
+            "enforceSize": "true" if self.enforce_size else "false",
+        }
+
+
+@dataclass(frozen=True, slots=True)
 class Parameters:
     """Of CreateVolume, checked."""
 
@@ -59,6 +76,7 @@ class Parameters:
     trim_interval_seconds: int = 0
     file_system: str = ""
     mkfs_options: tuple[str, ...] = ()
+    directory: DirectoryClass | None = None
 
     def context(self) -> dict[str, str]:
         """What nodes are told (volume_context); the same for ever."""
@@ -112,6 +130,14 @@ MEANINGS = {
     "autoGrowStep": "How much it grows: a size, or a share of the volume. Default: `20%`.",
     "trimInterval": "How often a mounted file system returns its free space to the pool, such as "
     "`12h` (units `s`, `m`, `h`, `d`). Default: never.",
+    "share": "Claims become directories of the share with this name. The parameters above then "
+    "describe that share.",
+    "shareSize": "The size with which the first claim creates `share`. Without it, the share must "
+    "exist.",
+    "onDelete": "`delete` (default) removes a directory's files with its volume. `keep`, or "
+    "`retain`, leaves them in the share.",
+    "enforceSize": "`true` (default) limits a directory to its claim's size with an XFS project "
+    "quota. `false` sets no limit.",
 }
 _KEYS = frozenset(MEANINGS)
 
@@ -137,7 +163,38 @@ def parse_parameters(given: Mapping[str, str]) -> Parameters:
         trim_interval_seconds=parse_interval("trimInterval", ours.get("trimInterval", "0s")),
         file_system=parse_file_system(file_systems.pop()) if file_systems else "",
         mkfs_options=split_mkfs_options(ours.get("mkfsOptions", "")),
+        directory=_directory_class(ours),
     )
+
+
+def _directory_class(given: Mapping[str, str]) -> DirectoryClass | None:
+    if "share" not in given:
+        for key in sorted(given.keys() & {"shareSize", "onDelete", "enforceSize"}):
+            raise invalid(
+                f"The parameter {key} is for directories of a share. Name that share with the "
+                f"parameter 'share', or remove {key}."
+            )
+        return None
+    name = given["share"]
+    if len(name) > NAME_CHARACTERS_MAX or not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]*", name):
+        raise invalid(
+            f"share is a name of at most {NAME_CHARACTERS_MAX} letters, digits, '.', '_' and '-', "
+            f"with a letter or digit first, not {name!r:.80}."
+        )
+    share_bytes = _size("shareSize", given.get("shareSize", "0"))
+    if "shareSize" in given and not share_bytes:
+        raise invalid("shareSize is a size above zero, like 100Gi.")
+    on_delete = _choice("onDelete", given, "delete", "keep", "retain")
+    enforce = _choice("enforceSize", given, "true", "false")
+    return DirectoryClass(name, share_bytes, on_delete != "delete", enforce == "true")
+
+
+def _choice(key: str, given: Mapping[str, str], default: str, *others: str) -> str:
+    """In any letter case."""
+    text = given.get(key, default)
+    if text.lower() not in (default, *others):
+        raise invalid(f"{key} is {' or '.join((default, *others))}, not '{text}'.")
+    return text.lower()
 
 
 def parse_auto_grow(given: Mapping[str, str]) -> AutoGrow | None:

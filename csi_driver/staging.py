@@ -14,7 +14,6 @@ from __future__ import annotations
 import logging
 
 from csi_driver.capabilities import Access
-from csi_driver.controller import context_of
 from csi_driver.devices import Devices, Owner, number_of
 from csi_driver.failures import CsiError, already_exists, failed_precondition, not_found
 from csi_driver.full_pool import naming_a_full_pool, open_headroom
@@ -22,6 +21,7 @@ from csi_driver.handle import Handle
 from csi_driver.mkfs_options import checked_mkfs_options, split_mkfs_options
 from csi_driver.mounter.client import Mounter, MountError
 from csi_driver.mounter.mount_table import mounts_at
+from csi_driver.volume_request import context_of
 from curve_py.client.records import AttachMode
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb

@@ -25,7 +25,6 @@ from typing import Any
 
 from prometheus_client import CollectorRegistry, Counter
 
-from csi_driver.controller import context_of
 from csi_driver.devices import Devices, number_of
 from csi_driver.failures import CsiError
 from csi_driver.handle import Handle
@@ -33,6 +32,7 @@ from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
 from csi_driver.mounter.mount_table import Mount
 from csi_driver.parameters import AutoGrow, parse_auto_grow, parse_interval
+from csi_driver.volume_request import context_of
 from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb

@@ -196,8 +196,22 @@ class Mounter:
         found: bool | None = await self._call("bound_read_only", target=target)
         return found
 
-    async def unmount(self, target: str, *, lazily: bool = False) -> None:
-        await self._call("unmount", _LONG_SECONDS, target=target, lazily=lazily)
+    async def unmount(
+        self, target: str, *, lazily: bool = False, seconds: float = _LONG_SECONDS
+    ) -> None:
+        await self._call("unmount", seconds, target=target, lazily=lazily)
+
+    async def mount_nfs(self, source: str, target: str, options: list[str], seconds: float) -> None:
+        await self._call(
+            "mount_nfs", seconds + 5, source=source, target=target, options=options, seconds=seconds
+        )
+
+    async def ask_nfs_server(self, target: str, seconds: float) -> None:
+        """One statfs. Raises MountError: "timeout" without an answer, "failed" for a refusal."""
+        await self._call("ask_nfs_server", seconds + 5, target=target, seconds=seconds)
+
+    async def flush_nfs(self, target: str, seconds: float) -> None:
+        await self._call("flush_nfs", seconds + 5, target=target, seconds=seconds)
 
     async def grow(self, device: str, kind: str, target: str) -> None:
         await self._call(

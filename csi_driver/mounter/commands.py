@@ -17,7 +17,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from csi_driver.mounter import ext4, mount_options, xfs
+from csi_driver.mounter import ext4, mount_options, nfs, xfs
 from csi_driver.mounter.mount_table import parse_mount_table
 from csi_driver.mounter.programs import CommandError, run, summary
 from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
@@ -420,5 +420,8 @@ COMMANDS: dict[str, Callable[..., Any]] = {
         remove,
         mounts,
         backing_file,
+        nfs.mount_nfs,
+        nfs.ask_nfs_server,
+        nfs.flush_nfs,
     )
 }

@@ -49,14 +49,9 @@ def refused_option(device: str, kind: str, options: list[str]) -> str | None:
     options are not the cause, or if the kernel cannot tell.
     """
     always = [option for option in options if option in ("ro", "rw", "nouuid")]
-    tried = [
-        option
-        for option in options
-        if option not in always and not _OF_THE_PROGRAM.fullmatch(option.partition("=")[0])
-    ]
-    for option in tried:
-        if _try(kind, [option], None) == errno.EINVAL:
-            return option
+    tried = [option for option in _for_the_kernel(options) if option not in always]
+    if unknown := unknown_option(kind, tried):
+        return unknown
     if not tried or _try(kind, always, device) or not _try(kind, [*always, *tried], device):
         return None
     # Some options are valid only with a later one, so the longest list that works is looked for.
@@ -68,6 +63,18 @@ def refused_option(device: str, kind: str, options: list[str]) -> str | None:
 def load_file_system(kind: str) -> None:
     """Makes the kernel load the file system's module, as a mount would."""
     _try(kind, [], None)
+
+
+def unknown_option(kind: str, options: list[str]) -> str | None:
+    """The first option that the file system refuses by itself. No file system is opened."""
+    return next(
+        (each for each in _for_the_kernel(options) if _try(kind, [each], None) == errno.EINVAL),
+        None,
+    )
+
+
+def _for_the_kernel(options: list[str]) -> list[str]:
+    return [each for each in options if not _OF_THE_PROGRAM.fullmatch(each.partition("=")[0])]
 
 
 def _try(kind: str, options: list[str], device: str | None) -> int:

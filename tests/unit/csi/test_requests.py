@@ -9,12 +9,12 @@ from hypothesis import strategies as st
 
 from csi_driver.capabilities import parse_access, parse_accesses
 from csi_driver.capacity import BYTES_MAX, MIB, grown_size, in_range, size_for
-from csi_driver.controller import volume_name
 from csi_driver.failures import CsiError
 from csi_driver.handle import Handle, parse_handle
 from csi_driver.in_flight import InFlight
 from csi_driver.parameters import parse_auto_grow, parse_interval, parse_parameters
 from csi_driver.proto import csi_pb2 as csi
+from csi_driver.volume_request import volume_name
 from curve_py.client.records import AttachMode
 from metaserver.domain.limits import check_name
 
@@ -111,7 +111,7 @@ def test_each_access_mode_has_its_attachment(
 @pytest.mark.parametrize(
     "capability",
     [
-        mount(Mode.MULTI_NODE_MULTI_WRITER),
+        mount(Mode.MULTI_NODE_MULTI_WRITER),  # of a volume that is no share
         mount(Mode.MULTI_NODE_SINGLE_WRITER),
         block(Mode.MULTI_NODE_SINGLE_WRITER),
         mount(Mode.UNKNOWN),

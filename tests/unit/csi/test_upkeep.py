@@ -11,13 +11,13 @@ import grpc
 import pytest
 from prometheus_client import CollectorRegistry
 
-from csi_driver.controller import LABEL_REQUEST
 from csi_driver.devices import Devices
 from csi_driver.failures import CsiError
 from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import MountError
 from csi_driver.mounter.mount_table import Mount
 from csi_driver.upkeep import Upkeep
+from csi_driver.volume_request import LABEL_REQUEST
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 

@@ -1,0 +1,164 @@
+"""A CreateVolume request: its checks, its normal form, and the labels that keep it with the volume.
+
+The controller has no state, so it recognises a repeated request by these labels. Nodes and share
+servers read the volume's parameters from them too. Pure functions, any thread.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from dataclasses import dataclass, replace
+
+from csi_driver.capabilities import (
+    SHARE_FILE_SYSTEM,
+    Access,
+    check_attachable,
+    parse_accesses,
+    wants_share,
+)
+from csi_driver.capacity import check_range, in_range
+from csi_driver.failures import CsiError, already_exists, invalid
+from csi_driver.mkfs_options import checked_mkfs_options
+from csi_driver.parameters import CONTEXT_KEYS, KUBERNETES_PREFIX, Parameters, parse_parameters
+from csi_driver.proto import csi_pb2 as csi
+from curve_py.proto import meta_pb2 as pb
+from curve_py.proto import share_pb2
+from curve_py.types import NAME_CHARACTERS_MAX
+
+LABEL_NAME = "csi.name"
+LABEL_REQUEST = "csi.request"
+LABEL_CLAIM = "kubernetes.claim"
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeRequest:
+    """A CreateVolume request, checked and in its normal form."""
+
+    name: str
+    capacity: csi.CapacityRange
+    accesses: tuple[Access, ...]
+    parameters: Parameters
+    zones: tuple[str, ...]  # of the topology requirement; empty: none
+    claim: str
+    is_share: bool  # or a directory of one
+
+    @property
+    def file_system(self) -> str:
+        return next((a.file_system for a in self.accesses if a.file_system), "")
+
+    def normal(self) -> str:
+        """What is kept with the volume: the same text for requests that mean the same."""
+        return _label_text(
+            required_bytes=self.capacity.required_bytes,
+            limit_bytes=self.capacity.limit_bytes,
+            capabilities=sorted({access.text() for access in self.accesses}),
+            # A directory's other parameters describe its share, and are kept there.
+            parameters=(self.parameters.directory or self.parameters).normal(),
+        )
+
+    def labels(self) -> dict[str, str]:
+        labels = {LABEL_NAME: self.name, LABEL_REQUEST: self.normal()}
+        if self.claim:
+            labels[LABEL_CLAIM] = self.claim
+        return labels
+
+    def labels_of_parent_share(self) -> dict[str, str]:
+        """For the share that holds this directory. It is no claim's, so it has no LABEL_NAME."""
+        return {LABEL_REQUEST: _label_text(parameters=self.parameters.normal())}
+
+    def check_served_by(
+        self, volume: pb.Volume | share_pb2.Share | share_pb2.ShareDirectory
+    ) -> None:
+        """Raises CsiError (ALREADY_EXISTS) where the volume is another than the one asked for."""
+        kept = volume.labels.get(LABEL_REQUEST)
+        if kept is None or volume.labels.get(LABEL_NAME) != self.name:
+            raise already_exists(
+                f"There is a volume '{volume.name}' already, which this driver has not made."
+            )
+        if kept == self.normal():
+            return
+        made, asked = json.loads(kept), json.loads(self.normal())
+        for what in ("capabilities", "parameters"):
+            if made.get(what) != asked[what]:
+                raise already_exists(f"Volume {self.name} exists, with other {what}.")
+        if not in_range(volume.size_bytes, self.capacity):
+            raise already_exists(f"Volume {self.name} exists, with {volume.size_bytes} bytes.")
+
+
+def _label_text(**fields: object) -> str:
+    return json.dumps({"version": 1, **fields}, sort_keys=True, separators=(",", ":"))
+
+
+def parse_request(
+    request: csi.CreateVolumeRequest, topology_key: str, server_claims: re.Pattern[str]
+) -> VolumeRequest:
+    """`server_claims` matches the claims that are refused. Raises CsiError."""
+    if not request.name:
+        raise invalid("The request names no volume.")
+    if len(request.name) > NAME_CHARACTERS_MAX:
+        raise invalid(f"A volume's name has at most {NAME_CHARACTERS_MAX} characters.")
+    if request.HasField("volume_content_source"):
+        raise invalid("Volumes are not made of snapshots or of other volumes here yet.")
+    if request.mutable_parameters:
+        raise invalid("This driver has no parameters that can be changed.")
+    check_range(request.capacity_range)
+    given = request.parameters
+    claim = "/".join(
+        given[key]
+        for part in ("namespace", "name")
+        if (key := f"{KUBERNETES_PREFIX}pvc/{part}") in given
+    )
+    if claim and server_claims.fullmatch(claim):
+        raise invalid(
+            f"{claim} is a claim of Curve's own servers, which cannot keep their data on a "
+            "Curve volume. It got Curve's StorageClass, probably as the default class. Delete "
+            "the claim and create it with the storageClassName of local disks."
+        )
+    requirement = request.accessibility_requirements
+    zones = [topology.segments.get(topology_key) for topology in requirement.requisite]
+    parameters = parse_parameters(given)
+    is_share = parameters.directory is not None or wants_share(request.volume_capabilities)
+    if is_share:
+        parameters = _for_share(parameters, request)
+    accesses = parse_accesses(
+        request.volume_capabilities, parameters.file_system, of_share=is_share
+    )
+    check_attachable(accesses)
+    for file_system in {access.file_system for access in accesses} - {""}:
+        checked_mkfs_options(parameters.mkfs_options, file_system)
+    return VolumeRequest(
+        request.name,
+        request.capacity_range,
+        accesses,
+        parameters,
+        tuple(zone for zone in zones if zone),
+        claim,
+        is_share,
+    )
+
+
+def _for_share(parameters: Parameters, request: csi.CreateVolumeRequest) -> Parameters:
+    """A share has XFS whatever its class says, so options that are meant for ext4 are dropped."""
+    named = {capability.mount.fs_type.lower() for capability in request.volume_capabilities}
+    says_xfs = SHARE_FILE_SYSTEM in {*named, parameters.file_system}
+    options = parameters.mkfs_options if says_xfs else ()
+    return replace(parameters, file_system=SHARE_FILE_SYSTEM, mkfs_options=options)
+
+
+def volume_name(name: str) -> str:
+    """The volume's name in the cluster, for a name that may be any text."""
+    allowed = name.isascii() and name[0].isalnum()
+    if allowed and all(letter.isalnum() or letter in "._-" for letter in name):
+        return name
+    return "csi-" + hashlib.sha256(name.encode()).hexdigest()[:48]
+
+
+def context_of(volume: pb.Volume | share_pb2.Share) -> dict[str, str]:
+    """What nodes are told of a volume; nothing of one that somebody else has made."""
+    try:
+        kept = json.loads(volume.labels[LABEL_REQUEST])["parameters"]
+        return parse_parameters({k: v for k, v in kept.items() if k in CONTEXT_KEYS}).context()
+    except (KeyError, ValueError, CsiError):
+        return {}  # made by somebody else
