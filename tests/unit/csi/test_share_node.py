@@ -1,0 +1,190 @@
+"""What the node does with a mounted share while its server is slow, away, or new.
+
+The mount helper is a model here, because these tests must run on kernels without an NFS client.
+tools/vm-test --share has real mounts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+
+import grpc
+import pytest
+
+from csi_driver.capabilities import Access
+from csi_driver.controller import Controller
+from csi_driver.failures import CsiError
+from csi_driver.handle import ShareHandle
+from csi_driver.mounter.client import MountError
+from csi_driver.mounter.mount_table import Mount
+from csi_driver.proto import csi_pb2 as csi
+from csi_driver.shares import takeover_watch
+from csi_driver.shares.node import ShareNode
+from csi_driver.shares.takeover_watch import TakeoverWatch
+from curve_py.client.agent import AsyncAgentClient
+from curve_py.errors import UnavailableError
+from curve_py.proto import agent_pb2
+from curve_py.proto import share_pb2 as pb
+from curve_py.service.meta_client import AsyncMetaClient
+
+UUID = "6a1c0f7e-1111-5000-8000-000000000511"
+FIRST, SECOND, OTHER = ShareHandle(7, UUID, 1), ShareHandle(7, UUID, 2), ShareHandle(8, UUID)
+Mode = csi.VolumeCapability.AccessMode
+
+
+def mounted(handle, target, version="4.2"):
+    device = (0, handle.volume_id * 10 + handle.directory_id)
+    return Mount(device, "/", target, ("rw",), "nfs4", f"{handle}:/s", ("rw", f"vers={version}"))
+
+
+class Kernel:
+    """`failures` has the kind of MountError with which a command ends."""
+
+    def __init__(self, *mounts, **failures):
+        self.table, self.failures, self.done = list(mounts), failures, []
+
+    def _run(self, command, target):
+        self.done.append((command, target))
+        if command in self.failures:
+            raise MountError(self.failures[command], command)
+
+    async def mounts(self):
+        return list(self.table)
+
+    async def ask_nfs_server(self, target, _):
+        self._run("statfs", target)
+
+    async def flush_nfs(self, target, _):
+        self._run("flush", target)
+
+    async def unmount(self, target, *, lazily, seconds):
+        command = "detach" if lazily else "unmount"
+        if self.failures.get(command) != "busy":
+            self.table = [each for each in self.table if each.target != target]
+        self._run(command, target)
+
+    async def remove(self, _): ...
+
+    async def renew_directory(self, _): ...
+
+
+def node_on(kernel):
+    """It has neither an agent nor metaservers."""
+    return ShareNode("n", None, None, kernel, TakeoverWatch(None, kernel))
+
+
+@pytest.mark.parametrize(
+    ("failures", "commands", "status"),
+    [
+        ({}, "statfs flush unmount", None),
+        ({"flush": "timeout"}, "statfs flush", grpc.StatusCode.UNAVAILABLE),
+        ({"flush": "failed"}, "statfs flush unmount", None),
+        ({"statfs": "failed", "flush": "failed"}, "statfs flush unmount", None),
+        ({"statfs": "timeout", "detach": "timeout"}, "statfs detach", None),
+        ({"statfs": "ended"}, "statfs", grpc.StatusCode.UNAVAILABLE),
+        ({"unmount": "busy"}, "statfs flush unmount statfs", grpc.StatusCode.FAILED_PRECONDITION),
+    ],
+)
+async def test_unstaging_flushes_unless_the_server_is_away(failures, commands, status, caplog):
+    neighbour = mounted(SECOND, "/neighbour")
+    kernel = Kernel(mounted(FIRST, "/staged"), neighbour, **failures)
+    outcome = None
+    try:
+        await node_on(kernel).unstage(FIRST, "/staged")
+    except CsiError as error:
+        outcome = error.status
+    assert outcome is status
+    assert kernel.done == [(command, "/staged") for command in commands.split()]
+    assert (kernel.table == [neighbour]) == (status is None)
+    assert bool(caplog.records) == (status is None and bool(failures))  # no loss is silent
+
+
+@pytest.mark.parametrize(
+    ("failures", "commands"),
+    [
+        ({"statfs": "timeout"}, "unmount"),
+        ({"statfs": "timeout", "unmount": "busy"}, "unmount statfs detach"),
+    ],
+)
+async def test_a_pod_leaves_while_the_server_is_away(failures, commands):
+    staged = mounted(FIRST, "/staged")
+    kernel = Kernel(staged, mounted(FIRST, "/pod"), **failures)
+    await node_on(kernel).unpublish(FIRST, "/pod")
+    assert kernel.done == [(command, "/pod") for command in commands.split()]
+    assert kernel.table == [staged]
+
+
+async def test_mounts_of_pods_and_of_other_volumes_stay():
+    kernel = Kernel(mounted(FIRST, "/staged"), mounted(FIRST, "/pod"))
+    node = node_on(kernel)
+    with pytest.raises(CsiError, match="still mounted at /pod"):
+        await node.unstage(FIRST, "/staged")
+    with pytest.raises(CsiError, match="not volume"):
+        await node.unpublish(SECOND, "/pod")
+    await node.unstage(SECOND, "/staged")
+    assert kernel.done == []
+
+
+async def test_each_nfs_client_is_told_of_each_new_server(monkeypatch):
+    monkeypatch.setattr(takeover_watch, "_POLL_SECONDS", 0)
+    kernel, routes, polls = Kernel(), {7: ("a", 1), 8: ("a", 1)}, []
+
+    async def list_shares():
+        polls.append(None)
+        if len(polls) == 1:
+            raise UnavailableError("The agent is being replaced.")
+        return agent_pb2.ListDevicesResponse(
+            shares=[
+                {"volume_id": key, "server_address": server, "generation": generation}
+                for key, (server, generation) in routes.items()
+            ]
+        )
+
+    async def asked():
+        kernel.done.clear()
+        for _ in range(20):
+            await asyncio.sleep(0)
+        return [target for _, target in kernel.done]
+
+    watch = TakeoverWatch(SimpleNamespace(list=list_shares), kernel)
+    running = asyncio.create_task(watch.run())
+    assert (await asked(), polls) == ([], [])
+    kernel.table = [mounted(FIRST, "/1"), mounted(SECOND, "/2"), mounted(OTHER, "/3")]
+    kernel.table.append(mounted(ShareHandle(7, UUID, 3), "/4", "4.1"))
+    watch.mounts_changed()
+    assert await asked() == ["/1", "/3", "/4"]
+    routes[7] = ("", 2)
+    assert await asked() == []
+    routes[7] = ("b", 2)
+    assert await asked() == ["/1", "/4"]
+    routes[8], kernel.failures = ("b", 2), {"statfs": "timeout"}
+    assert (await asked())[:2] == ["/3", "/3"]
+    running.cancel()
+    await asyncio.gather(running, return_exceptions=True)
+
+
+async def test_services_without_the_calls_for_shares_are_named(tmp_path):
+    old = grpc.aio.server()
+    port = old.add_insecure_port("127.0.0.1:0")
+    old.add_insecure_port(f"unix:{tmp_path}/s")
+    await old.start()
+    request = csi.CreateVolumeRequest(
+        name="v",
+        volume_capabilities=[{"mount": {}, "access_mode": {"mode": Mode.MULTI_NODE_MULTI_WRITER}}],
+    )
+
+    async def get_share(*_):
+        return pb.Share(uuid=UUID, clients=[{"node_id": "n"}])
+
+    try:
+        async with AsyncMetaClient([f"127.0.0.1:{port}"], bytes(32)) as client:
+            with pytest.raises(CsiError, match="metaservers are too old for shares"):
+                await Controller(client, "zone").CreateVolume(request, None)
+        async with AsyncAgentClient(tmp_path / "s") as agent:
+            kernel = Kernel(mounted(OTHER, "/staged"))
+            node = ShareNode("n", SimpleNamespace(call=get_share), agent, kernel, None)
+            with pytest.raises(CsiError, match="agent of this node is too old for shares"):
+                await node.stage(OTHER, Access(Mode.MULTI_NODE_MULTI_WRITER, "xfs"), "/staged")
+    finally:
+        await old.stop(None)
