@@ -1,0 +1,126 @@
+"""A share's floating address on this node: added to an interface, announced by ARP, and removed.
+
+Invariants: the address has a short lifetime, so the kernel removes it when the server is killed or
+frozen; an address that the node has by other means is never changed or removed. Thread: the asyncio
+loop.
+"""
+
+from __future__ import annotations
+
+import errno
+import ipaddress
+import os
+import socket
+import struct
+from dataclasses import dataclass
+
+from pyroute2 import AsyncIPRoute, NetlinkError
+
+from curve_py.errors import ConfigError
+
+LIFETIME_SECONDS = 4
+_HOST_PREFIX = 32  # so that the node does not use it as the source of other traffic
+_PERMANENT = 0x80  # IFA_F_PERMANENT
+_ETHERNET, _ARP, _IPV4 = 1, 0x0806, 0x0800
+_BROADCAST = b"\xff" * 6
+
+
+@dataclass(frozen=True, slots=True)
+class _Entry:
+    """An address that an interface has."""
+
+    index: int
+    address: ipaddress.IPv4Interface
+    is_floating: bool
+
+
+async def hold(address: str) -> int:
+    """Adds the address or renews its lifetime, and returns the interface's index. Raises
+    ConfigError.
+    """
+    try:
+        async with AsyncIPRoute() as netlink:
+            index = _interface_for(ipaddress.IPv4Address(address), await _entries(netlink))
+            await netlink.addr(
+                "replace",
+                index=index,
+                address=address,
+                prefixlen=_HOST_PREFIX,
+                valid_lft=LIFETIME_SECONDS,
+                preferred_lft=LIFETIME_SECONDS,
+            )
+    except NetlinkError as error:
+        raise _refused(f"add the floating address {address}", error.code) from None
+    return index
+
+
+async def release(address: str) -> None:
+    """Does nothing if the node does not have it. Raises ConfigError."""
+    try:
+        async with AsyncIPRoute() as netlink:
+            for entry in await _entries(netlink):
+                if entry.is_floating and str(entry.address.ip) == address:
+                    await netlink.addr(
+                        "del", index=entry.index, address=address, prefixlen=_HOST_PREFIX
+                    )
+    except NetlinkError as error:
+        if error.code != errno.EADDRNOTAVAIL:  # it has just expired
+            raise _refused(f"remove the floating address {address}", error.code) from None
+
+
+def announce(address: str, index: int) -> None:
+    """Broadcasts a gratuitous ARP request (RFC 5227). Never blocks. Raises ConfigError."""
+    try:
+        with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as link:
+            name = socket.if_indextoname(index)
+            link.bind((name, 0))
+            *_, kind, hardware = link.getsockname()
+            if kind == _ETHERNET:
+                ip = socket.inet_aton(address)
+                header = struct.pack(">HHBBH", _ETHERNET, _IPV4, len(hardware), len(ip), 1)
+                link.sendto(header + hardware + ip + bytes(6) + ip, (name, _ARP, 0, 0, _BROADCAST))
+    except PermissionError as error:
+        raise _refused(f"announce the floating address {address}", error.errno or 0) from None
+    except OSError:
+        pass  # like a lost packet; the caller repeats it
+
+
+async def _entries(netlink: AsyncIPRoute) -> list[_Entry]:
+    return [
+        _Entry(
+            message["index"],
+            ipaddress.IPv4Interface((message.get_attr("IFA_LOCAL"), message["prefixlen"])),
+            message["prefixlen"] == _HOST_PREFIX
+            and not message["flags"] & _PERMANENT
+            and message.get_attr("IFA_CACHEINFO")["ifa_valid"] <= LIFETIME_SECONDS,
+        )
+        async for message in await netlink.addr("dump", family=socket.AF_INET)
+    ]
+
+
+def _interface_for(address: ipaddress.IPv4Address, entries: list[_Entry]) -> int:
+    own = [entry for entry in entries if not entry.is_floating]
+    for entry in own:
+        subnet = entry.address.network
+        if address == entry.address.ip or (
+            subnet.num_addresses > 2 and address in (subnet[0], subnet[-1])
+        ):
+            raise ConfigError(
+                f"The floating address {address} belongs to this node or to its subnet {subnet}.",
+                "Give the share an address that no machine uses.",
+            )
+    fitting = [entry for entry in own if address in entry.address.network]
+    if not fitting:
+        subnets = sorted({str(e.address.network) for e in own if not e.address.is_loopback})
+        raise ConfigError(
+            f"No interface of this node is in the subnet of the floating address {address}.",
+            f"Give the share an unused address of the servers' subnet ({', '.join(subnets[:8])}).",
+        )
+    return max(fitting, key=lambda entry: entry.address.network.prefixlen).index
+
+
+def _refused(action: str, code: int) -> ConfigError:
+    return ConfigError(
+        f"The share server cannot {action}: {os.strerror(code)}.",
+        "It needs CAP_NET_ADMIN and CAP_NET_RAW in the node's network namespace.",
+    )

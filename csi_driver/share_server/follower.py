@@ -1,0 +1,162 @@
+"""Makes a running share follow its assignment: clients, directories and size. It also measures.
+
+Invariant: `applied_version` is reported only after Ganesha has reloaded, and the directories are
+done. A fault here is a warning, and is tried again. Only a failed reload stops the share, because
+Ganesha might go on admitting a client that has lost its permission. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+from csi_driver.failures import CsiError
+from csi_driver.share_server.ganesha_config import configuration
+from csi_driver.share_server.parts import Parts, first_of
+from csi_driver.share_server.record import ShareRecord
+from curve_py.errors import CurveError
+from curve_py.proto.share_pb2 import ShareAssignment
+
+_RELOAD_SECONDS = 15.0
+_RETRY_SECONDS = 5.0
+_USAGE_SECONDS = 1.0
+_DIRECTORY_USAGE_SECONDS = 5.0
+_REMOVAL_SLICE_SECONDS = 2.0  # the volume cannot be unmounted during a slice
+
+
+class Follower:
+    """For one run of Ganesha, which was started with the configuration `loaded`."""
+
+    def __init__(self, parts: Parts, record: ShareRecord, loaded: str) -> None:
+        self._parts = parts
+        self._helper = parts.helper
+        self._record = record
+        self._paths = record.paths
+        self._loaded = loaded
+        self._limits: dict[int, int] = {}  # of the complete directories, by id; 0 is no limit
+        self._applied = ShareAssignment()
+
+    async def run(self) -> None:
+        """Until cancelled. Raises CsiError or CurveError if the share must stop."""
+        await first_of(
+            self._apply(), self._remove(), self._grow(), self._measure(), self._measure_projects()
+        )
+
+    async def _apply(self) -> None:
+        record = self._record
+        while True:
+            assignment = record.assignment
+            text = configuration(assignment, self._paths, self._parts.settings)
+            if text != self._loaded:
+                await self._helper.reload_ganesha(self._paths, text, _RELOAD_SECONDS)
+                self._loaded = text
+            failed = await self._apply_directories(assignment)
+            self._applied = assignment
+            record.tell(applied_version=assignment.version)
+            await record.until(
+                lambda: record.assignment.version != self._applied.version,
+                _RETRY_SECONDS if failed else None,
+            )
+
+    async def _apply_directories(self, assignment: ShareAssignment) -> list[int]:
+        """Works only on those that have changed. Returns the ids of those that failed."""
+        names = {d.id: d.name for d in assignment.directories if not d.deleting}
+        wanted = {d.id: d.size_bytes * d.enforce_size for d in assignment.directories}
+        changed = {n: wanted[n] for n in names if self._limits.get(n) != wanted[n]}
+        gone = self._limits.keys() - wanted.keys()
+        failures: dict[int, str] = {}
+        try:
+            if new := {n: names[n] for n in changed if n not in self._limits}:
+                failures = await self._helper.create_directories(self._paths, new)
+            done = {n: limit for n, limit in changed.items() if n not in failures}
+            if self._record.report.enforces_sizes and (done or gone):
+                await self._helper.set_limits(self._paths, done | dict.fromkeys(gone, 0))
+            self._limits = {n: limit for n, limit in (self._limits | done).items() if n in wanted}
+        except CsiError as error:
+            failures = dict.fromkeys(changed, error.message.rstrip("."))
+        warning = ""
+        for number, reason in list(failures.items())[:1]:
+            warning = (
+                f"Directory '{names[number]}' cannot be created or resized: {reason}. If the share "
+                "is full, delete files or resize it."
+            )
+        self._record.warn("directories", warning)
+        return sorted(failures)
+
+    async def _remove(self) -> None:
+        """Directories take turns, so that a large one does not hold up the others."""
+        record = self._record
+        removed: set[int] = set()
+
+        def deleting() -> dict[int, str]:
+            # Not the newest assignment: a directory may still be being created for an older one.
+            return {d.id: d.name for d in self._applied.directories if d.deleting}
+
+        while True:
+            await record.until(lambda: bool(deleting().keys() - removed))
+            removed.intersection_update(deleting())
+            warning = ""
+            for number, name in deleting().items():
+                try:
+                    if number not in removed and await self._helper.remove_directory(
+                        self._paths, number, name, _REMOVAL_SLICE_SECONDS
+                    ):
+                        removed.add(number)
+                        record.tell(removed_directory_ids=sorted(removed))
+                except CsiError as error:
+                    warning = f"Directory '{name}' cannot be removed: {error.message}"
+            record.warn("removal", warning)
+            if warning:
+                await asyncio.sleep(_RETRY_SECONDS)
+
+    async def _grow(self) -> None:
+        record, parts = self._record, self._parts
+        while True:
+            await record.until(lambda: record.assignment.size_bytes > record.report.filled_bytes)
+            await parts.in_flight.released(str(record.handle))
+            try:
+                with parts.in_flight.holding(str(record.handle)):
+                    device = await parts.devices.refresh(record.handle)
+                    await self._helper.grow(device.device, "xfs", str(self._paths.volume))
+                await self._read_usage()
+            except (CsiError, CurveError) as error:
+                record.warn("growth", f"The file system does not grow: {error}")
+            else:
+                record.warn("growth", "")
+                record.tell(filled_bytes=device.size_bytes)
+            if record.assignment.size_bytes > record.report.filled_bytes:
+                await asyncio.sleep(_RETRY_SECONDS if record.report.warning else _USAGE_SECONDS)
+
+    async def _measure(self) -> None:
+        while True:
+            with contextlib.suppress(CsiError):  # share.py watches the volume
+                await self._read_usage()
+            await asyncio.sleep(_USAGE_SECONDS)
+
+    async def _read_usage(self) -> None:
+        usage = await self._helper.usage(str(self._paths.volume))
+        for key in ("total_bytes", "used_bytes", "available_bytes", "total_inodes", "used_inodes"):
+            setattr(self._record.report, key, usage[key])
+
+    async def _measure_projects(self) -> None:
+        record, report = self._record, self._record.report
+        while True:
+            await record.until(lambda: report.enforces_sizes and bool(self._limits))
+            try:
+                projects = await self._helper.read_projects(self._paths)
+            except CsiError as error:
+                record.warn("usage", f"The usage of the directories is not known: {error.message}")
+            else:
+                record.warn("usage", "")
+                del report.directories[:]
+                for number in sorted(self._limits.keys() & projects.keys()):
+                    report.directories.add(
+                        directory_id=number,
+                        used_bytes=projects[number].used_bytes,
+                        used_inodes=projects[number].used_inodes,
+                        total_inodes=projects[number].inodes_max or report.total_inodes,
+                    )
+            await record.until(
+                lambda: len(self._limits) != len(report.directories), _DIRECTORY_USAGE_SECONDS
+            )
+            await asyncio.sleep(_USAGE_SECONDS)

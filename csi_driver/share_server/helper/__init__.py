@@ -1,0 +1,1 @@
+"""The share server's helper process: the mount helper, with further commands for shares."""

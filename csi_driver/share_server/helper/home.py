@@ -1,0 +1,28 @@
+"""The directory that a share has on the node (paths.py). Every command blocks; any thread."""
+
+from __future__ import annotations
+
+import contextlib
+
+from csi_driver.mounter.programs import CommandError
+from csi_driver.share_server.paths import SharePaths
+
+
+def create_home(home: str, floating_address: str) -> None:
+    paths = SharePaths(home)
+    paths.volume.mkdir(0o700, parents=True, exist_ok=True)
+    paths.floating_address.write_text(floating_address)
+
+
+def remove_home(home: str) -> None:
+    """Never descends into the mount point. Raises CommandError "busy" while that is in use."""
+    paths = SharePaths(home)
+    try:
+        with contextlib.suppress(FileNotFoundError):
+            paths.volume.rmdir()
+        with contextlib.suppress(FileNotFoundError):
+            for file in paths.home.iterdir():
+                file.unlink()
+            paths.home.rmdir()
+    except OSError as error:
+        raise CommandError("busy", f"{home} cannot be removed: {error.strerror}.") from None

@@ -1,0 +1,137 @@
+"""The share's file system as a whole: its layout, Ganesha's recovery records, and its health.
+
+Ganesha's `fs` backend has one directory for each client, named `ADDRESS-(LENGTH:ID)`. Only those
+clients may reclaim after a restart, and the grace period waits for each of them. Invariant: a
+record is dropped only if its client cannot come back. Every command blocks; any thread.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import ipaddress
+import mmap
+import os
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+from csi_driver.mounter import mount_options
+from csi_driver.mounter.programs import CommandError
+from csi_driver.share_server.paths import SharePaths
+from curve_py.types import SECTOR_BYTES
+
+# XFS creates no directory without some free space, so a full share could not record its clients.
+# A file holds space back, and each start on a full share releases one step of it.
+RESERVE_BYTES = 8 << 20
+_RESERVE_STEP_BYTES = 1 << 20
+
+
+def has_quotas() -> bool:
+    """Whether this kernel's XFS has them."""
+    mount_options.load_file_system("xfs")
+    return os.path.exists("/proc/fs/xfs/xqmstat")
+
+
+def prepare_volume(home: str, admitted: list[str], dead: list[str]) -> list[str]:
+    """Readies the mounted volume for a start of Ganesha. Returns the records that it has kept."""
+    paths = SharePaths(home)
+    with _naming(paths):
+        if not os.path.ismount(paths.volume):
+            raise CommandError("dead", f"The share's volume is not mounted at {paths.volume}.")
+        if not paths.export.exists():
+            draft = paths.export.with_suffix(".new")
+            draft.mkdir(exist_ok=True)
+            draft.chmod(0o777)
+            draft.rename(paths.export)
+        _balance_reserve(paths)
+        for directory in (paths.recovery, paths.records, paths.old_records):
+            directory.mkdir(0o700, exist_ok=True)
+        _merge(paths.old_records, paths.records)
+        return _drop_records(paths.records, admitted, dead)
+
+
+def _balance_reserve(paths: SharePaths) -> None:
+    file = os.open(paths.reserve, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    try:
+        held_bytes = os.fstat(file).st_size
+        found = os.fstatvfs(file)
+        free_bytes = found.f_bavail * found.f_frsize
+        if free_bytes < _RESERVE_STEP_BYTES:
+            os.ftruncate(file, max(0, held_bytes - _RESERVE_STEP_BYTES))
+        elif held_bytes < RESERVE_BYTES and free_bytes > 2 * RESERVE_BYTES:
+            os.posix_fallocate(file, 0, RESERVE_BYTES)
+    finally:
+        os.close(file)
+
+
+def _merge(old: Path, current: Path) -> None:
+    """Old records exist if the last grace period did not end. Ganesha would count a client that is
+    in both directories twice, and it deletes old records as it reads them.
+    """
+    for record in old.iterdir():
+        if not (current / record.name).exists():
+            record.rename(current / record.name)
+        elif record.is_dir():  # a long name continues in subdirectories
+            _merge(record, current / record.name)
+            record.rmdir()
+        else:
+            record.unlink()
+
+
+def _drop_records(records: Path, admitted: list[str], dead: list[str]) -> list[str]:
+    networks = [ipaddress.ip_network(text, strict=False) for text in admitted]
+    dead_addresses = {ipaddress.ip_address(text) for text in dead}
+    kept = []
+    for record in records.iterdir():
+        address = _address_of(record.name)
+        if address is None or (
+            address not in dead_addresses and any(address in network for network in networks)
+        ):
+            kept.append(record.name)
+        else:
+            shutil.rmtree(record)
+    return kept
+
+
+def _address_of(record: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    try:
+        address = ipaddress.ip_address(record.partition("-(")[0])
+    except ValueError:
+        return None
+    return getattr(address, "ipv4_mapped", None) or address
+
+
+def read_device(device: str) -> None:
+    """Reads a sector, bypassing this node's caches. Raises CommandError "dead"."""
+    try:
+        file = os.open(device, os.O_RDONLY | os.O_DIRECT | os.O_CLOEXEC)
+        try:
+            with mmap.mmap(-1, SECTOR_BYTES) as aligned:
+                if not os.preadv(file, [aligned], 0):
+                    raise OSError(errno.ENXIO, os.strerror(errno.ENXIO))
+        finally:
+            os.close(file)
+    except OSError as error:
+        raise CommandError(
+            "dead", f"{device} cannot be read: {error.strerror}. See the node agent's log."
+        ) from None
+
+
+def check_volume(home: str, device: str) -> None:
+    """Raises CommandError "dead" if the device is lost, or XFS has shut down."""
+    read_device(device)
+    paths = SharePaths(home)
+    with _naming(paths):
+        paths.export.stat()
+
+
+@contextlib.contextmanager
+def _naming(paths: SharePaths) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise CommandError(
+            "dead" if error.errno == errno.EIO else "refused",
+            f"The file system at {paths.volume} fails: {error.strerror}. See the kernel's log.",
+        ) from None
