@@ -16,6 +16,8 @@ from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError
 from curve_py.local.processes import SHARE_SERVER
 
+_UNMOUNT_SECONDS = 30.0
+
 
 def ready_file(directory: ClusterDirectory) -> Path:
     return directory.run_dir / f"{SHARE_SERVER}.ready"
@@ -24,10 +26,18 @@ def ready_file(directory: ClusterDirectory) -> Path:
 def unmount_shares(directory: ClusterDirectory) -> None:
     """Frees the agent's devices. Raises ConflictError if a mount stays."""
     for path in _mount_points(directory.path.resolve() / SHARE_SERVER):
-        done = subprocess.run(["umount", path], capture_output=True, text=True, check=False)
-        if done.returncode:
+        # Not subprocess.run: an unmount that waits for its device cannot be killed.
+        umount = subprocess.Popen(["umount", path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        try:
+            said, _ = umount.communicate(timeout=_UNMOUNT_SECONDS)
+        except subprocess.TimeoutExpired:
             raise ConflictError(
-                f"{path} cannot be unmounted: {done.stderr.strip()}",
+                f"{path} cannot be unmounted, because its volume does not answer.",
+                "Start the cluster with `curve up`, and run the command again.",
+            ) from None
+        if umount.returncode:
+            raise ConflictError(
+                f"{path} cannot be unmounted: {os.fsdecode(said).strip()}",
                 "Stop the programs that use it, and run the command again as root.",
             )
 

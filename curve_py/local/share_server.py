@@ -23,6 +23,7 @@ from curve_py.local.share_files import ready_file, unmount_shares
 from curve_py.user_files import read_toml
 
 START_SECONDS = 30.0
+_STOP_SECONDS = 3  # for moving its shares; on one machine, there is usually no other server
 _GANESHA = "ganesha.nfsd"
 
 
@@ -138,6 +139,7 @@ class LocalShareServer:
             "agent_socket": str(agent_socket),
             "directory": str(directory.path / SHARE_SERVER),
             "ready_file": str(self._ready_file),
+            "stop_seconds": _STOP_SECONDS,
             "ganesha": _find_program(_GANESHA) or _GANESHA,  # `sudo curve up` has another PATH
         }
         lines = (f"{key} = {json.dumps(v, ensure_ascii=False)}\n" for key, v in settings.items())
