@@ -24,7 +24,7 @@ DriverInfo:
     exec: true
     fsGroup: true
     multipods: true
-    RWX: false           # with a file system; raw block volumes are shared
+    RWX: false           # Set it to true if the nodes have an NFS client. The test bed's have none.
     readWriteOncePod: true
     topology: true
     controllerExpansion: true

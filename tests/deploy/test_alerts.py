@@ -17,6 +17,7 @@ RULES = {
     for rule in group["rules"]
 }
 POOL = {"pool": "p"}
+SHARE = {"share": "s"}
 HERE = {"instance": "a"}
 VOLUME = {"instance": "a", "volume": "v"}
 
@@ -61,6 +62,25 @@ def of_pool(metric, minutes, bad=3, good=0):
 
 def findings(kind, count):
     return [held("curve_cluster_scrub_findings", count, kind=kind)]
+
+
+def share_fill(used):
+    return [
+        held("curve_share_used_bytes", used, **SHARE),
+        held("curve_share_capacity_bytes", 100, **SHARE),
+    ]
+
+
+def takeovers(values, **labels):
+    return [series("curve_share_takeovers_total", values, **SHARE, **labels)]
+
+
+def served(value):
+    return [held("curve_share_serving", value, **SHARE)]
+
+
+def share_servers(count):
+    return [held("curve_share_servers_up", count)]
 
 
 # For each alert: the minute at which it begins to fire, its labels, the series that make it fire,
@@ -144,6 +164,28 @@ CASES = {
         volume_io(inflight=1, reads="5+1", writes=5),
         volume_io(inflight=1, reads=5, writes="5+1"),
     ),
+    "CurveShareNotServed": (
+        2,
+        SHARE,
+        served(0),
+        served(1),
+        [series("curve_share_serving", "0 stale", **SHARE)],  # It was deleted.
+    ),
+    "CurveShareNearlyFull": (5, SHARE, share_fill(91), share_fill(89)),
+    "CurveShareMovesOften": (
+        10,
+        SHARE,
+        takeovers("0x9 6x40"),
+        takeovers("0x9 3x40"),
+        takeovers("50x9 stale") + takeovers("_x11 50x40", instance="b"),  # A new leader.
+    ),
+    "CurveSharesWithoutSpareServer": (
+        15,
+        {},
+        share_servers(1) + served(1),
+        share_servers(2) + served(1),
+        share_servers(1),
+    ),
 }
 
 
@@ -219,6 +261,6 @@ def test_an_alert_says_what_happened_and_what_to_do(check):
     for alert, rule in RULES.items():
         assert rule["annotations"].keys() == {"summary", "remedy"}, alert
         assert rule["labels"]["severity"] in ("warning", "critical"), alert
-        for label in ("instance", "kind", "pool", "state", "volume"):
+        for label in ("instance", "kind", "pool", "share", "state", "volume"):
             is_named = f"$labels.{label} " in rule["annotations"]["summary"]
             assert not is_named or label in CASES[alert][1], alert

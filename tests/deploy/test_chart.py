@@ -89,6 +89,8 @@ def test_the_servers_claims_name_the_host_class_even_if_curve_is_the_default():
         ({"chunkserver": {"dataBytes": "1'; reboot; '"}}, "dataBytes"),
         ({"monitoring": {"podMonitor": {"interval": "31s"}}}, "interval"),
         ({"monitoring": {"job": 'a"b'}}, "job"),
+        ({"shares": {"leaseSeconds": 30}}, "Raise shares.graceSeconds"),
+        ({"shares": {"directory": "/"}}, "directory"),
         (
             {"monitoring": {"prometheusRule": {"enabled": True, "disabledAlerts": ["Typo"]}}},
             "there is no alert Typo",
@@ -116,6 +118,10 @@ def test_the_values_of_the_first_release_are_enough(tmp_path):
     objects = render({"metaserver": {"bootstrap": True}}, chart=chart)
     assert claim_classes(objects) == {None}
     assert 'data_bytes = "80GiB"' in objects["ConfigMap", "curve-config"]["data"]["chunkserver.sh"]
+    key = ("Deployment", "curve-share-server")
+    assert objects[key] == render()[key]
+    assert render({"shares": {"replicas": 2}}, chart=chart)[key]["spec"]["replicas"] == 2
+    assert key not in render({"shares": {"enabled": False}}, chart=chart)
 
 
 def test_bootstrap_has_no_effect_on_an_empty_metaserver():
@@ -136,7 +142,7 @@ def test_the_pool_is_refused_unless_its_replicas_are_apart(values, domain):
 def test_every_pod_takes_pull_secrets_tolerations_and_a_node_selector():
     place = {"nodeSelector": {"role": "storage"}, "tolerations": [{"key": "storage"}]}
     controller = {"controller" + key[0].upper() + key[1:]: value for key, value in place.items()}
-    values = dict.fromkeys(("metaserver", "chunkserver", "operator"), place)
+    values = dict.fromkeys(("metaserver", "chunkserver", "operator", "shares"), place)
     values |= {"csi": place | controller, "imagePullSecrets": ["one", {"name": "two"}]}
     for name, pod in pods(render(values)).items():
         assert pod["imagePullSecrets"] == [{"name": "one"}, {"name": "two"}], name
@@ -146,7 +152,7 @@ def test_every_pod_takes_pull_secrets_tolerations_and_a_node_selector():
 
 def test_unprivileged_pods_run_in_their_own_group():
     for name, pod in pods(render()).items():
-        if name not in ("curve-agent", "curve-csi-node"):
+        if name not in ("curve-agent", "curve-csi-node", "curve-share-server"):
             assert pod["securityContext"]["runAsGroup"] == 7100, name
 
 
@@ -175,6 +181,27 @@ def test_servers_listen_in_the_family_of_the_cluster(tmp_path, ip, host, anywher
     assert 256 <= int(chunkserver["data_bytes"].removesuffix("MiB")) <= 80 * 1024
 
 
+def test_share_servers_run_beside_the_node_plugin_of_any_zone():
+    objects = render({"zones": ZONES, "csi": {"agentInPod": False}})
+    affinity = pods(objects)["curve-share-server"]["affinity"]["podAffinity"]
+    (term,) = affinity["requiredDuringSchedulingIgnoredDuringExecution"]
+    wanted = term["labelSelector"]["matchLabels"].items()
+    beside = {
+        name
+        for (kind, name), each in objects.items()
+        if kind in ("DaemonSet", "Deployment", "StatefulSet")
+        and wanted <= each["spec"]["template"]["metadata"]["labels"].items()
+    }
+    assert beside == {f"curve-csi-node-{zone}" for zone in "abc"}
+
+
+def test_share_servers_tolerate_the_taints_of_the_storage_nodes_but_not_a_drain():
+    assert "tolerations" not in pods(render())["curve-share-server"]
+    tainted = {"tolerations": [{"key": "storage"}]}
+    pod = pods(render({"metaserver": tainted}))["curve-share-server"]
+    assert pod["tolerations"] == tainted["tolerations"]
+
+
 def alerts(rule_file):
     return {rule["alert"]: rule for group in rule_file["groups"] for rule in group["rules"]}
 
@@ -186,18 +213,20 @@ def test_nothing_needs_the_prometheus_operator_by_default():
 @pytest.mark.parametrize(("job", "expected"), [("", "curve/storage/curve"), ("mine", "mine")])
 def test_the_alerts_are_those_of_the_file_for_the_job_of_the_release(job, expected):
     values = MONITORED | {"job": job, "labels": {"release": "prometheus"}}
-    objects = render({"monitoring": values, "csi": {"agentMetricsPort": 7801}})
+    ports = {"csi": {"agentMetricsPort": 7801}, "shares": {"metricsPort": 7901}}
+    objects = render({"monitoring": values} | ports)
     monitor, rule = objects["PodMonitor", "curve"], objects["PrometheusRule", "curve"]
     source = (CHART / "files/alerts.yaml").read_text()
     assert rule["spec"] == yaml.safe_load(source.replace('job=~"curve.*"', f'job="{expected}"'))
     for name, alert in alerts(rule["spec"]).items():
         for matchers in re.findall(r"\b(?:up|curve_\w+)\b(\{.*?\})?", alert["expr"]):
             assert f'job="{expected}"' in matchers, name
-    servers, agents = monitor["spec"]["podMetricsEndpoints"]
-    for endpoint in (servers, agents):
+    servers, agents, share_servers = monitor["spec"]["podMetricsEndpoints"]
+    for endpoint in (servers, agents, share_servers):
         set_job = {"action": "replace", "targetLabel": "job", "replacement": expected}
         assert set_job in endpoint["relabelings"]
     assert "${1}:7801" in [each.get("replacement") for each in agents["relabelings"]]
+    assert "${1}:7901" in [each.get("replacement") for each in share_servers["relabelings"]]
     for each in (monitor, rule):
         assert each["metadata"]["labels"]["release"] == "prometheus"
 

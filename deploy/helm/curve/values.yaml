@@ -157,14 +157,39 @@ csi:
     # Image of livenessprobe.
     livenessProbe: registry.k8s.io/sig-storage/livenessprobe:v2.17.0
 
+shares:
+  # Run share servers. They serve file system claims with ReadWriteMany, and the claims that are
+  # directories of a share.
+  enabled: true
+  # Share servers. Each serves any number of shares, and a failover needs two on different nodes.
+  replicas: 3
+  # A share server's directory on its node. It holds a lock and working files, but no data.
+  directory: /var/lib/curve-share-server
+  # The NFS lease, from 2 to 180. A node that is cut off for longer loses its locks.
+  leaseSeconds: 15
+  # The longest time for which a share that has moved waits for nodes to reclaim their locks. It
+  # is at least the lease, and at most 270.
+  graceSeconds: 20
+  # Port on a share server's node for its metrics. 0: none.
+  metricsPort: 0
+  # Priority class of the share servers.
+  priorityClassName: system-cluster-critical
+  # Resources of each share server, with the Ganesha processes of all its shares.
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+  # Nodes that may run share servers. They run only on nodes that may also use volumes.
+  nodeSelector: {}
+  # Tolerations of the share servers. Empty: those of the metaservers.
+  tolerations: []
+
 monitoring:
   # Further labels of the PodMonitor and the PrometheusRule, by which your Prometheus selects them.
   labels: {}
   # The `job` label that the PodMonitor sets and the alerts match. Empty: `curve/NAMESPACE/RELEASE`.
   job: ""
   podMonitor:
-    # Create a PodMonitor for the servers, and for the agents if `csi.agentMetricsPort` is set. It
-    # needs the Prometheus Operator; see docs/guides/monitoring.md.
+    # Create a PodMonitor for the metaservers and chunkservers, and for the agents and share servers
+    # if they have a metrics port. It needs the Prometheus Operator; see docs/guides/monitoring.md.
     enabled: false
     # Time between scrapes, from `1s` to `30s`. The alerts do not allow a longer one.
     interval: 30s

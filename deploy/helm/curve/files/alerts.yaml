@@ -213,3 +213,50 @@ groups:
           remedy: >-
             Run `curve health`. If the cluster is healthy, check that this machine reaches the data
             port of every chunkserver.
+
+  - name: curve-shares
+    rules:
+      - alert: CurveShareNotServed
+        expr: |-
+          max by (job, share) (last_over_time(curve_share_serving{job=~"curve.*"}[90s])) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Share {{ $labels.share }} is not served, and the I/O of its clients waits.
+          remedy: >-
+            `curve share show NAME` gives the cause. Start a share server if none is up, or read the
+            log of the one that fails.
+      - alert: CurveShareNearlyFull
+        expr: |-
+          max by (job, share) (last_over_time(curve_share_used_bytes{job=~"curve.*"}[90s]))
+          / max by (job, share) (last_over_time(curve_share_capacity_bytes{job=~"curve.*"}[90s]))
+          > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Share {{ $labels.share }} is {{ $value | humanizePercentage }} full.
+          remedy: >-
+            Delete files, or grow the share: raise the request of its claim, or run `curve share
+            resize NAME SIZE`.
+      # An upgrade of three share servers moves a share up to three times.
+      - alert: CurveShareMovesOften
+        expr: |-
+          increase(max by (job, share) (curve_share_takeovers_total{job=~"curve.*"})[30m:1m]) > 5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Share {{ $labels.share }} keeps moving between servers, and each move pauses it.
+          remedy: >-
+            Read the share servers' logs. If they miss heartbeats under load, give them more CPU, or
+            raise the metaservers' `share_failover_seconds`.
+      - alert: CurveSharesWithoutSpareServer
+        expr: |-
+          max by (job) (last_over_time(curve_share_servers_up{job=~"curve.*"}[90s])) == 1
+          and count by (job) (last_over_time(curve_share_serving{job=~"curve.*"}[90s]))
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Only one share server is up, so no other can take its shares over.
+          remedy: >-
+            Start a share server on another node. On Kubernetes, raise `shares.replicas`, or delete
+            a Pod that stands by beside another.

@@ -185,3 +185,11 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- define "curve.operatorResources" -}}
 {{- (default dict .Values.operator).resources | default .Values.csi.controllerResources | toYaml -}}
 {{- end -}}
+
+{{/* The values of `shares` as YAML. `helm upgrade --reuse-values` from 0.1.0 ignores values.yaml, so its
+     defaults are repeated here. */}}
+{{- define "curve.shares" -}}
+{{- $shares := dict "enabled" true "replicas" 3 "directory" "/var/lib/curve-share-server" "leaseSeconds" 15 "graceSeconds" 20 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "100m" "memory" "256Mi")) -}}
+{{- range $key, $value := .Values.shares }}{{ $_ := set $shares $key $value }}{{ end -}}
+{{- toYaml $shares -}}
+{{- end -}}

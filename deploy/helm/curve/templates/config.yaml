@@ -115,3 +115,7 @@ data:
     driver_name = {{ .Values.csi.driverName | quote }}
     agent_socket = {{ printf "%s/agent.sock" .Values.csi.agentDir | quote }}
     volumes_max = {{ int .Values.csi.volumesMax }}
+  share-server.toml: |
+    secret_file = "/run/curve/secret"
+    metaservers = {{ include "curve.metaservers" . }}
+    agent_socket = {{ printf "%s/agent.sock" .Values.csi.agentDir | quote }}

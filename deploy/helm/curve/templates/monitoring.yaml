@@ -4,6 +4,14 @@
 {{- $labels := merge (include "curve.labels" . | fromYaml) (default dict $monitoring.labels) -}}
 {{- if dig "podMonitor" "enabled" false $monitoring }}
 {{- $interval := dig "podMonitor" "interval" "30s" $monitoring }}
+{{- $shares := include "curve.shares" . | fromYaml }}
+{{- $hostPorts := dict }}
+{{- if and .Values.csi.agentInPod .Values.csi.agentMetricsPort }}
+{{- $_ := set $hostPorts "agent" (int .Values.csi.agentMetricsPort) }}
+{{- end }}
+{{- if and $shares.enabled $shares.metricsPort }}
+{{- $_ := set $hostPorts "share-server" (int $shares.metricsPort) }}
+{{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -15,7 +23,7 @@ spec:
       app.kubernetes.io/name: curve
       app.kubernetes.io/instance: {{ .Release.Name | quote }}
     matchExpressions:
-      - { key: app.kubernetes.io/component, operator: In, values: [metaserver, chunkserver, agent] }
+      - { key: app.kubernetes.io/component, operator: In, values: [metaserver, chunkserver, agent, share-server] }
   podMetricsEndpoints:
     - port: http
       interval: {{ $interval }}
@@ -23,14 +31,13 @@ spec:
         - { action: replace, targetLabel: job, replacement: {{ quote $job }} }
         # A Pod's address changes with each restart, and its name does not.
         - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
-    {{- if and .Values.csi.agentInPod .Values.csi.agentMetricsPort }}
-    {{- $port := int .Values.csi.agentMetricsPort }}
-    # The agent declares no port: in the host's network that would keep its successor off the node.
+    {{- range $component, $port := $hostPorts }}
+    # This Pod declares no port: in the host's network that would keep its successor off the node.
     - interval: {{ $interval }}
       relabelings:
         - action: keep
           sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component]
-          regex: agent
+          regex: {{ $component }}
         - action: replace
           sourceLabels: [__meta_kubernetes_pod_ip]
           regex: "([^:]+)"

@@ -53,7 +53,7 @@ spec:
               {{- with .Values.csi.agentMetricsPort }}
               case "$HOST_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
               {{- end }}
-              exec curve-agent --config /etc/curve/config/agent.toml --node-id "$NODE_NAME" \
+              exec curve-agent --config /etc/curve/config/agent.toml --node-id "$NODE_NAME" --share-address "$HOST_IP" \
                 --take-over-as "$POD_UID" --ready-file /run/curve/ready {{- with .Values.csi.agentMetricsPort }} --http-listen "$any:{{ int . }}" {{- end }}
           env:
             - name: NODE_NAME
@@ -67,7 +67,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           securityContext:
-            privileged: true   # /dev/fuse, loop devices, mount
+            privileged: true   # /dev/fuse, loop devices, mount, nftables
             runAsUser: 0
           resources: {{- toYaml .Values.csi.agentResources | nindent 12 }}
           volumeMounts:

@@ -1,0 +1,116 @@
+{{- $name := include "curve.name" . -}}
+{{- $shares := include "curve.shares" . | fromYaml -}}
+{{- $selector := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "share-server" -}}
+{{- if $shares.enabled }}
+{{- if lt (int $shares.graceSeconds) (int $shares.leaseSeconds) }}
+{{- fail "shares.graceSeconds is below shares.leaseSeconds, so an idle node could lose its locks when a share moves. Raise shares.graceSeconds." }}
+{{- end }}
+# A Deployment, because a drain evicts its Pods, and SIGTERM makes a server hand its shares over.
+# A node has one active server. Another Pod on that node stands by until the first has exited.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}-share-server
+  labels: {{- include "curve.labels" . | nindent 4 }}
+spec:
+  replicas: {{ int $shares.replicas }}
+  # A Pod that stands by is ready at once. This pause lets one hand-over end before the next begins.
+  minReadySeconds: 15
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
+  selector:
+    matchLabels: {{- toYaml $selector | nindent 6 }}
+  template:
+    metadata:
+      annotations:   # Its host directories hold no data.
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
+      labels:
+        {{- include "curve.labels" . | nindent 8 }}
+        app.kubernetes.io/component: share-server
+    spec:
+      automountServiceAccountToken: false
+      {{- with $shares.priorityClassName }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      terminationGracePeriodSeconds: 90
+      hostNetwork: true   # Ganesha admits nodes by their addresses, which a Pod network may hide.
+      dnsPolicy: ClusterFirstWithHostNet
+      affinity:
+        podAffinity:
+          # Every node with the node plugin has an agent, whether in a Pod or under systemd.
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/instance: {{ .Release.Name }}
+                  app.kubernetes.io/component: csi-node
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- toYaml $selector | nindent 14 }}
+          matchLabelKeys: [pod-template-hash]   # The Pods that an update replaces do not count.
+      {{- include "curve.scheduling" (dict "nodeSelector" $shares.nodeSelector "tolerations" (default .Values.metaserver.tolerations $shares.tolerations)) | nindent 6 }}
+      {{- include "curve.imagePullSecrets" . | nindent 6 }}
+      containers:
+        - name: share-server
+          image: {{ include "curve.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command:
+            - sh
+            - -ec
+            - |
+              (umask 077; cat /etc/curve/secret/secret > /run/curve/secret)
+              rm -f /run/curve/ready
+              {{- with $shares.metricsPort }}
+              case "$HOST_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
+              set -- "$@" --http-listen "$any:{{ int . }}"
+              {{- end }}
+              exec curve-share-server --address "$HOST_IP" "$@"
+            - sh
+          args:
+            - --config=/etc/curve/config/share-server.toml
+            - --ready-file=/run/curve/ready
+            - {{ printf "--directory=%s" $shares.directory | quote }}
+            - --lease-seconds={{ int $shares.leaseSeconds }}
+            - --grace-seconds={{ int $shares.graceSeconds }}
+          env:
+            - name: HOST_IP
+              valueFrom: { fieldRef: { fieldPath: status.hostIP } }
+          readinessProbe:   # A Pod that stands by has no port.
+            exec: { command: [test, -e, /run/curve/ready] }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          securityContext:
+            privileged: true   # It mounts devices, and Ganesha opens files by their handles.
+            runAsUser: 0
+          resources: {{- include "curve.serverResources" (dict "root" . "resources" $shares.resources) | nindent 12 }}
+          volumeMounts:
+            - { name: dev, mountPath: /dev }
+            - { name: agent, mountPath: {{ .Values.csi.agentDir }} }
+            # The shares' mounts do not propagate to the host, so they end with the container.
+            - { name: directory, mountPath: {{ quote $shares.directory }} }
+            - { name: run, mountPath: /run/curve }
+            - { name: config, mountPath: /etc/curve/config, readOnly: true }
+            - { name: secret, mountPath: /etc/curve/secret, readOnly: true }
+      volumes:
+        - { name: dev, hostPath: { path: /dev } }
+        - { name: agent, hostPath: { path: {{ .Values.csi.agentDir }}, type: DirectoryOrCreate } }
+        - { name: directory, hostPath: { path: {{ quote $shares.directory }}, type: DirectoryOrCreate } }
+        - { name: run, emptyDir: { medium: Memory } }
+        - { name: config, configMap: { name: {{ $name }}-config } }
+        - { name: secret, secret: { secretName: {{ .Values.existingSecret }} } }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}-share-server
+  labels: {{- include "curve.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {{- toYaml $selector | nindent 6 }}
+{{- end }}
