@@ -339,7 +339,8 @@ class NfsClient:
 
 
 def _socket_in(namespace, address):
-    with open(f"/run/netns/{namespace}", "rb") as file:
+    """`namespace` is a name that `ip netns` knows, or an absolute path."""
+    with open(os.path.join("/run/netns", namespace), "rb") as file:
         if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), _CLONE_NEWNET):
             raise RuntimeError(os.strerror(ctypes.get_errno()))
     return socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)

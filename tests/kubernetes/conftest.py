@@ -12,8 +12,11 @@ from pathlib import Path
 import pytest
 
 sys.path.insert(0, str(Path(__file__).parent))
+sys.path.append(str(Path(__file__).parents[1] / "csi"))  # for nfs_client
 
 from bed.cluster import Bed
+from bed.commands import wait_for
+from example_namespace import Namespace
 
 TEST_SECONDS_MAX = 3600  # the first test may have to build the bed
 
@@ -57,3 +60,18 @@ def curve(bed):
     """A bed with the chart installed and ready. A missing chart is installed with its defaults."""
     bed.ensure_chart()
     return bed
+
+
+@pytest.fixture
+def example(curve):
+    namespace = Namespace(curve)
+    curve.kubectl("create", "namespace", namespace.name)
+    yield namespace
+    print(namespace.kubectl("get", "pods,pvc,events"))  # pytest shows it if the test has failed
+    curve.kubectl("delete", "namespace", namespace.name, "--timeout=15m")
+
+    def volumes_are_deleted():
+        claims = (each["spec"].get("claimRef", {}) for each in curve.get("pv")["items"])
+        return all(claim.get("namespace") != namespace.name for claim in claims)
+
+    wait_for("the example's volumes to be deleted", volumes_are_deleted)

@@ -1,75 +1,23 @@
-"""Every file in deploy/examples is applied unchanged and does what its comment promises."""
+"""Every file in deploy/examples is applied unchanged and does what its comment promises.
+
+The examples of shares are in test_shares.py.
+"""
 
 from __future__ import annotations
 
 import hashlib
+import re
 import secrets
+from pathlib import Path
 
-import pytest
 from bed import example_images
-from bed.cache import CHECKOUT
 from bed.commands import HopelessError, wait_for
-
-EXAMPLES = CHECKOUT / "deploy/examples"
-
-
-class Namespace:
-    """A namespace of one test, in which it applies an example."""
-
-    def __init__(self, bed):
-        self.bed = bed
-        self.name = f"example-{secrets.token_hex(3)}"
-
-    def kubectl(self, *arguments, **options):
-        return self.bed.kubectl("-n", self.name, *arguments, **options)
-
-    def get(self, *arguments):
-        return self.bed.get("-n", self.name, *arguments)
-
-    def names(self, *arguments):
-        return sorted(each["metadata"]["name"] for each in self.get(*arguments)["items"])
-
-    def apply(self, file):
-        self.kubectl("apply", "-f", EXAMPLES / file)
-
-    def wait_for_rollout(self, workload):
-        self.kubectl("rollout", "status", workload, "--timeout=15m")
-
-    def kill(self, pod):
-        """Kills a Pod's container as the out-of-memory killer would."""
-        found = self.get("pod", pod)
-        container = found["status"]["containerStatuses"][0]["containerID"].partition("//")[2]
-        self.bed.on_node(found["spec"]["nodeName"], f"ctr -n k8s.io task kill -s KILL {container}")
-
-    def move(self, pod):
-        """Deletes a StatefulSet's Pod and waits until its successor runs on another node."""
-        node = self.get("pod", pod)["spec"]["nodeName"]
-        self.kubectl("cordon", node)
-        try:
-            self.kubectl("delete", "pod", pod)
-            wait_for(f"a new {pod}", lambda: self.get("pod", pod)["status"]["phase"] == "Running")
-        finally:
-            self.kubectl("uncordon", node)
-        assert self.get("pod", pod)["spec"]["nodeName"] != node
-
-
-@pytest.fixture
-def example(curve):
-    namespace = Namespace(curve)
-    curve.kubectl("create", "namespace", namespace.name)
-    yield namespace
-    print(namespace.kubectl("get", "pods,pvc,events"))  # pytest shows it if the test has failed
-    curve.kubectl("delete", "namespace", namespace.name, "--timeout=15m")
-
-    def volumes_are_deleted():
-        claims = (each["spec"].get("claimRef", {}) for each in curve.get("pv")["items"])
-        return all(claim.get("namespace") != namespace.name for claim in claims)
-
-    wait_for("the example's volumes to be deleted", volumes_are_deleted)
+from example_namespace import EXAMPLES
 
 
 def test_every_example_has_a_test():
-    tests = [name for name in globals() if name.startswith("test_")]
+    sources = "".join(file.read_text() for file in Path(__file__).parent.glob("test_*.py"))
+    tests = re.findall(r"^def (test_\w+)", sources, re.MULTILINE)
     for file in EXAMPLES.iterdir():
         prefix = "test_" + file.stem.replace("-", "_")
         assert any(name.startswith(prefix) for name in tests), f"write {prefix}_..."

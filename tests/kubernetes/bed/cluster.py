@@ -112,6 +112,9 @@ class Bed:
         """Runs a shell script on a node, even on one that is cut off, and returns its output."""
         return run(*self.node_command(node, "sh", "-ec", script), stdin=stdin, check=check)
 
+    def network_namespace(self, node: str) -> Path:
+        return Path(f"/proc/{self._node(node).pid}/ns/net")
+
     def cut_off(self, node: str) -> None:
         """Silently drops all packets to and from a node. Its processes keep running."""
         run(*self.command("ip", "link", "set", self._node(node).name, "nomaster"))

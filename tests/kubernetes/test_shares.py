@@ -1,0 +1,401 @@
+"""Shares on Kubernetes, up to the mount.
+
+The bed's nodes have the machine's kernel, which may have no NFS client and no XFS quotas. A Pod
+then stays in ContainerCreating, but its node is admitted and forwards the share's port. A
+user-space client in the node's network namespace takes the kernel's place. `tools/vm-test --share`
+tests the mount itself.
+"""
+
+import contextlib
+import json
+import os
+import re
+import threading
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from itertools import pairwise
+from pathlib import Path
+
+import pytest
+import yaml
+from bed.cluster import NAMESPACE, RELEASE
+from bed.commands import wait_for
+from example_namespace import EXAMPLES
+from nfs_client import DENIED, NfsClient, NfsError
+from workload import claim, curve_command, pod, pods_of, uids, wait_until_replaced
+
+GIB = 1 << 30
+SERVERS = "share-server"
+RECORD_BYTES = 4096
+# As most Pod networks do, it gives a Pod's packets the address of their node.
+MASQUERADE = """
+table ip test_masquerade {
+  chain out { type nat hook postrouting priority 100; ip saddr 10.244.0.0/16 masquerade; }
+}
+"""
+
+
+def share_command(bed, *words):
+    return wait_for("curve", lambda: json.loads(curve_command(bed, "share", *words, "--json")), 300)
+
+
+def served(bed, name):
+    def settled():
+        share = share_command(bed, "show", name)["share"]
+        return share if share["settled"] else None
+
+    return wait_for(f"share {name} to be served", settled, 300)
+
+
+def volume_of(example, claim_name):
+    """The name of the claim's PersistentVolume, which is also that of its share or directory."""
+    return wait_for(claim_name, lambda: example.get("pvc", claim_name)["spec"].get("volumeName"))
+
+
+def events(example, name):
+    return example.kubectl("get", "events", f"--field-selector=involvedObject.name={name}")
+
+
+def wait_for_mount(example, pod_name):
+    """Returns the Pod's node, once it has mounted the share or has failed for lack of a client."""
+
+    def has_tried():
+        is_running = example.get("pod", pod_name)["status"]["phase"] == "Running"
+        return is_running or "has no NFS 4 client" in events(example, pod_name)
+
+    wait_for(f"the mount of {pod_name}", has_tried, 300)
+    return example.get("pod", pod_name)["spec"]["nodeName"]
+
+
+def address_of(bed, node):
+    addresses = bed.get("node", node)["status"]["addresses"]
+    return next(each["address"] for each in addresses if each["type"] == "InternalIP")
+
+
+def mount(bed, node, share, **options):
+    """A client that connects as the node's kernel would: to the node's own address."""
+    namespace, address = bed.network_namespace(node), address_of(bed, node)
+    return NfsClient(namespace, address, share["port"], f"/{share['name']}", **options)
+
+
+def is_refused(namespace, share):
+    export = f"/{share['name']}"
+    with NfsClient(namespace, share["server_address"], share["port"], export, seconds=5) as client:
+        try:
+            client.names()
+        except (NfsError, TimeoutError):
+            return True
+        return False
+
+
+def network_of_pod(example, name):
+    wanted = wait_for(
+        name, lambda: example.kubectl("exec", name, "--", "readlink", "/proc/1/ns/net")
+    )
+    for link in Path("/proc").glob("[0-9]*/ns/net"):
+        with contextlib.suppress(OSError):
+            if os.readlink(link) == wanted.strip():
+                return link
+    raise AssertionError(f"no process is in the network of {name}")
+
+
+def share_metrics(bed, name):
+    """What the leading metaserver exports about the share."""
+    proxy = f"/api/v1/namespaces/{NAMESPACE}/pods/curve-metaserver-{{}}:7301/proxy/metrics"
+    pages = "".join(bed.kubectl("get", "--raw", proxy.format(number)) for number in range(3))
+    found = re.findall(rf'^curve_share_(\w+){{share="{name}"}} (.+)$', pages, re.MULTILINE)
+    return {metric: float(value) for metric, value in found}
+
+
+def server_on(bed, node):
+    (server,) = (each for each in pods_of(bed, SERVERS) if each["spec"]["nodeName"] == node)
+    return server
+
+
+def spread_servers(bed):
+    """Deletes the Pods that stand by, as the guide says, until each node has one server."""
+
+    def is_spread():
+        running = [each for each in pods_of(bed, SERVERS) if each["status"]["phase"] == "Running"]
+        for name in (each["metadata"]["name"] for each in running):
+            log = bed.kubectl("logs", name, "-n", NAMESPACE)
+            if "standing by" in log and "serving" not in log:
+                bed.kubectl("delete", "pod", name, "-n", NAMESPACE)
+        up = [each for each in share_command(bed, "list")["servers"] if each["state"] == "up"]
+        return len(up) == len(pods_of(bed, SERVERS)) == 3
+
+    wait_for("a share server on each of three nodes", is_spread, 300)
+
+
+def wait_until_nothing_is_left(bed):
+    wait_for("the shares to go", lambda: not share_command(bed, "list")["shares"], 300)
+    remains = "nft list tables | grep curve_shares; ls /var/lib/curve-share-server/shares"
+    for node in bed.nodes:
+        wait_for(node, lambda n=node: not bed.on_node(n, f"set +e; {remains}", check=False), 120)
+
+
+def test_deployment_shared_volume_is_served_to_the_nodes_of_its_pods(example):
+    bed = example.bed
+    first, second, *others = bed.nodes
+    assert sorted(each["spec"]["nodeName"] for each in pods_of(bed, SERVERS)) == bed.nodes
+    example.kubectl("cordon", *others)
+    try:
+        example.apply("deployment-shared-volume.yaml")
+        example.kubectl("scale", "deployment/workers", "--replicas=4")
+        wait_for("four Pods", lambda: len(example.names("pods")) == 4)
+        nodes = {wait_for_mount(example, name) for name in example.names("pods")}
+    finally:
+        example.kubectl("uncordon", *others)
+    assert nodes == {first, second}
+    share = served(bed, volume_of(example, "workspace"))
+    admitted = {each["node_id"]: each["address"] for each in share["clients"]}
+    assert admitted == {node: address_of(bed, node) for node in nodes}
+    assert "curve-share-server" not in bed.on_node(share["server"], "cat /proc/mounts")
+
+    content = os.urandom(3 << 20)
+    with mount(bed, first, share) as writer, mount(bed, second, share) as reader:
+        writer.write_file("file", content)
+        assert reader.read_file("file") == content
+
+        larger = '{"spec": {"resources": {"requests": {"storage": "20Gi"}}}}'
+        example.kubectl("patch", "pvc", "workspace", "-p", larger)
+        grown = "--for=jsonpath={.status.capacity.storage}=20Gi"
+        example.kubectl("wait", grown, "pvc/workspace", "--timeout=5m")
+        assert reader.total_bytes() > 19 * GIB
+        assert writer.read_file("file") == content
+    metrics = wait_for("the share's metrics", lambda: share_metrics(bed, share["name"]), 120)
+    assert metrics["clients"] == 2
+    assert len(content) < metrics["used_bytes"] < metrics["capacity_bytes"]
+
+    assert is_refused(bed.network_namespace(others[0]), share)
+    for node in sorted(nodes):
+        bed.apply(pod(f"bystander-{node}", "sleep 3600", node), example.name)
+        network = network_of_pod(example, f"bystander-{node}")
+        bed.on_node(node, "nft -f -", stdin=MASQUERADE)
+        try:
+            assert is_refused(network, share)
+        finally:
+            bed.on_node(node, "nft delete table ip test_masquerade")
+        assert not is_refused(bed.network_namespace(node), share)
+
+    example.kubectl("delete", "deployment/workers")
+    wait_for("the nodes to leave", lambda: not served(bed, share["name"])["clients"], 300)
+    assert is_refused(bed.network_namespace(first), share)
+    example.kubectl("delete", "pvc/workspace")
+    wait_until_nothing_is_left(bed)
+
+
+@pytest.fixture
+def homes(example):
+    """The example of directories without quotas, and variants of its class, which are returned."""
+    text = (EXAMPLES / "statefulset-share-directories.yaml").read_text()
+    original, *workload = yaml.safe_load_all(text)
+
+    def variant(name, **parameters):
+        changed = {"metadata": {"name": name}, "parameters": original["parameters"] | parameters}
+        return original | changed
+
+    classes = [
+        variant("curve-homes", enforceSize="false"),
+        variant("curve-homes-kept", enforceSize="false", onDelete="keep"),
+        variant("curve-homes-enforced"),
+    ]
+    example.bed.apply([*classes, *workload], example.name)
+    yield
+    example.kubectl("delete", "statefulsets,pods,pvc", "--all")
+    example.kubectl("delete", "storageclass", *(each["metadata"]["name"] for each in classes))
+    wait_for("the directories to go", lambda: not served(example.bed, "homes")["directories"], 300)
+    curve_command(example.bed, "share", "delete", "homes")
+
+
+@pytest.mark.usefixtures("homes")
+def test_statefulset_share_directories_are_deleted_or_kept(example):
+    bed = example.bed
+    bed.apply(claim("kept", "50Mi", "curve-homes-kept"), example.name)
+    bed.apply(claim("enforced", "50Mi", "curve-homes-enforced"), example.name)
+    directories = [volume_of(example, f"home-notebook-{number}") for number in range(3)]
+    stays, deleted, kept = directories[0], directories[2], volume_of(example, "kept")
+    node, *_ = (wait_for_mount(example, f"notebook-{number}") for number in range(3))
+    share = served(bed, "homes")
+    if not share["usage"]["enforces_sizes"]:
+        wait_for("the refusal", lambda: "enforceSize" in events(example, "enforced"), 120)
+
+    with mount(bed, node, share) as client:
+        for name in (stays, deleted, kept):
+            client.write_file(f"{name}/file", name.encode())
+
+        larger = '{"spec": {"resources": {"requests": {"storage": "200Mi"}}}}'
+        example.kubectl("patch", "pvc", "home-notebook-0", "-p", larger)
+        grown = "--for=jsonpath={.status.capacity.storage}=200Mi"
+        example.kubectl("wait", grown, "pvc/home-notebook-0", "--timeout=5m")
+
+        example.kubectl("scale", "statefulset/notebook", "--replicas=2")
+        example.kubectl("delete", "pvc", "home-notebook-2", "kept")
+        example.kubectl("wait", "--for=delete", f"pv/{deleted}", f"pv/{kept}", "--timeout=5m")
+        wait_for("the files to be deleted", lambda: deleted not in client.names(), 120)
+        for name in (stays, kept):
+            assert client.read_file(f"{name}/file") == name.encode()
+    sizes = {each["name"]: each["size_bytes"] for each in served(bed, "homes")["directories"]}
+    assert sizes[stays] == 200 << 20
+    assert not {deleted, kept} & sizes.keys()
+
+
+def record(number):
+    return f"{number:{RECORD_BYTES - 1}}\n".encode()
+
+
+class Writer:
+    """Writes numbered records to a locked file of a new share. Its node is not the server."""
+
+    def __init__(self, example):
+        self.bed = bed = example.bed
+        bed.apply(claim("data", access=["ReadWriteMany"]), example.name)
+        self.share = served(bed, volume_of(example, "data"))
+        self.node = next(node for node in bed.nodes if node != self.share["server"])
+        bed.apply(pod("user", "sleep 3600", self.node, ["data"]), example.name)
+        wait_for_mount(example, "user")
+        self.client = mount(bed, self.node, self.share, seconds=300)
+        self.times = []  # of the acknowledged records
+        self._file = self.client.open("records", create=True)
+        self.client.lock(self._file)
+
+    @contextlib.contextmanager
+    def writing(self):
+        stop = threading.Event()
+
+        def write():
+            while not stop.wait(0.2):
+                number = len(self.times)
+                self.client.write(self._file, number * RECORD_BYTES, record(number))
+                self.times.append(time.monotonic())
+
+        with ThreadPoolExecutor(1) as thread:
+            self._writing = thread.submit(write)
+            try:
+                self.wait_for_records()
+                yield
+                self.wait_for_records()
+            finally:
+                stop.set()
+        self._writing.result()
+
+    def wait_for_records(self):
+        count = len(self.times) + 3
+        wait_for("records", lambda: len(self.times) > count or self._writing.done(), 300, 0.5)
+
+    def wait_for_new_server(self):
+        wait_for("a new session", lambda: len(self.client.identities) > 1, 300, 0.5)
+        self.wait_for_records()
+
+    def verify(self):
+        """Every acknowledged record is there, and the file is still locked."""
+        with mount(self.bed, self.node, self.share) as other:
+            assert other.read_file("records") == b"".join(map(record, range(len(self.times))))
+            with pytest.raises(NfsError) as refusal:
+                other.lock(other.open("records"))
+            assert refusal.value.status == DENIED
+        pause = max(after - before for before, after in pairwise(self.times))
+        print(f"longest pause: {pause:.1f} s, moves: {self.now()['takeovers']}")
+
+    def now(self):
+        return served(self.bed, self.share["name"])
+
+
+@pytest.fixture
+def writer(example):
+    spread_servers(example.bed)
+    made = Writer(example)
+    with made.client:
+        yield made
+
+
+def test_a_deleted_server_hands_its_share_over(curve, writer):
+    server = server_on(curve, writer.share["server"])
+    with writer.writing():
+        curve.kubectl("delete", "pod", server["metadata"]["name"], "-n", NAMESPACE)
+        writer.wait_for_new_server()
+    writer.verify()
+    assert writer.now()["server"] != writer.share["server"]
+
+
+def test_a_drained_node_hands_its_share_over(curve, writer):
+    node = writer.share["server"]
+    try:
+        with writer.writing():
+            drain = ("--ignore-daemonsets", "--delete-emptydir-data", "--timeout=10m")
+            curve.kubectl("drain", node, *drain)
+            writer.wait_for_new_server()
+        # Its successor stands by on one of the other nodes.
+        curve.kubectl("rollout", "status", "deployment/curve-share-server", "-n", NAMESPACE)
+        assert node not in [each["spec"]["nodeName"] for each in pods_of(curve, SERVERS)]
+        curve.kubectl("uncordon", node)
+        with writer.writing():  # which keeps the client's lease
+            curve.wait_for_chart()
+    finally:
+        curve.kubectl("uncordon", node)
+    writer.verify()
+    assert writer.now()["server"] != node
+
+
+def test_a_share_outlives_a_killed_server(curve, writer):
+    node = writer.share["server"]
+    (status,) = server_on(curve, node)["status"]["containerStatuses"]
+    container = status["containerID"].partition("//")[2]
+    with writer.writing():
+        curve.on_node(node, f"ctr -n k8s.io task kill -s KILL {container}")
+        writer.wait_for_new_server()
+    writer.verify()
+
+
+def test_the_share_of_a_node_that_is_cut_off_is_taken_over(curve, writer):
+    node = writer.share["server"]
+    with writer.writing():
+        curve.cut_off(node)
+        try:
+            writer.wait_for_new_server()
+        finally:
+            curve.reconnect(node)
+        spread_servers(curve)  # The fenced server is a spare again.
+    writer.verify()
+    assert writer.now()["server"] != node
+
+
+def test_an_upgrade_replaces_share_servers_and_agents_under_a_share(curve, writer):
+    components = f"{SERVERS},agent,csi-node"
+    before = uids(pods_of(curve, components))
+    memory = f"{300_000 + int(uuid.uuid4()) % 10_000}Ki"
+    changed = ("shares.resources", "csi.agentResources", "csi.driverResources")
+    values = [f"--set={each}.requests.memory={memory}" for each in changed]
+    with writer.writing():
+        curve.helm("upgrade", RELEASE, curve.chart, "-n", NAMESPACE, "--reuse-values", *values)
+        wait_until_replaced(curve, components, before)
+    writer.verify()
+    assert sorted(each["spec"]["nodeName"] for each in pods_of(curve, SERVERS)) == curve.nodes
+
+
+def test_a_share_is_back_after_an_uninstall(example, tmp_path):
+    bed = example.bed
+    bed.apply(claim("data", access=["ReadWriteMany"]), example.name)
+    share = served(bed, volume_of(example, "data"))
+
+    @contextlib.contextmanager
+    def mounted(node):
+        bed.apply(pod("user", "sleep 3600", node, ["data"]), example.name)
+        with mount(bed, wait_for_mount(example, "user"), share) as client:
+            yield client
+            client.unmount()
+        example.kubectl("delete", "pod", "user")
+        wait_for("the share to be detached", lambda: not bed.get("volumeattachments")["items"])
+
+    with mounted(bed.nodes[0]) as client:
+        client.write_file("file", b"content")
+    values = tmp_path / "values.yaml"
+    values.write_text(bed.helm("get", "values", RELEASE, "-n", NAMESPACE, "-o=yaml"))
+    bed.kubectl("delete", "deployment/curve-share-server", "-n", NAMESPACE, "--cascade=foreground")
+    bed.helm("uninstall", RELEASE, "-n", NAMESPACE)
+    wait_for("the Pods to go", lambda: not bed.get("pods,jobs", "-n", NAMESPACE)["items"], 300)
+    bed.install_chart("-f", values)
+    bed.wait_for_chart()
+    with mounted(bed.nodes[1]) as client:
+        assert client.read_file("file") == b"content"
