@@ -52,7 +52,7 @@ class Follower:
                 self._loaded = text
             failed = await self._apply_directories(assignment)
             self._applied = assignment
-            record.tell(applied_version=assignment.version)
+            record.tell(applied_version=assignment.version, failed_directory_ids=failed)
             await record.until(
                 lambda: record.assignment.version != self._applied.version,
                 _RETRY_SECONDS if failed else None,

@@ -56,6 +56,7 @@ NFSV4 {{
 }}
 NFS_KRB5 {{
     Active_krb5 = false;
+    CCacheDir = {quoted(str(paths.home))};
 }}
 MDCACHE {{
     Entries_HWMark = {_CACHED_FILES_MAX};
@@ -114,7 +115,7 @@ def _clients(networks: Iterable[str], access: str) -> str:
     listed = ", ".join(word for network in networks for word in _words_of(network))
     if not listed:
         return ""
-    return f"    CLIENT {{\n        Clients = {listed};\n        Access_Type = {access};\n    }}\n"
+    return f"    CLIENT {{ Protocols = 4; Access_Type = {access}; Clients = {listed}; }}\n"
 
 
 def _words_of(text: str) -> list[str]:

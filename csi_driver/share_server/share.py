@@ -73,13 +73,14 @@ class Share:
                 pause = _PROBE_SECONDS
             except _FAULTS as error:
                 pause = self._note_fault(error, time.monotonic() - began)
+            stopped_at = time.monotonic()
             await self._release()
             await record.until(lambda: not record.is_assigned, pause)
-            await self._confirmation()
+            await self._confirmation(max(stopped_at, time.monotonic() - _PROBE_SECONDS))
 
-    async def _confirmation(self) -> None:
-        record, now = self._record, time.monotonic()
-        await record.until(lambda: not record.is_assigned or record.confirmed_at > now)
+    async def _confirmation(self, since: float) -> None:
+        record = self._record
+        await record.until(lambda: not record.is_assigned or record.confirmed_at > since)
 
     def _is_superseded(self) -> bool:
         record = self._record

@@ -81,6 +81,16 @@ def directory_message(directory: ShareDirectory, applied_version: int) -> pb.Sha
     )
 
 
+def directory_messages(
+    heartbeats: ShareHeartbeats, share: Share, directories: Iterable[ShareDirectory]
+) -> list[pb.ShareDirectory]:
+    """With `ready` as the share's server has reported it."""
+    applied = heartbeats.applied_version(share)
+    report = heartbeats.report_of(share.volume_id, share.server)
+    failed = set(report.failed_directory_ids if report else ())
+    return [directory_message(d, 0 if d.directory_id in failed else applied) for d in directories]
+
+
 def share_message(state: MetaState, heartbeats: ShareHeartbeats, share: Share) -> pb.Share:
     """Without clients and directories; `add_details` adds them."""
     volume = state.volumes[share.volume_id]
@@ -121,8 +131,7 @@ def add_details(
     """Adds the directories, clients and usage: all, or `only` what concerns those directories."""
     directories = share.directories if only is None else only
     ids = {directory.directory_id for directory in directories}
-    applied = heartbeats.applied_version(share)
-    message.directories.extend(directory_message(each, applied) for each in directories)
+    message.directories.extend(directory_messages(heartbeats, share, directories))
     message.clients.extend(
         pb.ShareClient(
             node_id=client.node_id,

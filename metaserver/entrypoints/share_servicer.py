@@ -183,8 +183,7 @@ class ShareServicer(MetaServiceServicer):
         result = await self._meta.change(command)
         assert isinstance(result, ShareDirectory)
         share = _find(self._replicator.state, "", command.volume_id)
-        applied_version = self._shares.heartbeats.applied_version(share)
-        return convert_shares.directory_message(result, applied_version)
+        return convert_shares.directory_messages(self._shares.heartbeats, share, [result])[0]
 
     async def DeleteShareDirectory(self, request: pb.DeleteShareDirectoryRequest, _: Any) -> Empty:
         request_id = convert.request_id_of(request.header)

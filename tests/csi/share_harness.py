@@ -40,6 +40,12 @@ _BUILD = Path(os.environ.get("CURVE_BUILD", Path(__file__).parents[2] / "build")
 GANESHA = _BUILD / "bin" / "ganesha.nfsd"
 
 
+def send(processes: Sequence[int], number: int) -> None:
+    for pid in processes:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
+
+
 class ShareNode(CsiNode):
     """`start` runs its agent and share server; `start_driver` adds the CSI driver. `prefix` runs a
     command on the node, and `settings` are those of its share server.
@@ -130,7 +136,9 @@ class ShareNode(CsiNode):
     def remove(self) -> None:
         for name in self._processes:
             if name not in ("agent", "csi") and self.runs(name):
-                self.stop_server(signal.SIGKILL, name)
+                send(self.processes(name), signal.SIGKILL)
+                self._processes[name].wait()
+        send(self.processes("agent"), signal.SIGCONT)
         for target in self.mounts():
             self.run("umount", "--lazy", "--no-canonicalize", target)
         super().remove()

@@ -26,7 +26,7 @@ _log = logging.getLogger("ganesha")
 
 LINES_PER_MINUTE_MAX = 120
 _LINE_BYTES_MAX = 2048
-_LINE = re.compile(r"[\s:]*(?P<component>[A-Z0-9_ ]+?) :(?P<level>[A-Z_]+) :(?P<text>.*)")
+_LINE = re.compile(r"([A-Z][A-Z0-9_ ]*) :([A-Z_]+) :(.*)")
 _FILE_SYSTEM = re.compile(r"Added filesystem \S+ (.*) namelen=\d+ dev=\S+ fsid=(\w+)\.(\w+) ")
 _LEVELS = {
     "FATAL": logging.ERROR,
@@ -35,8 +35,12 @@ _LEVELS = {
     "WARN": logging.WARNING,
     "EVENT": logging.INFO,
 }
-# Ganesha reports that it runs without D-Bus, rpcbind and Kerberos, none of which a share uses.
-_EXPECTED = re.compile(r"(?i)dbus|Cannot register NFS|krb5|keytab|-{20}|capabilities|CAP_SYS_RES")
+# Routine lines, and complaints about D-Bus, rpcbind, Kerberos and Ceph, none of which a share uses.
+_ROUTINE = re.compile(
+    r"(?i)dbus|Cannot register NFS|krb5|keytab|realm|RADOS URLs|log fields|creds directory|"
+    r"capabilities|CAP_SYS_RESOURCE|ID Mapper|successfully (started|parsed)|started successfully|"
+    r"Admin thread|delayed executor|will set dead|-{20}"
+)
 _ENVIRONMENT = {
     "LC_ALL": "C",
     "BLKID_FILE": "/dev/null",  # a cache could hold the UUID of a device's previous volume
@@ -107,7 +111,7 @@ class _Ganesha:
         return f"Ganesha exited with code {code}: {summary(' '.join(self._complaints))}"
 
     def _read(self, line: str) -> None:
-        found = _LINE.fullmatch(line)
+        found = _LINE.search(line)  # the first lines have a longer prefix
         component, level, text = found.groups() if found else ("", "WARN", line)
         text = text.strip()
         if text == "NFS SERVER INITIALIZED":
@@ -118,7 +122,8 @@ class _Ganesha:
             halves = struct.pack("=QQ", int(added[2], 16), int(added[3], 16))
             self.file_system_ids[added[1]] = UUID(bytes=halves)
         severity = _LEVELS.get(level, logging.DEBUG)
-        if not text or (level != "FATAL" and component != "CONFIG" and _EXPECTED.search(text)):
+        is_vital = level == "FATAL" or (component == "CONFIG" and severity >= logging.ERROR)
+        if not text or (not is_vital and (component == "DBUS" or _ROUTINE.search(text))):
             severity = logging.DEBUG
         if severity >= logging.WARNING:
             self._complaints.append(text)

@@ -123,7 +123,7 @@ def check_volume(home: str, device: str) -> None:
     read_device(device)
     paths = SharePaths(home)
     with _naming(paths):
-        paths.export.stat()
+        paths.volume.stat()
 
 
 @contextlib.contextmanager
