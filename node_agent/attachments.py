@@ -61,10 +61,16 @@ class Attachments:
         """Raises ConflictError for who attaches by hand what is published to this node: with the
         publication every attachment of the node ends, in the middle of a repair.
         """
-        if request.published or request.steal:
-            return
         node_id = self._identity.node_id
-        if any(publication.node_id == node_id for publication in volume.publications):
+        if request.published or all(each.node_id != node_id for each in volume.publications):
+            return
+        if volume.is_share:  # even a steal would only get the device that the server has mounted
+            raise ConflictError(
+                f"Volume '{volume.name}' is a share, which this node serves.",
+                "To repair its file system, attach it with --steal on another node, or after "
+                "stopping this node's share server. On a cluster of `curve up`, --steal is enough.",
+            )
+        if not request.steal:
             raise ConflictError(
                 f"Volume '{volume.name}' is published to this node, and will be taken away from it "
                 "with all that is attached here.",

@@ -27,7 +27,9 @@ def unmount_shares(directory: ClusterDirectory) -> None:
     """Frees the agent's devices. Raises ConflictError if a mount stays."""
     for path in _mount_points(directory.path.resolve() / SHARE_SERVER):
         # Not subprocess.run: an unmount that waits for its device cannot be killed.
-        umount = subprocess.Popen(["umount", path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        umount = subprocess.Popen(
+            ["umount", path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+        )
         try:
             said, _ = umount.communicate(timeout=_UNMOUNT_SECONDS)
         except subprocess.TimeoutExpired:

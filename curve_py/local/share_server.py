@@ -6,20 +6,24 @@ node agent (agent.py), so it starts after the agent and stops before it. It need
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import shutil
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from curve_py.client import Cluster
+from curve_py.client.agent import AgentClient
+from curve_py.client.attachment import FENCE_SECONDS
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import CurveError, UnsupportedError
 from curve_py.local.agent import LocalAgent, may_make_devices
 from curve_py.local.processes import AGENT_SECONDS, SHARE_SERVER, Processes, console_script
 from curve_py.local.relocation import check_service_config
 from curve_py.local.share_files import ready_file, unmount_shares
+from curve_py.proto.meta_pb2 import UnpublishVolumeRequest
 from curve_py.user_files import read_toml
 
 START_SECONDS = 30.0
@@ -90,6 +94,33 @@ class LocalShareServer:
         stopped = self._processes.stop([SHARE_SERVER], AGENT_SECONDS)
         unmount_shares(self._directory)
         return stopped
+
+    @contextlib.contextmanager
+    def released(self, name: str, agent: AgentClient) -> Iterator[None]:
+        """Keeps this server off the volume during the block, if it is a share that the server has.
+        The server cannot give up one share alone, so it stops meanwhile. Raises CurveError.
+        """
+        was_running = self.pid is not None
+        if not (self.state and self._has_share(name, agent.list().node_id)):
+            yield
+            return
+        try:
+            self.stop()
+            agent.detach(volume_name=name)  # a killed server has left its device
+            with Cluster.connect(self._directory.path) as cluster:
+                request = UnpublishVolumeRequest(
+                    volume_id=cluster.volumes().get(name).volume_id, node_id=agent.list().node_id
+                )
+                cluster.client.call("UnpublishVolume", request, FENCE_SECONDS)
+            yield
+        finally:
+            if was_running:
+                self.ensure("up")
+
+    def _has_share(self, name: str, node_id: str) -> bool:
+        with Cluster.connect(self._directory.path) as cluster:
+            volume = cluster.volumes().get(name)
+        return volume.is_share and any(each.node_id == node_id for each in volume.publications)
 
     def _check_machine(self, agent: LocalAgent, words: Sequence[str]) -> None:
         """Raises UnsupportedError that names everything which this machine lacks."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from enum import StrEnum
 from typing import Annotated
 
@@ -15,6 +16,7 @@ from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import InvalidError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.exports import Exports
+from curve_py.local.share_server import LocalShareServer
 from curve_py.proto import agent_pb2 as pb
 
 
@@ -62,11 +64,12 @@ def run(
     with LocalAgent(directory).ensure("volume", "attach", name, *options) as agent:
         if not any(device.volume_name == name for device in agent.list().devices):
             check_attachable(directory, name)
-        device = agent.attach(
-            volume_name=name,
-            device_type=_TYPES[device_type],
-            read_only=read_only,
-            shared=shared,
-            steal=steal,
-        )
+        with LocalShareServer(directory).released(name, agent) if steal else nullcontext():
+            device = agent.attach(
+                volume_name=name,
+                device_type=_TYPES[device_type],
+                read_only=read_only,
+                shared=shared,
+                steal=steal,
+            )
     Output(json).result({"device": device_fields(device)}, device.device)
