@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from chunkserver import metrics as chunkserver
 from csi_driver import upkeep
+from csi_driver.share_server import metrics as share_server
 from curve_py.export import metrics as export_metrics
 from curve_py.service import rpc_metrics, volume_metrics
 from metaserver.entrypoints import cluster_metrics, share_metrics
@@ -19,6 +20,7 @@ _METRICS = {
     "chunkserver": chunkserver.METRICS,
     "agent": agent.METRICS,
     "csi": upkeep.METRICS,
+    "share-server": share_server.METRICS,
     "export": export_metrics.METRICS,
     "rpc": rpc_metrics.METRICS,
 }

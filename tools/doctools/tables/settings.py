@@ -12,6 +12,7 @@ from pydantic.fields import FieldInfo
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store_options import Count, StoreOptions
 from csi_driver.settings import CsiSettings
+from csi_driver.share_server.settings import ShareServerSettings
 from curve_py.config import (
     Address,
     Addresses,
@@ -67,6 +68,7 @@ def blocks() -> dict[str, str]:
         "settings/store-options": _table(StoreOptions, ()),
         "settings/agent": _table(AgentSettings, shared),
         "settings/csi": _table(CsiSettings, shared),
+        "settings/share-server": _table(ShareServerSettings, shared),
     }
 
 
