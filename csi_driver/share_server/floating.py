@@ -1,8 +1,9 @@
 """A share's floating address on this node: added to an interface, announced by ARP, and removed.
 
 Invariants: the address has a short lifetime, so the kernel removes it when the server is killed or
-frozen; an address that the node has by other means is never changed or removed. Thread: the asyncio
-loop.
+frozen; an address that the node has by other means is never changed or removed; it is a secondary
+address of its subnet, so the node never connects from it, not even to the share itself. Thread: the
+asyncio loop.
 """
 
 from __future__ import annotations
@@ -19,8 +20,7 @@ from pyroute2 import AsyncIPRoute, NetlinkError
 from curve_py.errors import ConfigError
 
 LIFETIME_SECONDS = 4
-_HOST_PREFIX = 32  # so that the node does not use it as the source of other traffic
-_PERMANENT = 0x80  # IFA_F_PERMANENT
+_SECONDARY = 0x01  # IFA_F_SECONDARY
 _ETHERNET, _ARP, _IPV4 = 1, 0x0806, 0x0800
 _BROADCAST = b"\xff" * 6
 
@@ -31,6 +31,7 @@ class _Entry:
 
     index: int
     address: ipaddress.IPv4Interface
+    scope: int
     is_floating: bool
 
 
@@ -40,18 +41,19 @@ async def hold(address: str) -> int:
     """
     try:
         async with AsyncIPRoute() as netlink:
-            index = _interface_for(ipaddress.IPv4Address(address), await _entries(netlink))
+            subnet = _subnet_for(ipaddress.IPv4Address(address), await _entries(netlink))
             await netlink.addr(
                 "replace",
-                index=index,
+                index=subnet.index,
                 address=address,
-                prefixlen=_HOST_PREFIX,
+                prefixlen=subnet.address.network.prefixlen,
+                scope=subnet.scope,
                 valid_lft=LIFETIME_SECONDS,
                 preferred_lft=LIFETIME_SECONDS,
             )
     except NetlinkError as error:
         raise _refused(f"add the floating address {address}", error.code) from None
-    return index
+    return subnet.index
 
 
 async def release(address: str) -> None:
@@ -60,9 +62,8 @@ async def release(address: str) -> None:
         async with AsyncIPRoute() as netlink:
             for entry in await _entries(netlink):
                 if entry.is_floating and str(entry.address.ip) == address:
-                    await netlink.addr(
-                        "del", index=entry.index, address=address, prefixlen=_HOST_PREFIX
-                    )
+                    length = entry.address.network.prefixlen
+                    await netlink.addr("del", index=entry.index, address=address, prefixlen=length)
     except NetlinkError as error:
         if error.code != errno.EADDRNOTAVAIL:  # it has just expired
             raise _refused(f"remove the floating address {address}", error.code) from None
@@ -90,15 +91,15 @@ async def _entries(netlink: AsyncIPRoute) -> list[_Entry]:
         _Entry(
             message["index"],
             ipaddress.IPv4Interface((message.get_attr("IFA_LOCAL"), message["prefixlen"])),
-            message["prefixlen"] == _HOST_PREFIX
-            and not message["flags"] & _PERMANENT
+            message["scope"],
+            bool(message["flags"] & _SECONDARY)
             and message.get_attr("IFA_CACHEINFO")["ifa_valid"] <= LIFETIME_SECONDS,
         )
         async for message in await netlink.addr("dump", family=socket.AF_INET)
     ]
 
 
-def _interface_for(address: ipaddress.IPv4Address, entries: list[_Entry]) -> int:
+def _subnet_for(address: ipaddress.IPv4Address, entries: list[_Entry]) -> _Entry:
     own = [entry for entry in entries if not entry.is_floating]
     for entry in own:
         subnet = entry.address.network
@@ -116,7 +117,7 @@ def _interface_for(address: ipaddress.IPv4Address, entries: list[_Entry]) -> int
             f"No interface of this node is in the subnet of the floating address {address}.",
             f"Give the share an unused address of the servers' subnet ({', '.join(subnets[:8])}).",
         )
-    return max(fitting, key=lambda entry: entry.address.network.prefixlen).index
+    return max(fitting, key=lambda entry: entry.address.network.prefixlen)
 
 
 def _refused(action: str, code: int) -> ConfigError:

@@ -73,7 +73,7 @@ class ShareRecord:
         self.report.warning = " ".join(filter(None, self._warnings.values()))
 
     def reset_report(self) -> None:
-        """For a share whose Ganesha has been killed. A failure stays until it is served again."""
+        """For a share whose Ganesha has been killed. A failure stays until the next start."""
         self.report = ShareReport(volume_id=self.handle.volume_id, failure=self.report.failure)
         self._warnings = {}
         self._has_news.set()

@@ -133,7 +133,7 @@ class Share:
 
         async def run_ganesha() -> None:
             loaded = await self._start_ganesha(taken)
-            record.tell(serving=True, failure="")
+            record.tell(serving=True)
             seconds = time.monotonic() - began
             metrics.starts.inc()
             metrics.last_start_seconds.set(seconds)
@@ -169,6 +169,9 @@ class Share:
     async def _start_ganesha(self, taken: pb.TakeShareResponse) -> str:
         """Returns the configuration that it was started with."""
         share, parts, paths = self._record.assignment, self._parts, self._paths
+        # With a failure in the report, the metaservers assume that the next Ganesha will start with
+        # the newest list of clients. That is no longer so from here on.
+        self._record.tell(failure="")
         admitted = [*share.read_write, *share.read_only]
         text = configuration(share, paths, parts.settings)
         records = await self._unbroken(

@@ -74,10 +74,8 @@ class Shares:
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._is_empty.wait(), _RELEASE_SECONDS)
         # The next server's TakeShare waits until the leader has a heartbeat without the share.
-        request = self._request()
-        request.known_versions.clear()
         with contextlib.suppress(CurveError):
-            await self._parts.client.call("ShareHeartbeat", request, _FAREWELL_SECONDS)
+            await self._parts.client.call("ShareHeartbeat", self._request(), _FAREWELL_SECONDS)
 
     def _remains(self) -> dict[Handle, str]:
         """The shares of a killed server, with their floating addresses."""

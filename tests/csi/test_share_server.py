@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import signal
-import socket
 import subprocess
 import threading
 import urllib.request
@@ -271,9 +270,13 @@ def test_an_unusable_floating_address_is_reported_with_its_remedy(shares, server
     assert "unused address of the servers' subnet (198.18." in shares.show(share).problem
 
     address = shares.spare_address()
-    shares.call("UpdateShare", volume_id=share.volume_id, floating_address=address)
-    assert shares.served(share).problem == ""
-    socket.create_connection((address, share.port), 30).close()
+    shares.call(
+        "UpdateShare", volume_id=share.volume_id, floating_address=address, allow=[server.address]
+    )
+    share = shares.served(share)
+    assert share.problem == ""
+    with shares.mount(share, server.node_id) as client:  # it connects from the node's own address
+        client.write_file("file", b"text")
     shares.delete(share)
     assert address not in server.addresses()
 
