@@ -1,8 +1,9 @@
 """Makes a running share follow its assignment: clients, directories and size. It also measures.
 
-Invariant: `applied_version` is reported only after Ganesha has reloaded, and the directories are
-done. A fault here is a warning, and is tried again. Only a failed reload stops the share, because
-Ganesha might go on admitting a client that has lost its permission. Thread: the asyncio loop.
+Invariant: `applied_version` is reported only after Ganesha has reloaded, and it never waits for a
+directory. A fault here is a warning, and is tried again. Only a failed reload stops the share,
+because Ganesha might go on admitting a client that has lost its permission. Thread: the asyncio
+loop.
 """
 
 from __future__ import annotations
@@ -15,10 +16,11 @@ from csi_driver.share_server.ganesha_config import configuration
 from csi_driver.share_server.parts import Parts, first_of
 from csi_driver.share_server.record import ShareRecord
 from curve_py.errors import CurveError
-from curve_py.proto.share_pb2 import ShareAssignment
+from curve_py.proto.share_pb2 import ShareAssignment, ShareDirectory
 
 _RELOAD_SECONDS = 15.0
 _RETRY_SECONDS = 5.0
+_BATCH_MAX = 100  # directories
 _USAGE_SECONDS = 1.0
 _DIRECTORY_USAGE_SECONDS = 5.0
 _REMOVAL_SLICE_SECONDS = 2.0  # the volume cannot be unmounted during a slice
@@ -34,15 +36,21 @@ class Follower:
         self._paths = record.paths
         self._loaded = loaded
         self._limits: dict[int, int] = {}  # of the complete directories, by id; 0 is no limit
-        self._applied = ShareAssignment()
+        self._admitted = ShareAssignment()  # the one whose clients Ganesha admits
+        self._in_work = ShareAssignment()  # the one whose directories are being created
 
     async def run(self) -> None:
         """Until cancelled. Raises CsiError or CurveError if the share must stop."""
         await first_of(
-            self._apply(), self._remove(), self._grow(), self._measure(), self._measure_projects()
+            self._admit(),
+            self._create(),
+            self._remove(),
+            self._grow(),
+            self._measure(),
+            self._measure_projects(),
         )
 
-    async def _apply(self) -> None:
+    async def _admit(self) -> None:
         record = self._record
         while True:
             assignment = record.assignment
@@ -50,38 +58,67 @@ class Follower:
             if text != self._loaded:
                 await self._helper.reload_ganesha(self._paths, text, _RELOAD_SECONDS)
                 self._loaded = text
-            failed = await self._apply_directories(assignment)
-            self._applied = assignment
-            record.tell(applied_version=assignment.version, failed_directory_ids=failed)
-            await record.until(
-                lambda: record.assignment.version != self._applied.version,
-                _RETRY_SECONDS if failed else None,
-            )
+            self._admitted = assignment
+            self._tell_progress()
+            await record.until(lambda: record.assignment.version != self._admitted.version)
 
-    async def _apply_directories(self, assignment: ShareAssignment) -> list[int]:
-        """Works only on those that have changed. Returns the ids of those that failed."""
-        names = {d.id: d.name for d in assignment.directories if not d.deleting}
-        wanted = {d.id: d.size_bytes * d.enforce_size for d in assignment.directories}
-        changed = {n: wanted[n] for n in names if self._limits.get(n) != wanted[n]}
-        gone = self._limits.keys() - wanted.keys()
+    def _tell_progress(self) -> None:
+        self._record.tell(
+            applied_version=self._admitted.version,
+            pending_directory_ids=[d.id for d in self._pending(self._admitted)],
+        )
+
+    def _pending(self, assignment: ShareAssignment) -> list[ShareDirectory]:
+        return [
+            directory
+            for directory in assignment.directories
+            if not directory.deleting and self._limits.get(directory.id) != _limit_of(directory)
+        ]
+
+    async def _create(self) -> None:
+        """Works only on directories that have changed, a batch at a time."""
+        record = self._record
+        failed: set[int] = set()  # these wait until all others have had their turn
+        while True:
+            assignment = self._in_work = record.assignment
+            pending = self._pending(assignment)
+            batch = [d for d in pending if d.id not in failed][:_BATCH_MAX]
+            gone = self._limits.keys() - {directory.id for directory in assignment.directories}
+            if batch or gone:
+                failed |= await self._create_batch(batch, gone)
+                self._tell_progress()
+                continue
+            if not pending:
+                record.warn("directories", "")
+            await record.until(
+                lambda: record.assignment.version != self._in_work.version,
+                _RETRY_SECONDS if pending else None,
+            )
+            failed.clear()
+
+    async def _create_batch(self, batch: list[ShareDirectory], gone: set[int]) -> set[int]:
+        """Also lifts the limits of those that are `gone`. Returns the ids of those that failed."""
+        names = {directory.id: directory.name for directory in batch}
         failures: dict[int, str] = {}
+        for number in gone:
+            del self._limits[number]
         try:
-            if new := {n: names[n] for n in changed if n not in self._limits}:
+            if new := {n: name for n, name in names.items() if n not in self._limits}:
                 failures = await self._helper.create_directories(self._paths, new)
-            done = {n: limit for n, limit in changed.items() if n not in failures}
+            done = {d.id: _limit_of(d) for d in batch if d.id not in failures}
             if self._record.report.enforces_sizes and (done or gone):
                 await self._helper.set_limits(self._paths, done | dict.fromkeys(gone, 0))
-            self._limits = {n: limit for n, limit in (self._limits | done).items() if n in wanted}
+            self._limits |= done
         except CsiError as error:
-            failures = dict.fromkeys(changed, error.message.rstrip("."))
-        warning = ""
-        for number, reason in list(failures.items())[:1]:
-            warning = (
-                f"Directory '{names[number]}' cannot be created or resized: {reason}. If the share "
-                "is full, delete files or resize it."
+            failures = dict.fromkeys(names, error.message.rstrip("."))
+        if failures:
+            number = min(failures)
+            self._record.warn(
+                "directories",
+                f"Directory '{names[number]}' cannot be created or resized: {failures[number]}. "
+                "If the share is full, delete files or resize it.",
             )
-        self._record.warn("directories", warning)
-        return sorted(failures)
+        return set(failures)
 
     async def _remove(self) -> None:
         """Directories take turns, so that a large one does not hold up the others."""
@@ -90,7 +127,7 @@ class Follower:
 
         def deleting() -> dict[int, str]:
             # Not the newest assignment: a directory may still be being created for an older one.
-            return {d.id: d.name for d in self._applied.directories if d.deleting}
+            return {d.id: d.name for d in self._in_work.directories if d.deleting}
 
         while True:
             await record.until(lambda: bool(deleting().keys() - removed))
@@ -160,3 +197,8 @@ class Follower:
                 lambda: len(self._limits) != len(report.directories), _DIRECTORY_USAGE_SECONDS
             )
             await asyncio.sleep(_USAGE_SECONDS)
+
+
+def _limit_of(directory: ShareDirectory) -> int:
+    """In bytes; 0 is no limit."""
+    return directory.size_bytes if directory.enforce_size else 0

@@ -87,8 +87,8 @@ def directory_messages(
     """With `ready` as the share's server has reported it."""
     applied = heartbeats.applied_version(share)
     report = heartbeats.report_of(share.volume_id, share.server)
-    failed = set(report.failed_directory_ids if report else ())
-    return [directory_message(d, 0 if d.directory_id in failed else applied) for d in directories]
+    pending = set(report.pending_directory_ids if report else ())
+    return [directory_message(d, 0 if d.directory_id in pending else applied) for d in directories]
 
 
 def share_message(state: MetaState, heartbeats: ShareHeartbeats, share: Share) -> pb.Share:

@@ -222,6 +222,7 @@ class ShareCluster(RunningCluster):
                 found.state == share_pb2.SHARE_STATE_SERVING
                 and found.report.generation == found.generation > after
                 and found.report.applied_version == found.version
+                and (not found.report.pending_directory_ids or bool(found.report.warning))
             )
 
         try:

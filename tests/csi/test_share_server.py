@@ -177,13 +177,18 @@ def test_directories(shares, server, share):
     with shares.mount(share) as client:
         client.make_link("linked", "kept")
         assert client.names() == ["linked"]
-        kept, doomed, linked = create("kept", keep=True), create("doomed"), create("linked")
+        server.server.send_signal(signal.SIGSTOP)  # so that it creates all three at once
+        try:
+            kept, doomed, linked = create("kept", keep=True), create("doomed"), create("linked")
+        finally:
+            server.server.send_signal(signal.SIGCONT)
         assert all(directory.ready for directory in shares.served(share).directories)
         assert client.names() == ["doomed", "kept", "linked", f"linked~{linked.id}"]
         assert [client.mode(name) for name in ("kept", "doomed", "linked")] == [0o777] * 3
         client.write_file("kept/file", b"stays")
         assert client.names("linked") == []
-        assert project_of(export / "kept" / "file") == kept.id
+        projects = [project_of(export / name) for name in ("kept/file", "doomed", "linked")]
+        assert projects == [kept.id, doomed.id, linked.id]
 
         client.make_directory("doomed/below")
         client.make_link("doomed/below/link", "../../kept")
@@ -230,7 +235,7 @@ def test_a_full_share_restarts_and_can_be_emptied(shares, server, share):
             "CreateShareDirectory", volume_id=share.volume_id, name="late", size_bytes=MIB
         )
         share = shares.served(share)
-        assert list(share.report.failed_directory_ids) == [late.id]
+        assert list(share.report.pending_directory_ids) == [late.id]
         assert not share.directories[0].ready
         assert "'late' cannot be created" in share.report.warning
 

@@ -43,23 +43,19 @@ def create_directories(home: str, names: list[tuple[int, str]]) -> list[tuple[in
     claim of that name was deleted, or an operator has filled it in advance.
     """
     paths = SharePaths(home)
-    failures, unfinished = {}, {}
+    failures = []
     for number, name in names:
         try:
             path = _path_of(paths, name)
             if _id_of(path) != number:
                 _make(path, number)
-                unfinished[number] = path
+                _assign_project(paths, name, number)
+                os.setxattr(path, _ID_ATTRIBUTE, b"%d" % number, follow_symlinks=False)
         except OSError as error:
-            failures[number] = str(error.strerror)
-    if unfinished:
-        _assign_projects(paths, unfinished)
-    for number, path in unfinished.items():
-        try:
-            os.setxattr(path, _ID_ATTRIBUTE, b"%d" % number, follow_symlinks=False)
-        except OSError as error:
-            failures[number] = str(error.strerror)
-    return list(failures.items())
+            failures.append((number, str(error.strerror)))
+        except CommandError as error:
+            failures.append((number, error.message.rstrip(".")))
+    return failures
 
 
 def _path_of(paths: SharePaths, name: str) -> Path:
@@ -94,14 +90,15 @@ def _make(path: Path, number: int) -> None:
         os.close(directory)
 
 
-def _assign_projects(paths: SharePaths, directories: dict[int, Path]) -> None:
-    """Also on a kernel without quotas, so that they apply once the share moves to another."""
+def _assign_project(paths: SharePaths, name: str, number: int) -> None:
+    """Also on a kernel without quotas, so that they apply once the share moves to another. Each
+    directory needs a process of its own: xfs_quota applies `project` to all earlier paths, too.
+    """
     export = os.open(paths.export, os.O_PATH | os.O_CLOEXEC)
     try:
         # xfs_quota splits a command at spaces, which the export's own path may have.
-        base = f"/proc/{os.getpid()}/fd/{export}"
-        commands = [f"project -s -p {base}/{path.name} {n}" for n, path in directories.items()]
-        _xfs_quota(paths, commands, _ADOPT_SECONDS)
+        path = f"/proc/{os.getpid()}/fd/{export}/{name}"
+        _xfs_quota(paths, [f"project -s -p {path} {number}"], _ADOPT_SECONDS)
     finally:
         os.close(export)
 

@@ -39,7 +39,7 @@ _LEVELS = {
 _ROUTINE = re.compile(
     r"(?i)dbus|Cannot register NFS|krb5|keytab|realm|RADOS URLs|log fields|creds directory|"
     r"capabilities|CAP_SYS_RESOURCE|ID Mapper|successfully (started|parsed)|started successfully|"
-    r"Admin thread|delayed executor|will set dead|-{20}"
+    r"Admin thread|delayed executor|will set dead|SIGHUP_HANDLER|Reread exports|-{20}"
 )
 _ENVIRONMENT = {
     "LC_ALL": "C",
