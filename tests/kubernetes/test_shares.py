@@ -262,6 +262,7 @@ class Writer:
 
     @contextlib.contextmanager
     def writing(self):
+        """Only the writes renew the client's lease, so `verify` must follow at once."""
         stop = threading.Event()
 
         def write():
@@ -321,19 +322,17 @@ def test_a_deleted_server_hands_its_share_over(curve, writer):
 
 def test_a_drained_node_hands_its_share_over(curve, writer):
     node = writer.share["server"]
-    try:
-        with writer.writing():
-            drain = ("--ignore-daemonsets", "--delete-emptydir-data", "--timeout=10m")
+    drain = ("--ignore-daemonsets", "--delete-emptydir-data", "--timeout=10m")
+    with writer.writing():
+        try:
             curve.kubectl("drain", node, *drain)
             writer.wait_for_new_server()
-        # Its successor stands by on one of the other nodes.
-        curve.kubectl("rollout", "status", "deployment/curve-share-server", "-n", NAMESPACE)
-        assert node not in [each["spec"]["nodeName"] for each in pods_of(curve, SERVERS)]
-        curve.kubectl("uncordon", node)
-        with writer.writing():  # which keeps the client's lease
-            curve.wait_for_chart()
-    finally:
-        curve.kubectl("uncordon", node)
+            # The evicted Pod's successor stands by on one of the other nodes.
+            curve.kubectl("rollout", "status", "deployment/curve-share-server", "-n", NAMESPACE)
+            assert node not in [each["spec"]["nodeName"] for each in pods_of(curve, SERVERS)]
+        finally:
+            curve.kubectl("uncordon", node)
+        curve.wait_for_chart()
     writer.verify()
     assert writer.now()["server"] != node
 
