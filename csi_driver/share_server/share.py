@@ -111,14 +111,20 @@ class Share:
 
     async def _keep_address(self, address: str) -> None:
         """It is left to expire while the device is silent: another server may have the share."""
-        announce_until = time.monotonic() + _ANNOUNCE_SECONDS
+        held_at = time.monotonic()
+        announce_until = held_at + _ANNOUNCE_SECONDS
         while True:
             await asyncio.sleep(_PROBE_SECONDS)
             now = time.monotonic()
             if self._is_stalled:
                 announce_until = now + _ANNOUNCE_SECONDS
                 continue
-            index = await floating.hold(address)
+            try:
+                index, held_at = await floating.hold(address), now
+            except CurveError:  # for example while the node's other addresses change
+                if now < held_at + floating.LIFETIME_SECONDS:
+                    continue
+                raise
             if now < min(announce_until, self._record.confirmed_at + 2 * _PROBE_SECONDS):
                 floating.announce(address, index)
 

@@ -21,6 +21,7 @@ import signal
 import subprocess
 import tempfile
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from csi_harness import MIB, CsiNode, end_processes_of, eventually
@@ -179,8 +180,8 @@ class ShareCluster(RunningCluster):
 
     def start_nodes(self) -> None:
         """Starts each agent and share server that does not run."""
-        for node in self.nodes.values():
-            node.start()
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(ShareNode.start, self.nodes.values()))
 
     def remove(self) -> None:
         with contextlib.suppress(Exception):

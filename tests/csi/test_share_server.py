@@ -190,6 +190,7 @@ def test_directories(shares, server, share):
         projects = [project_of(export / name) for name in ("kept/file", "doomed", "linked")]
         assert projects == [kept.id, doomed.id, linked.id]
 
+        client.make_link("kept/link", "../linked")
         client.make_directory("doomed/below")
         client.make_link("doomed/below/link", "../../kept")
         client.make_link("doomed/absolute", str(server.home(share) / "volume" / "export" / "kept"))
@@ -201,6 +202,7 @@ def test_directories(shares, server, share):
         shares.served(share)
         assert client.read_file("kept/file") == b"stays"
         assert project_of(export / "kept" / "file") == adopted.id
+        assert project_of(export / "linked") == linked.id
         assert client.names("doomed") == []
     assert shares.show(share).report.warning == ""
 
