@@ -119,7 +119,8 @@ class Mounter:
         request = {"id": number, "command": command, "arguments": arguments}
         self._writer.write(json.dumps(request).encode() + b"\n")
         try:
-            return await asyncio.wait_for(future, wait)
+            async with asyncio.timeout(wait):  # wait_for can swallow a cancellation before 3.12
+                return await future
         except TimeoutError:
             self._hanging[number] = text
             raise MountError("timeout", f"{command} has not ended after {wait:g} s.") from None

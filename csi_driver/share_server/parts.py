@@ -15,6 +15,8 @@ from csi_driver.share_server.settings import ShareServerSettings
 from csi_driver.staging import Staging
 from curve_py.service.meta_client import AsyncMetaClient
 
+_CANCEL_SECONDS = 0.1
+
 
 @dataclass(frozen=True, slots=True)
 class Parts:
@@ -35,7 +37,24 @@ async def first_of(*works: Coroutine[Any, Any, Any]) -> None:
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await _cancel(tasks)
     next(task for task in tasks if task in done).result()
+
+
+async def _cancel(tasks: list[asyncio.Task[Any]]) -> None:
+    """Returns or raises only when all have ended. A library can swallow a cancellation that arrives
+    together with a result, and a share would then never stop, so it is repeated.
+    """
+    interruption = None
+    while running := [task for task in tasks if not task.done()]:
+        for task in running:
+            task.cancel()
+        try:
+            await asyncio.wait(running, timeout=_CANCEL_SECONDS)
+        except asyncio.CancelledError as error:
+            interruption = error
+    for task in tasks:
+        if not task.cancelled():
+            task.exception()  # so that asyncio does not log it
+    if interruption is not None:
+        raise interruption

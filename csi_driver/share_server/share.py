@@ -302,7 +302,8 @@ class Share:
 
     async def _ends_soon(self, work: Awaitable[None]) -> bool:
         try:
-            await asyncio.wait_for(work, _GENTLE_SECONDS)
+            async with asyncio.timeout(_GENTLE_SECONDS):
+                await work
         except TimeoutError:
             return False
         return True
