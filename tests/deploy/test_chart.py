@@ -181,25 +181,24 @@ def test_servers_listen_in_the_family_of_the_cluster(tmp_path, ip, host, anywher
     assert 256 <= int(chunkserver["data_bytes"].removesuffix("MiB")) <= 80 * 1024
 
 
-def test_share_servers_run_beside_the_node_plugin_of_any_zone():
-    objects = render({"zones": ZONES, "csi": {"agentInPod": False}})
-    affinity = pods(objects)["curve-share-server"]["affinity"]["podAffinity"]
-    (term,) = affinity["requiredDuringSchedulingIgnoredDuringExecution"]
-    wanted = term["labelSelector"]["matchLabels"].items()
-    beside = {
-        name
-        for (kind, name), each in objects.items()
-        if kind in ("DaemonSet", "Deployment", "StatefulSet")
-        and wanted <= each["spec"]["template"]["metadata"]["labels"].items()
-    }
-    assert beside == {f"curve-csi-node-{zone}" for zone in "abc"}
+def test_share_servers_run_on_the_nodes_of_the_node_plugin():
+    assert "affinity" not in pods(render())["curve-share-server"]
+    found = pods(render({"zones": ZONES, "csi": {"nodeSelector": {"volumes": "yes"}}}))
+    affinity = found["curve-share-server"]["affinity"]["nodeAffinity"]
+    selectors = [
+        {each["key"]: each["values"][0] for each in term["matchExpressions"]}
+        for term in affinity["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]
+    ]
+    assert selectors == [found[f"curve-csi-node-{zone}"]["nodeSelector"] for zone in "abc"]
 
 
-def test_share_servers_tolerate_the_taints_of_the_storage_nodes_but_not_a_drain():
+def test_share_servers_tolerate_the_taints_of_storage_nodes_that_have_an_agent():
     assert "tolerations" not in pods(render())["curve-share-server"]
     tainted = {"tolerations": [{"key": "storage"}]}
     pod = pods(render({"metaserver": tainted}))["curve-share-server"]
     assert pod["tolerations"] == tainted["tolerations"]
+    without_agents = render({"metaserver": tainted, "csi": {"tolerations": []}})
+    assert "tolerations" not in pods(without_agents)["curve-share-server"]
 
 
 def alerts(rule_file):

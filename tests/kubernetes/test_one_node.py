@@ -3,6 +3,8 @@
 import pytest
 from bed.cluster import NAMESPACE, RELEASE
 from bed.commands import wait_for
+from example_namespace import Namespace
+from share_access import mount, served, volume_of, wait_for_mount
 from workload import Workload, curve_command, refusal
 
 APART = ("--set=allowSharedNodes=false", "--set=metaserver.replicas=1")
@@ -18,9 +20,17 @@ def one_node(session_bed, request):
 
 @pytest.mark.parametrize("one_node", ["ipv6"], indirect=True)
 def test_the_same_command_works_and_warns(one_node):
-    assert "WARNING: Replicas may share a node" in one_node.install_chart()
+    assert "WARNING: Replicas may share a node" in one_node.install_chart("--wait", "--timeout=15m")
     Workload(one_node, "writer").start(one_node.nodes[0])
     assert "share a server" in curve_command(one_node, "status")
+
+    namespace = Namespace(one_node)
+    one_node.kubectl("create", "namespace", namespace.name)
+    namespace.apply("deployment-shared-volume.yaml")
+    node = wait_for_mount(namespace, wait_for("a Pod", lambda: namespace.names("pods"))[0])
+    with mount(one_node, node, served(one_node, volume_of(namespace, "workspace"))) as client:
+        client.write_file("file", b"content")
+        assert client.read_file("file") == b"content"
 
 
 @pytest.mark.parametrize("one_node", ["dual-ipv6-first"], indirect=True)

@@ -7,7 +7,6 @@ tests the mount itself.
 """
 
 import contextlib
-import json
 import os
 import re
 import threading
@@ -23,6 +22,7 @@ from bed.cluster import NAMESPACE, RELEASE
 from bed.commands import wait_for
 from example_namespace import EXAMPLES
 from nfs_client import DENIED, NfsClient, NfsError
+from share_access import address_of, events, mount, served, share_command, volume_of, wait_for_mount
 from workload import claim, curve_command, pod, pods_of, uids, wait_until_replaced
 
 GIB = 1 << 30
@@ -34,49 +34,6 @@ table ip test_masquerade {
   chain out { type nat hook postrouting priority 100; ip saddr 10.244.0.0/16 masquerade; }
 }
 """
-
-
-def share_command(bed, *words):
-    return wait_for("curve", lambda: json.loads(curve_command(bed, "share", *words, "--json")), 300)
-
-
-def served(bed, name):
-    def settled():
-        share = share_command(bed, "show", name)["share"]
-        return share if share["settled"] else None
-
-    return wait_for(f"share {name} to be served", settled, 300)
-
-
-def volume_of(example, claim_name):
-    """The name of the claim's PersistentVolume, which is also that of its share or directory."""
-    return wait_for(claim_name, lambda: example.get("pvc", claim_name)["spec"].get("volumeName"))
-
-
-def events(example, name):
-    return example.kubectl("get", "events", f"--field-selector=involvedObject.name={name}")
-
-
-def wait_for_mount(example, pod_name):
-    """Returns the Pod's node, once it has mounted the share or has failed for lack of a client."""
-
-    def has_tried():
-        is_running = example.get("pod", pod_name)["status"]["phase"] == "Running"
-        return is_running or "has no NFS 4 client" in events(example, pod_name)
-
-    wait_for(f"the mount of {pod_name}", has_tried, 300)
-    return example.get("pod", pod_name)["spec"]["nodeName"]
-
-
-def address_of(bed, node):
-    addresses = bed.get("node", node)["status"]["addresses"]
-    return next(each["address"] for each in addresses if each["type"] == "InternalIP")
-
-
-def mount(bed, node, share, **options):
-    """A client that connects as the node's kernel would: to the node's own address."""
-    namespace, address = bed.network_namespace(node), address_of(bed, node)
-    return NfsClient(namespace, address, share["port"], f"/{share['name']}", **options)
 
 
 def is_refused(namespace, share):
@@ -391,7 +348,6 @@ def test_a_share_is_back_after_an_uninstall(example, tmp_path):
         client.write_file("file", b"content")
     values = tmp_path / "values.yaml"
     values.write_text(bed.helm("get", "values", RELEASE, "-n", NAMESPACE, "-o=yaml"))
-    bed.kubectl("delete", "deployment/curve-share-server", "-n", NAMESPACE, "--cascade=foreground")
     bed.helm("uninstall", RELEASE, "-n", NAMESPACE)
     wait_for("the Pods to go", lambda: not bed.get("pods,jobs", "-n", NAMESPACE)["items"], 300)
     bed.install_chart("-f", values)

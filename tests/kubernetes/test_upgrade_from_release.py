@@ -5,7 +5,8 @@ import secrets
 
 import pytest
 from bed.cluster import NAMESPACE, RELEASE
-from workload import Workload, pods_of, refusal, uids, wait_until_replaced
+from bed.commands import wait_for
+from workload import Workload, claim, curve_command, pods_of, refusal, uids, wait_until_replaced
 
 EVERYTHING = "metaserver,chunkserver,agent,csi-node"
 PROFILE = "curve/seccomp-io-uring.json"
@@ -86,6 +87,11 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
         times += [each["metadata"]["creationTimestamp"], container["state"]["running"]["startedAt"]]
     assert times == sorted(times)
     assert bed.get("configmap", "curve-founding", "-n", NAMESPACE)["data"] == {"founders": ""}
+
+    bed.wait_for_chart()
+    assert sorted(each["spec"]["nodeName"] for each in pods_of(bed, "share-server")) == bed.nodes
+    bed.apply(claim("shared", access=["ReadWriteMany"]), workload.namespace)
+    wait_for("the share", lambda: "serving" in curve_command(bed, "share", "list"), 300)
 
     workload.stop()
     workload.start(bed.nodes[2])

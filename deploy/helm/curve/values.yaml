@@ -179,7 +179,8 @@ shares:
     requests: { cpu: 100m, memory: 256Mi }
   # Nodes that may run share servers. They run only on nodes that may also use volumes.
   nodeSelector: {}
-  # Tolerations of the share servers. Empty: those of the metaservers.
+  # Tolerations of the share servers, which `csi.tolerations` must cover. Empty: those that the
+  # metaservers and the agents have in common.
   tolerations: []
 
 monitoring:

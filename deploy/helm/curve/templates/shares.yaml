@@ -5,6 +5,20 @@
 {{- if lt (int $shares.graceSeconds) (int $shares.leaseSeconds) }}
 {{- fail "shares.graceSeconds is below shares.leaseSeconds, so an idle node could lose its locks when a share moves. Raise shares.graceSeconds." }}
 {{- end }}
+{{- $terms := list }}
+{{- range .Values.zones }}
+{{- $labels := list }}
+{{- range $key, $value := merge (dict) (default dict .nodeSelector) $.Values.csi.nodeSelector }}
+{{- $labels = append $labels (dict "key" $key "operator" "In" "values" (list (toString $value))) }}
+{{- end }}
+{{- if $labels }}{{ $terms = append $terms (dict "matchExpressions" $labels) }}{{ end }}
+{{- end }}
+{{- $tolerations := list }}
+{{- range .Values.metaserver.tolerations }}
+{{- if or (has . $.Values.csi.tolerations) (has (dict "operator" "Exists") $.Values.csi.tolerations) }}
+{{- $tolerations = append $tolerations . }}
+{{- end }}
+{{- end }}
 # A Deployment, because a drain evicts its Pods, and SIGTERM makes a server hand its shares over.
 # A node has one active server. Another Pod on that node stands by until the first has exited.
 apiVersion: apps/v1
@@ -36,15 +50,12 @@ spec:
       terminationGracePeriodSeconds: 90
       hostNetwork: true   # Ganesha admits nodes by their addresses, which a Pod network may hide.
       dnsPolicy: ClusterFirstWithHostNet
+      {{- with $terms }}
       affinity:
-        podAffinity:
-          # Every node with the node plugin has an agent, whether in a Pod or under systemd.
+        nodeAffinity:   # The nodes of the node plugin have an agent, in a Pod or under systemd.
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/instance: {{ .Release.Name }}
-                  app.kubernetes.io/component: csi-node
+            nodeSelectorTerms: {{- toYaml . | nindent 14 }}
+      {{- end }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -52,7 +63,7 @@ spec:
           labelSelector:
             matchLabels: {{- toYaml $selector | nindent 14 }}
           matchLabelKeys: [pod-template-hash]   # The Pods that an update replaces do not count.
-      {{- include "curve.scheduling" (dict "nodeSelector" $shares.nodeSelector "tolerations" (default .Values.metaserver.tolerations $shares.tolerations)) | nindent 6 }}
+      {{- include "curve.scheduling" (dict "nodeSelector" $shares.nodeSelector "tolerations" (default $tolerations $shares.tolerations)) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       containers:
         - name: share-server
