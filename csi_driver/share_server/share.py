@@ -37,6 +37,7 @@ _STEADY_SECONDS = 60.0  # a run of this length ends a row of faults
 _PAUSE_SECONDS_MAX = 10.0
 _PROBE_SECONDS = 1.0
 _TAKE_SECONDS = 10.0
+_NEWS_SECONDS = 0.1
 _ANNOUNCE_SECONDS = 30.0  # longer than a predecessor that is cut off keeps the address
 _GENTLE_SECONDS = 3.0  # for each step of a release, before the device is taken away by force
 _FAULTS = (CurveError, CsiError, OSError)
@@ -66,13 +67,14 @@ class Share:
         while record.is_assigned:
             began = time.monotonic()
             pause = 0.0
+            self._floating_address = record.assignment.floating_address
             try:
                 await first_of(record.until(self._is_superseded), self._serve())
             except _NotTakenError as error:
                 _log.info("share not taken", extra={"share": record.name, "why": str(error)})
                 pause = _PROBE_SECONDS
             except _FAULTS as error:
-                pause = self._note_fault(error, time.monotonic() - began)
+                pause = await self._stop_after_fault(error, time.monotonic() - began)
             stopped_at = time.monotonic()
             await self._release()
             await record.until(lambda: not record.is_assigned, pause)
@@ -83,13 +85,25 @@ class Share:
         await record.until(lambda: not record.is_assigned or record.confirmed_at > since)
 
     def _is_superseded(self) -> bool:
+        """The generation does not show a change of the address that came just before TakeShare."""
         record = self._record
-        return not record.is_assigned or 0 < record.report.generation < record.assignment.generation
+        return (
+            not record.is_assigned
+            or 0 < record.report.generation < record.assignment.generation
+            or record.assignment.floating_address != self._floating_address
+        )
 
-    def _note_fault(self, error: Exception, run_seconds: float) -> float:
+    async def _stop_after_fault(self, error: Exception, run_seconds: float) -> float:
         """Returns the pause before the next attempt."""
         record = self._record
         was_steady = record.report.serving and run_seconds > _STEADY_SECONDS
+        with contextlib.suppress(*_FAULTS):  # the release tries again
+            await self._stop_serving()
+        # When a share is deleted, its fence can arrive just before the heartbeat's answer.
+        await record.until(lambda: not record.is_assigned, _NEWS_SECONDS)
+        if not record.is_assigned:
+            _log.info("share taken away", extra={"share": record.name, "error": str(error)})
+            return 0.0
         self._faults = 1 if was_steady else self._faults + 1
         self._parts.metrics.faults.inc()
         _log.error("share stopped by a fault", extra={"share": record.name, "error": str(error)})
@@ -101,7 +115,7 @@ class Share:
 
     async def _serve(self) -> None:
         """Ends only with an error."""
-        address = self._floating_address = self._record.assignment.floating_address
+        address = self._floating_address
         await self._unbroken(self._helper.create_home(self._paths, address))
         if address:
             floating.announce(address, await floating.hold(address))
@@ -152,8 +166,6 @@ class Share:
 
     async def _take(self) -> pb.TakeShareResponse:
         assignment = self._record.assignment
-        if assignment.floating_address != self._floating_address:
-            raise _NotTakenError("Its floating address has changed.")
         request = pb.TakeShareRequest(volume_id=assignment.volume_id, node_id=self._parts.node_id)
         try:
             taken: pb.TakeShareResponse = await self._parts.client.call(

@@ -37,7 +37,8 @@ _LEVELS = {
 }
 # Routine lines, and complaints about D-Bus, rpcbind, Kerberos and Ceph, none of which a share uses.
 _ROUTINE = re.compile(
-    r"(?i)dbus|Cannot register NFS|krb5|keytab|realm|RADOS URLs|log fields|creds directory|"
+    r"(?i)dbus|Cannot register NFS|krb5|keytab|realm|full hostname|creds directory|"
+    r"RADOS URLs|log fields|"
     r"capabilities|CAP_SYS_RESOURCE|ID Mapper|successfully (started|parsed)|started successfully|"
     r"Admin thread|delayed executor|will set dead|SIGHUP_HANDLER|Reread exports|-{20}"
 )
@@ -45,6 +46,7 @@ _ENVIRONMENT = {
     "LC_ALL": "C",
     "BLKID_FILE": "/dev/null",  # a cache could hold the UUID of a device's previous volume
     "DBUS_SYSTEM_BUS_ADDRESS": "unix:path=/dev/null",
+    "RES_OPTIONS": "attempts:0",  # its start would wait for DNS, to find a name for Kerberos
     "MALLOC_ARENA_MAX": "4",  # glibc keeps freed memory in each arena
 }
 
