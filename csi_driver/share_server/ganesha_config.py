@@ -25,7 +25,8 @@ def configuration(share: ShareAssignment, paths: SharePaths, settings: ShareServ
     # A client reclaims its state only from a server with the same owner and scope, and treats two
     # servers with the same owner as one.
     identity = quoted(f"curve-{share.uuid}")
-    minor_versions = "0, 1, 2" if settings.allow_nfs_4_0 else "1, 2"
+    # Never 4.2: Ganesha answers its READ_PLUS without the data, and Linux then reads zeros.
+    minor_versions = "0, 1" if settings.allow_nfs_4_0 else "1"
     # Ganesha caches neither names nor attributes, because the share server creates and removes
     # directories without telling it. The kernel's caches below it are always right.
     return f"""\

@@ -1,6 +1,6 @@
 """Which of a StorageClass's mountOptions a share takes, and the options that the driver adds.
 
-A mount survives a takeover only if it is hard, speaks NFS 4.1 or 4.2, and connects to the address
+A mount survives a takeover only if it is hard, speaks NFS 4.1, and connects to the address
 that the agent forwards. Options that would change this are refused. The kernel judges all others.
 A message names an option, never its value, which may be a secret. Pure functions, any thread.
 """
@@ -14,11 +14,13 @@ from csi_driver.failures import invalid
 from csi_driver.mounter.mount_options import name_of, split_options
 
 # Those for block devices, so that one class serves both kinds of claim; and the driver's own.
-_DROPPED = re.compile(r"(no)?discard|hard|resvport|nosharecache|tcp|proto=tcp6?|(nfs)?vers=4")
-_VERSION = re.compile(r"(?:(?:nfs)?vers=4\.|v4\.|minorversion=)([12])")
+_DROPPED = re.compile(
+    r"(no)?discard|hard|resvport|nosharecache|tcp|proto=tcp6?|(nfs)?vers=4(\.1)?|v4\.1|"
+    r"minorversion=1"
+)
 _REFUSED = {
     r"soft|softerr": "a takeover would give applications I/O errors",
-    r"(nfs)?vers(=.*)?|v[234](\..*)?|minorversion(=.*)?": "a share speaks only NFS 4.1 and 4.2",
+    r"(nfs)?vers(=.*)?|v[234](\..*)?|minorversion(=.*)?": "a share speaks only NFS 4.1",
     r"(port|addr|clientaddr|proto|mount(port|addr|host|proto|vers)|max_connect)(=.*)?|udp|rdma|"
     r"migration|trunkdiscovery": "the driver chooses a TCP address that follows the share",
     r"noresvport": "the share's server accepts only privileged ports",
@@ -30,16 +32,14 @@ _REFUSED = {
 
 def nfs_options(flags: Iterable[str]) -> list[str]:
     """The options for a class's mount flags, without the address. Raises CsiError."""
-    minor_version, kept = "2", []
+    kept = []
     for option in split_options(list(flags)):
-        if version := _VERSION.fullmatch(option):
-            minor_version = version[1]
-        elif not _DROPPED.fullmatch(option):
+        if not _DROPPED.fullmatch(option):
             _check_allowed(option)
             kept.append(option)
     # nosharecache gives each volume a superblock of its own. Otherwise the directories of a share
     # would have one source in the mount table, one read-only flag, and each other's write errors.
-    return [f"vers=4.{minor_version}", "hard", "nosharecache", *kept]
+    return ["vers=4.1", "hard", "nosharecache", *kept]
 
 
 def _check_allowed(option: str) -> None:

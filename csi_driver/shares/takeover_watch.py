@@ -22,9 +22,6 @@ _log = logging.getLogger(__name__)
 _POLL_SECONDS = 0.25
 _STATFS_SECONDS = 20.0
 
-# The kernel has one NFS client for each share and NFS version, however many mounts use it.
-_NfsClient = tuple[int, str]
-
 
 class TakeoverWatch:
     def __init__(self, agent: AsyncAgentClient, mounter: Mounter) -> None:
@@ -32,9 +29,10 @@ class TakeoverWatch:
         self._mounter = mounter
         self._changed = asyncio.Event()
         self._changed.set()  # an earlier driver may have left mounts
-        self._paths: dict[_NfsClient, str] = {}  # of one mount of each
-        self._noticed: dict[_NfsClient, int] = {}  # the generation
-        self._asking: dict[_NfsClient, asyncio.Task[None]] = {}
+        # By volume id. The kernel has one NFS client for a share, however many mounts use it.
+        self._paths: dict[int, str] = {}  # of one mount
+        self._noticed: dict[int, int] = {}  # the generation
+        self._asking: dict[int, asyncio.Task[None]] = {}
 
     def mounts_changed(self) -> None:
         """To be called after a share was mounted or unmounted."""
@@ -61,29 +59,28 @@ class TakeoverWatch:
             return
         routes = (await self._agent.list()).shares
         generations = {each.volume_id: each.generation for each in routes if each.server_address}
-        for client, path in self._paths.items():
-            generation = generations.get(client[0])
-            if generation is None or generation == self._noticed.get(client):
+        for share, path in self._paths.items():
+            generation = generations.get(share)
+            if generation is None or generation == self._noticed.get(share):
                 continue
-            if client not in self._asking:
-                self._asking[client] = tasks.create_task(self._ask(client, path, generation))
+            if share not in self._asking:
+                self._asking[share] = tasks.create_task(self._ask(share, path, generation))
 
     async def _read_mounts(self) -> None:
-        paths: dict[_NfsClient, str] = {}
+        paths: dict[int, str] = {}
         for mount in await self._mounter.mounts():
             if handle := owner_of(mount):
-                version = next((each for each in mount.state if each.startswith("vers=")), "")
-                paths.setdefault((handle.volume_id, version), mount.target)
+                paths.setdefault(handle.volume_id, mount.target)
         self._paths = paths
         self._noticed = {key: number for key, number in self._noticed.items() if key in paths}
 
-    async def _ask(self, client: _NfsClient, path: str, generation: int) -> None:
+    async def _ask(self, share: int, path: str, generation: int) -> None:
         try:
             await self._mounter.ask_nfs_server(path, _STATFS_SECONDS)
         except MountError as error:
-            _log.info("a share does not answer", extra={"share": client[0], "error": error.message})
+            _log.info("a share does not answer", extra={"share": share, "error": error.message})
             if error.kind == "timeout":
                 return  # the next look asks again
         finally:
-            del self._asking[client]
-        self._noticed[client] = generation
+            del self._asking[share]
+        self._noticed[share] = generation

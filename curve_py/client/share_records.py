@@ -92,7 +92,7 @@ class ShareInfo:
         host, protocol = self.address, "tcp"
         if ":" in host:
             host, protocol = f"[{host}]", "tcp6"
-        options = f"vers=4.2,proto={protocol},port={self.port},hard,X-mount.mkdir"
+        options = f"vers=4.1,proto={protocol},port={self.port},hard,X-mount.mkdir"
         return f"mount -t nfs -o {options} {host}:/{self.name} /mnt/{self.name}"
 
 

@@ -141,7 +141,7 @@ async def test_create_says_who_may_mount_and_how(shell):
     await shell.start_server(1)
     said = await shell.run("share create data 1GiB")
     share = (await shell.json("share show data"))["share"]
-    options = f"vers=4.2,proto=tcp,port={share['port']},hard,X-mount.mkdir"
+    options = f"vers=4.1,proto=tcp,port={share['port']},hard,X-mount.mkdir"
     assert said == (
         "Share 'data' of 1 GiB is served by n1.\n"
         "It admits only this machine (127.0.0.1/32). To admit others: "

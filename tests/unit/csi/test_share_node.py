@@ -33,9 +33,9 @@ FIRST, SECOND, OTHER = ShareHandle(7, UUID, 1), ShareHandle(7, UUID, 2), ShareHa
 Mode = csi.VolumeCapability.AccessMode
 
 
-def mounted(handle, target, version="4.2"):
+def mounted(handle, target):
     device = (0, handle.volume_id * 10 + handle.directory_id)
-    return Mount(device, "/", target, ("rw",), "nfs4", f"{handle}:/s", ("rw", f"vers={version}"))
+    return Mount(device, "/", target, ("rw",), "nfs4", f"{handle}:/s", ("rw", "vers=4.1"))
 
 
 class Kernel:
@@ -151,13 +151,12 @@ async def test_each_nfs_client_is_told_of_each_new_server(monkeypatch):
     running = asyncio.create_task(watch.run())
     assert (await asked(), polls) == ([], [])
     kernel.table = [mounted(FIRST, "/1"), mounted(SECOND, "/2"), mounted(OTHER, "/3")]
-    kernel.table.append(mounted(ShareHandle(7, UUID, 3), "/4", "4.1"))
     watch.mounts_changed()
-    assert await asked() == ["/1", "/3", "/4"]
+    assert await asked() == ["/1", "/3"]
     routes[7] = ("", 2)
     assert await asked() == []
     routes[7] = ("b", 2)
-    assert await asked() == ["/1", "/4"]
+    assert await asked() == ["/1"]
     routes[8], kernel.failures = ("b", 2), {"statfs": "timeout"}
     assert (await asked())[:2] == ["/3", "/3"]
     running.cancel()

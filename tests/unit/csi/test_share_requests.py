@@ -156,23 +156,23 @@ def test_the_mount_table_says_whose_a_mount_is():
 
 
 @pytest.mark.parametrize(
-    ("flags", "version", "kept"),
+    ("flags", "kept"),
     [
-        ([], "4.2", []),
-        (["discard", "noatime,nodiscard", "hard", "proto=tcp", "nfsvers=4"], "4.2", ["noatime"]),
-        (["vers=4.1", "nconnect=4", "sec=sys"], "4.1", ["nconnect=4", "sec=sys"]),
-        (["nfsvers=4,minorversion=1"], "4.1", []),
-        (['context="a:b:c:s0:c1,soft"'], "4.2", ['context="a:b:c:s0:c1,soft"']),
+        ([], []),
+        (["discard", "noatime,nodiscard", "hard", "proto=tcp", "nfsvers=4"], ["noatime"]),
+        (["vers=4.1", "nconnect=4", "sec=sys"], ["nconnect=4", "sec=sys"]),
+        (["nfsvers=4,minorversion=1"], []),
+        (['context="a:b:c:s0:c1,soft"'], ['context="a:b:c:s0:c1,soft"']),
     ],
 )
-def test_mount_options_of_a_class(flags, version, kept):
-    assert nfs_options(flags) == [f"vers={version}", "hard", "nosharecache", *kept]
+def test_mount_options_of_a_class(flags, kept):
+    assert nfs_options(flags) == ["vers=4.1", "hard", "nosharecache", *kept]
 
 
 @pytest.mark.parametrize(
     "option",
     "soft softerr vers=3 nfsvers=4.0 v3 minorversion=0 port=2049 addr=hush proto=udp rdma "  # noqa: SIM905
-    "noresvport sec=krb5 xprtsec=tls sharecache bind remount source=hush".split(),
+    "vers=4.2 noresvport sec=krb5 xprtsec=tls sharecache bind remount source=hush".split(),
 )
 def test_options_that_would_break_a_takeover_are_refused_with_the_claim(option):
     message = refusal(parsed, mount(mount_flags=[f"noatime,{option}"]))
