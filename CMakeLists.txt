@@ -37,7 +37,8 @@ if(CURVE_TESTS)
   enable_testing()
 endif()
 
-foreach(directory IN ITEMS base io wire raft wal chunkstore replica copyset metanode client export)
+foreach(directory IN ITEMS base io wire raft wal chunkstore replica copyset metanode client export
+                           ganesha)
   add_subdirectory(native/${directory})
 endforeach()
 if(NOT DEFINED SKBUILD AND EXISTS "${CURVE_FIO_SOURCE}/config-host.h")

@@ -40,8 +40,7 @@ class ShareServerSettings(ServiceSettings):
         15,
         ge=2,
         le=180,
-        description="The NFS lease: a client that is silent for longer loses its locks. Ganesha "
-        "checks every half lease, and at least every 10 s, whether it can end a grace period.",
+        description="The NFS lease: a client that is silent for longer loses its locks.",
     )
     grace_seconds: int = Field(
         20,

@@ -198,7 +198,9 @@ class Share:
         )
         _log.info("starting Ganesha", extra={"share": share.name, "may_reclaim": len(records)})
         await self._unbroken(
-            self._helper.start_ganesha(paths, parts.ganesha, share, taken.generation, text)
+            self._helper.start_ganesha(
+                paths, parts.ganesha, share, taken.generation, text, parts.settings.grace_seconds
+            )
         )
         if not await null_call.answers(share.port, SILENCE_SECONDS):
             raise failed_precondition(

@@ -12,6 +12,7 @@ import os
 import signal
 import subprocess
 import threading
+from pathlib import Path
 
 import nfs_client as nfs
 import pytest
@@ -28,7 +29,7 @@ def shares():
     with share_cluster(["node-1", "node-2"]) as cluster:
         for node in cluster.nodes.values():
             # A grace period that does not end early fails the test, by the clients' time limit.
-            node.settings |= {"lease_seconds": 6, "grace_seconds": 270}
+            node.settings |= {"lease_seconds": 90, "grace_seconds": 270}
         yield cluster
 
 
@@ -151,6 +152,8 @@ def test_a_killed_server_is_replaced_twice_in_one_grace_period(shares, share):
         eventually(lambda: share.floating_address not in first.addresses())
 
         # `late` has not reclaimed yet, so the grace period is still running.
+        threads = Path(f"/proc/{second.ganesha(share)}/task").glob("*/comm")
+        assert "grace_waker\n" in map(Path.read_text, threads)
         first.start_server()
         second.stop_server(signal.SIGKILL)
         share = shares.served(share, after=share.generation)

@@ -48,7 +48,13 @@ class Helper(Mounter):
     # --- Ganesha --------------------------------------------------------------------------------
 
     async def start_ganesha(
-        self, paths: SharePaths, program: str, share: ShareAssignment, epoch: int, text: str
+        self,
+        paths: SharePaths,
+        program: str,
+        share: ShareAssignment,
+        epoch: int,
+        text: str,
+        grace_seconds: int,
     ) -> None:
         await self._call(
             "start_ganesha",
@@ -59,6 +65,7 @@ class Helper(Mounter):
             uuid=share.uuid,
             epoch=epoch,
             configuration=text,
+            grace_seconds=grace_seconds,
             seconds=_START_SECONDS,
         )
 

@@ -17,10 +17,12 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable
+from pathlib import Path
 from uuid import UUID
 
 from csi_driver.mounter.programs import CommandError, summary
 from csi_driver.share_server.paths import SharePaths
+from curve_py import _native
 
 _log = logging.getLogger("ganesha")
 
@@ -42,6 +44,8 @@ _ROUTINE = re.compile(
     r"capabilities|CAP_SYS_RESOURCE|ID Mapper|successfully (started|parsed)|started successfully|"
     r"Admin thread|delayed executor|will set dead|SIGHUP_HANDLER|Reread exports|-{20}"
 )
+_GRACE_WAKER = Path(_native.__file__).with_name("grace_waker.preload.so")  # native/ganesha
+_LOAD_SECONDS = 10  # from Ganesha's start until its grace period begins, generously
 _ENVIRONMENT = {
     "LC_ALL": "C",
     "BLKID_FILE": "/dev/null",  # a cache could hold the UUID of a device's previous volume
@@ -54,7 +58,7 @@ _ENVIRONMENT = {
 class _Ganesha:
     """One process, and the thread that is its parent and reads its output."""
 
-    def __init__(self, share: str, command: list[str]) -> None:
+    def __init__(self, share: str, command: list[str], environment: dict[str, str]) -> None:
         self.process: subprocess.Popen[bytes] | None = None
         self.has_started = False
         self.reloads = 0
@@ -66,7 +70,7 @@ class _Ganesha:
         self._complaints: collections.deque[str] = collections.deque(maxlen=3)
         self._minute_began = time.monotonic()
         self._lines_of_minute = 0
-        threading.Thread(target=self._run, args=(command,), daemon=True).start()
+        threading.Thread(target=self._run, args=(command, environment), daemon=True).start()
         self.wait(lambda: self.process is not None, None)
 
     def wait(self, condition: Callable[[], bool], seconds: float | None) -> bool:
@@ -78,7 +82,7 @@ class _Ganesha:
         if self.process is not None:
             self.process.send_signal(number)
 
-    def _run(self, command: list[str]) -> None:
+    def _run(self, command: list[str], environment: dict[str, str]) -> None:
         try:
             # The kernel sends the signal when this thread ends.
             process = subprocess.Popen(
@@ -87,7 +91,7 @@ class _Ganesha:
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 cwd="/",
-                env={**os.environ, **_ENVIRONMENT},
+                env={**os.environ, **_ENVIRONMENT, **environment},
             )
         except OSError as error:
             ending = f"Ganesha cannot be started: {error}."
@@ -149,15 +153,28 @@ _running: dict[str, _Ganesha] = {}
 
 
 def start_ganesha(
-    home: str, program: str, share: str, uuid: str, epoch: int, configuration: str, seconds: float
+    home: str,
+    program: str,
+    share: str,
+    uuid: str,
+    epoch: int,
+    configuration: str,
+    grace_seconds: int,
+    seconds: float,
 ) -> None:
     """Returns when Ganesha has started. The caller kills it after an error, too."""
     paths = SharePaths(home)
     _write(paths, configuration)
     files = ["-f", str(paths.configuration), "-p", str(paths.pid_file)]
     command = [program, "-F", "-L", "STDOUT", "-E", str(epoch), *files]
-    ganesha = _running[home] = _Ganesha(share, command)
-    _expect(ganesha, lambda: ganesha.has_started, "started", seconds)
+    # LD_PRELOAD is split at spaces, which the library's own path may have.
+    with _GRACE_WAKER.open("rb") as library:
+        environment = {
+            "LD_PRELOAD": f"/proc/{os.getpid()}/fd/{library.fileno()}",
+            "GRACE_WAKER_SECONDS": str(grace_seconds + _LOAD_SECONDS),
+        }
+        ganesha = _running[home] = _Ganesha(share, command, environment)
+        _expect(ganesha, lambda: ganesha.has_started, "started", seconds)
     # File handles hold this id. If Ganesha cannot read the UUID, it silently uses the device number
     # instead, and every client's handles would be stale after the next takeover.
     if ganesha.file_system_ids.get(str(paths.volume)) != UUID(uuid):
