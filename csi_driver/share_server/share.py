@@ -177,8 +177,7 @@ class Share:
 
     async def _stage(self) -> None:
         # Ganesha syncs neither its recovery records, nor what it creates, renames or removes.
-        # It reads a symbolic link at each lookup, which would overwrite the link's access time.
-        flags = ("wsync", "noatime", *(["prjquota"] if await self._helper.has_quotas() else []))
+        flags = ("wsync", "prjquota") if await self._helper.has_quotas() else ("wsync",)
         access = Access(VolumeCapability.AccessMode.SINGLE_NODE_WRITER, "xfs", flags)
         target = str(self._paths.volume)
         await self._parts.staging.stage(self._record.handle, access, AttachMode.EXCLUSIVE, target)
