@@ -26,15 +26,16 @@ GUEST_SECONDS = 2400
 STEPS_MIN = {"agent": 13, "nbd": 13, "limits": 9, "ext4_growth": 1}
 
 
-def command(options: argparse.Namespace, disk: Path) -> list[str]:
-    script = Path(__file__).resolve().with_name(f"{options.test}_guest.py")
+def command(
+    kernel: Path, initramfs: Path, script: Path, disk: Path, memory_mib: int = MEMORY_MIB
+) -> list[str]:
     parameters = f"curve.python={sys.executable} curve.script={script}"
     # fmt: off
     return [
         "qemu-system-x86_64", "-accel", "tcg,thread=multi", "-cpu", "max", "-machine", "pc",
-        "-m", str(MEMORY_MIB), "-smp", "2", "-nodefaults", "-no-user-config", "-no-reboot",
+        "-m", str(memory_mib), "-smp", "2", "-nodefaults", "-no-user-config", "-no-reboot",
         "-display", "none", "-serial", "stdio",
-        "-kernel", str(options.kernel), "-initrd", str(options.initramfs),
+        "-kernel", str(kernel), "-initrd", str(initramfs),
         "-append", f"console=ttyS0 quiet loglevel=1 panic=-1 rdinit=/init {parameters}",
         "-fsdev", "local,id=host,path=/,security_model=none,readonly=on,multidevs=remap",
         "-device", "virtio-9p-pci,fsdev=host,mount_tag=host",
@@ -86,8 +87,11 @@ def main() -> int:
         disk = base / "disk.raw"
         with open(disk, "wb") as file:
             os.truncate(file.fileno(), DISK_BYTES)
+        script = Path(__file__).resolve().with_name(f"{options.test}_guest.py")
         guest = subprocess.Popen(
-            command(options, disk), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE
+            command(options.kernel, options.initramfs, script, disk),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
         )
         timer = threading.Timer(GUEST_SECONDS, guest.kill)
         timer.start()

@@ -28,6 +28,22 @@ HOST_MODULES = (
     "loop",
     "nbd",
 )
+# In addition, for shares. The guest has no modprobe, so the kernel cannot load one on demand.
+SHARE_MODULES = (
+    "virtio_net",
+    "veth",
+    "bridge",
+    "xfs",
+    "nfsv4",
+    "tcp_diag",
+    "nf_conntrack_netlink",
+    "nft_chain_nat",
+    "nft_ct",
+    "nft_fib_inet",
+    "nft_masq",
+    "nft_nat",
+    "nft_reject_inet",
+)
 PROGRAMS = (
     "blkdiscard",
     "blockdev",
@@ -120,7 +136,7 @@ def _libraries(program: str) -> list[str]:
     return re.findall(r"(/\S+) \(0x", output)
 
 
-def build(modules: Path, busybox: Path, init: Path, *, of_host: bool) -> bytes:
+def build(modules: Path, busybox: Path, init: Path, *, of_host: bool, shares: bool) -> bytes:
     """`of_host`: the guest has the host's file system, and needs no programs of its own."""
     archive = Archive()
     for directory in ("bin", "dev", "mnt", "proc", "sys", "tmp"):
@@ -135,13 +151,13 @@ def build(modules: Path, busybox: Path, init: Path, *, of_host: bool) -> bytes:
         archive.file(f"tools/{program}", Path(path).read_bytes())
         for library in _libraries(path):
             archive.file(library.lstrip("/"), Path(library).read_bytes())
-    for number, (name, content) in enumerate(
-        load_modules(modules, HOST_MODULES if of_host else MODULES)
-    ):
+    names = (HOST_MODULES if of_host else MODULES) + (SHARE_MODULES if shares else ())
+    for number, (name, content) in enumerate(load_modules(modules, names)):
         archive.file(f"modules/{number:02}-{name}.ko", content)
     return archive.encoded()
 
 
 if __name__ == "__main__":
     modules, busybox, init, output = map(Path, sys.argv[1:5])
-    output.write_bytes(build(modules, busybox, init, of_host="--of-host" in sys.argv[5:]))
+    of_host, shares = (option in sys.argv[5:] for option in ("--of-host", "--shares"))
+    output.write_bytes(build(modules, busybox, init, of_host=of_host, shares=shares))
