@@ -103,7 +103,7 @@ def test_a_full_share_is_taken_over_and_emptied(bed, nodes, directory):
     held = pod.call(workloads.lock, DATA / "locked")
     server, generation = bed.server_of(directory.share), bed.share(directory.share).generation
     # Sending all those bytes would take the guest too long.
-    large = f"$(ls -d {server.directory}/server/*/volume/export/greedy)/large"
+    large = f"$(ls -d {server.directory}/server/shares/*/volume/export/greedy)/large"
     free_bytes = pod.call(os.statvfs, DATA).f_bavail * pod.call(os.statvfs, DATA).f_frsize
     server.shell(f"fallocate -l {free_bytes - 3 * MIB} {large}")
     for step_bytes in (MIB, 65536, 4096):

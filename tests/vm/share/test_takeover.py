@@ -85,7 +85,9 @@ def test_the_printed_mount_command_follows_a_floating_address(bed, host_servers,
     said = bed.curve(f"share create floating 512MiB --address {FLOATING}",
                      f"--allow {outsider.address}")  # fmt: skip
     (command,) = re.findall(r"mount -t .*", said)
-    outsider.shell(f"mount -t tmpfs mnt /mnt; {command}")
+    # mount(8) looks for its helper only in /sbin.
+    outsider.shell("mount -t tmpfs sbin /sbin; cp $(command -v mount.nfs) /sbin")
+    outsider.shell(f"mount -t tmpfs mnt /mnt; {command}; umount /sbin")
     load = Load(outsider.start_pod(Path("/mnt/floating")))
     for number in (signal.SIGKILL, signal.SIGTERM):
         server, generation = bed.server_of("floating"), bed.share("floating").generation
