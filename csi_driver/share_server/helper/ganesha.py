@@ -42,7 +42,8 @@ _ROUTINE = re.compile(
     r"(?i)dbus|Cannot register NFS|krb5|keytab|realm|full hostname|creds directory|"
     r"RADOS URLs|log fields|"
     r"capabilities|CAP_SYS_RESOURCE|ID Mapper|successfully (started|parsed)|started successfully|"
-    r"Admin thread|delayed executor|will set dead|SIGHUP_HANDLER|Reread exports|-{20}"
+    r"Admin thread|delayed executor|will set dead|SIGHUP_HANDLER|Reread exports|-{20}|"
+    r"^check grace"  # ten times a second during a grace period
 )
 _GRACE_WAKER = Path(_native.__file__).with_name("grace_waker.preload.so")  # native/ganesha
 _LOAD_SECONDS = 10  # from Ganesha's start until its grace period begins, generously
