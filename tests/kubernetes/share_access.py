@@ -29,11 +29,21 @@ def events(example, name):
 
 
 def wait_for_mount(example, pod_name):
-    """Returns the Pod's node, once it has mounted the share or has failed for lack of a client."""
+    """Returns the Pod's node, once it has mounted the share or has failed for lack of a client.
+
+    A node mounts a claim once for all its Pods, and the kubelet may report a failure to only one.
+    """
 
     def has_tried():
-        is_running = example.get("pod", pod_name)["status"]["phase"] == "Running"
-        return is_running or "has no NFS 4 client" in events(example, pod_name)
+        pod = example.get("pod", pod_name)
+        (claim,) = (each for each in pod["spec"]["volumes"] if "persistentVolumeClaim" in each)
+        volume = volume_of(example, claim["persistentVolumeClaim"]["claimName"])
+        return pod["status"]["phase"] == "Running" or any(
+            each["source"].get("host") == pod["spec"].get("nodeName")
+            and volume in each["message"]
+            and "has no NFS 4 client" in each["message"]
+            for each in example.get("events", "--field-selector=reason=FailedMount")["items"]
+        )
 
     wait_for(f"the mount of {pod_name}", has_tried, 300)
     return example.get("pod", pod_name)["spec"]["nodeName"]

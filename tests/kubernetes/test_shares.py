@@ -115,12 +115,13 @@ def test_deployment_shared_volume_is_served_to_the_nodes_of_its_pods(example):
         writer.write_file("file", content)
         assert reader.read_file("file") == content
 
-        larger = '{"spec": {"resources": {"requests": {"storage": "20Gi"}}}}'
-        example.kubectl("patch", "pvc", "workspace", "-p", larger)
-        grown = "--for=jsonpath={.status.capacity.storage}=20Gi"
-        example.kubectl("wait", grown, "pvc/workspace", "--timeout=5m")
+    larger = '{"spec": {"resources": {"requests": {"storage": "20Gi"}}}}'
+    example.kubectl("patch", "pvc", "workspace", "-p", larger)
+    grown = "--for=jsonpath={.status.capacity.storage}=20Gi"
+    example.kubectl("wait", grown, "pvc/workspace", "--timeout=5m")
+    with mount(bed, second, share) as reader:  # The lease of an idle client may have expired.
         assert reader.total_bytes() > 19 * GIB
-        assert writer.read_file("file") == content
+        assert reader.read_file("file") == content
     metrics = wait_for("the share's metrics", lambda: share_metrics(bed, share["name"]), 120)
     assert metrics["clients"] == 2
     assert len(content) < metrics["used_bytes"] < metrics["capacity_bytes"]
@@ -182,14 +183,15 @@ def test_statefulset_share_directories_are_deleted_or_kept(example):
         for name in (stays, deleted, kept):
             client.write_file(f"{name}/file", name.encode())
 
-        larger = '{"spec": {"resources": {"requests": {"storage": "200Mi"}}}}'
-        example.kubectl("patch", "pvc", "home-notebook-0", "-p", larger)
-        grown = "--for=jsonpath={.status.capacity.storage}=200Mi"
-        example.kubectl("wait", grown, "pvc/home-notebook-0", "--timeout=5m")
+    larger = '{"spec": {"resources": {"requests": {"storage": "200Mi"}}}}'
+    example.kubectl("patch", "pvc", "home-notebook-0", "-p", larger)
+    grown = "--for=jsonpath={.status.capacity.storage}=200Mi"
+    example.kubectl("wait", grown, "pvc/home-notebook-0", "--timeout=5m")
 
-        example.kubectl("scale", "statefulset/notebook", "--replicas=2")
-        example.kubectl("delete", "pvc", "home-notebook-2", "kept")
-        example.kubectl("wait", "--for=delete", f"pv/{deleted}", f"pv/{kept}", "--timeout=5m")
+    example.kubectl("scale", "statefulset/notebook", "--replicas=2")
+    example.kubectl("delete", "pvc", "home-notebook-2", "kept")
+    example.kubectl("wait", "--for=delete", f"pv/{deleted}", f"pv/{kept}", "--timeout=5m")
+    with mount(bed, node, share) as client:
         wait_for("the files to be deleted", lambda: deleted not in client.names(), 120)
         for name in (stays, kept):
             assert client.read_file(f"{name}/file") == name.encode()
