@@ -168,6 +168,10 @@ class Follower:
         while True:
             with contextlib.suppress(CsiError):  # share.py watches the volume
                 await self._read_usage()
+                share = self._record.assignment
+                admitted = [*share.read_write, *share.read_only]
+                clients = await self._helper.read_clients(self._paths, admitted)
+                self._record.tell(mounted_from=clients)
             await asyncio.sleep(_USAGE_SECONDS)
 
     async def _read_usage(self) -> None:

@@ -69,6 +69,7 @@ class ShareInfo:
     allowed_networks: tuple[str, ...]
     takeovers: int
     usage: ShareUsage | None  # None: it is not being served
+    mounted_from: tuple[str, ...]  # addresses of the machines that hold an NFS lease
     client_count: int
     directory_count: int
     clients: tuple[ShareClientInfo, ...]  # a list of shares leaves these two empty
@@ -139,6 +140,7 @@ def share_info(message: pb.Share) -> ShareInfo:
         allowed_networks=tuple(message.allowed_networks),
         takeovers=message.takeovers,
         usage=_usage(report) if report.total_bytes else None,
+        mounted_from=tuple(report.mounted_from),
         client_count=message.client_count,
         directory_count=message.directory_count,
         clients=tuple(map(_client_info, message.clients)),

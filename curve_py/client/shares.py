@@ -79,7 +79,7 @@ class Shares:
         return run(self._client, operations.unpublish(name, node_id))
 
     def delete(self, name: str, *, force: bool = False) -> None:
-        """Deletes the share and its files. A share that is published or has directories is deleted
+        """Deletes the share and its files. A share that is in use, or has directories, is deleted
         only with `force`.
         """
         run(self._client, operations.delete(name, force))

@@ -471,7 +471,7 @@ class MetaServiceServicer:
 
     def CreateShare(self, request, context):
         """Shares (share.proto). ResizeVolume and DeleteVolume apply to them too; without `force`, a share is not deleted while
-        it is published or has directories. Answers do not wait for the share server unless that is stated.
+        it is published or mounted, or has directories. Answers do not wait for the share server unless that is stated.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -75,7 +75,7 @@ class DirectoryUsage(_message.Message):
     def __init__(self, directory_id: _Optional[int] = ..., used_bytes: _Optional[int] = ..., used_inodes: _Optional[int] = ..., total_inodes: _Optional[int] = ...) -> None: ...
 
 class ShareReport(_message.Message):
-    __slots__ = ("volume_id", "generation", "serving", "applied_version", "failure", "filled_bytes", "total_bytes", "used_bytes", "available_bytes", "total_inodes", "used_inodes", "enforces_sizes", "directories", "removed_directory_ids", "warning", "pending_directory_ids")
+    __slots__ = ("volume_id", "generation", "serving", "applied_version", "failure", "filled_bytes", "total_bytes", "used_bytes", "available_bytes", "total_inodes", "used_inodes", "enforces_sizes", "directories", "removed_directory_ids", "warning", "pending_directory_ids", "mounted_from")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     SERVING_FIELD_NUMBER: _ClassVar[int]
@@ -92,6 +92,7 @@ class ShareReport(_message.Message):
     REMOVED_DIRECTORY_IDS_FIELD_NUMBER: _ClassVar[int]
     WARNING_FIELD_NUMBER: _ClassVar[int]
     PENDING_DIRECTORY_IDS_FIELD_NUMBER: _ClassVar[int]
+    MOUNTED_FROM_FIELD_NUMBER: _ClassVar[int]
     volume_id: int
     generation: int
     serving: bool
@@ -108,7 +109,8 @@ class ShareReport(_message.Message):
     removed_directory_ids: _containers.RepeatedScalarFieldContainer[int]
     warning: str
     pending_directory_ids: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, volume_id: _Optional[int] = ..., generation: _Optional[int] = ..., serving: _Optional[bool] = ..., applied_version: _Optional[int] = ..., failure: _Optional[str] = ..., filled_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., available_bytes: _Optional[int] = ..., total_inodes: _Optional[int] = ..., used_inodes: _Optional[int] = ..., enforces_sizes: _Optional[bool] = ..., directories: _Optional[_Iterable[_Union[DirectoryUsage, _Mapping]]] = ..., removed_directory_ids: _Optional[_Iterable[int]] = ..., warning: _Optional[str] = ..., pending_directory_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+    mounted_from: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, volume_id: _Optional[int] = ..., generation: _Optional[int] = ..., serving: _Optional[bool] = ..., applied_version: _Optional[int] = ..., failure: _Optional[str] = ..., filled_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., available_bytes: _Optional[int] = ..., total_inodes: _Optional[int] = ..., used_inodes: _Optional[int] = ..., enforces_sizes: _Optional[bool] = ..., directories: _Optional[_Iterable[_Union[DirectoryUsage, _Mapping]]] = ..., removed_directory_ids: _Optional[_Iterable[int]] = ..., warning: _Optional[str] = ..., pending_directory_ids: _Optional[_Iterable[int]] = ..., mounted_from: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Share(_message.Message):
     __slots__ = ("volume_id", "name", "uuid", "pool_name", "size_bytes", "labels", "created_at_ms", "port", "floating_address", "allowed_networks", "for_directories", "state", "server", "server_address", "generation", "version", "takeovers", "client_count", "directory_count", "clients", "directories", "report", "problem")

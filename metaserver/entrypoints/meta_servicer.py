@@ -429,6 +429,8 @@ class MetaServicer(ShareServicer):
         self, request: pb.DeleteVolumeRequest, _: Any
     ) -> pb.DeleteVolumeResponse:
         convert.check_reference(request.name, request.volume_id)
+        if not request.force:
+            await self._shares.check_unmounted(request.name, request.volume_id)
         result = await self._meta.change(
             cmd.DeleteVolume(
                 request_id=convert.request_id_of(request.header),

@@ -13,10 +13,10 @@ import contextlib
 import logging
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
-from curve_py.errors import CurveTimeoutError
+from curve_py.errors import ConflictError, CurveTimeoutError
 from curve_py.proto import share_pb2 as pb
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import Share, ShareChanged, ShareStep
@@ -33,6 +33,7 @@ _AGENT_POLL_SECONDS = 1.0
 _PASS_SECONDS = 0.25
 _STALL_SECONDS = 1.5  # a pass that takes this long means that the leader was not listening
 _LOOK_SECONDS = 0.02
+_UNMOUNT_SECONDS = 1.5  # until a share server has reported an unmount
 
 
 class Shares:
@@ -159,6 +160,26 @@ class Shares:
             and not report.serving
             and heartbeats.servers[share.server].known_versions.get(volume_id, 0) >= change.version
         )
+
+    async def check_unmounted(self, name: str, volume_id: int) -> None:
+        """Raises ConflictError if the volume is a share that a machine has mounted by hand. Nodes
+        with a publication are the state machine's concern.
+        """
+        state = self._replicator.state
+        volume = state.find_volume(name, volume_id)
+        share = state.shares.get(volume.volume_id) if volume else None
+        if volume is None or share is None or share.clients or not share.allowed_networks:
+            return
+
+        def mounted_from() -> Sequence[str]:
+            report = self.heartbeats.report_of(share.volume_id, share.server)
+            return report.mounted_from if report else ()
+
+        if not await self._until(lambda: not mounted_from(), _UNMOUNT_SECONDS):
+            raise ConflictError(
+                f"Share '{volume.name}' is mounted by {', '.join(mounted_from()[:5])}.",
+                "Unmount it there first; --force deletes it all the same.",
+            )
 
     async def _until(self, condition: Callable[[], bool], seconds: float) -> bool:
         deadline = time.monotonic() + seconds

@@ -20,6 +20,7 @@ from csi_harness import eventually
 from share_harness import OUTSIDER, SERVERS, send, share_cluster
 
 from curve_py.client.agent import AgentClient
+from curve_py.errors import ConflictError
 
 BLOCK_BYTES = 4096
 
@@ -130,6 +131,18 @@ def assert_nothing_is_left(node, share):
     eventually(lambda: not node.home(share).exists())
     assert (node.devices(), node.mounts()) == ([], [])
     assert share.floating_address not in node.addresses()
+
+
+def test_a_mounted_share_is_not_deleted(shares, share):
+    stranger = shares.mount(share, SERVERS)
+    stranger.renew()  # has a lease, but is not admitted
+    with stranger, shares.mount(share) as client:
+        client.write_file("file", b"in use")
+        eventually(lambda: shares.show(share).report.mounted_from == [shares.address(OUTSIDER)])
+        with pytest.raises(ConflictError, match=f"mounted by {shares.address(OUTSIDER)}"):
+            shares.call("DeleteVolume", volume_id=share.volume_id)
+        client.unmount()
+        eventually(lambda: not shares.show(share).report.mounted_from)
 
 
 def test_a_killed_server_is_replaced_twice_in_one_grace_period(shares, share):

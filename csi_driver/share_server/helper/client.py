@@ -39,6 +39,12 @@ class Helper(Mounter):
         )
         return records
 
+    async def read_clients(self, paths: SharePaths, admitted: Sequence[str]) -> list[str]:
+        addresses: list[str] = await self._call(
+            "read_clients", _UNLIMITED, home=str(paths.home), admitted=[*admitted]
+        )
+        return addresses
+
     async def read_device(self, device: str) -> None:
         await self._call("read_device", _UNLIMITED, device=device)
 

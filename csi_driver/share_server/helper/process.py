@@ -19,6 +19,7 @@ _SHARE_COMMANDS = (
     home.remove_home,
     volume.has_quotas,
     volume.prepare_volume,
+    volume.read_clients,
     volume.read_device,
     volume.check_volume,
     ganesha.start_ganesha,

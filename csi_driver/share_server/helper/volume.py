@@ -13,7 +13,7 @@ import ipaddress
 import mmap
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from csi_driver.mounter import mount_options
@@ -25,6 +25,8 @@ from curve_py.types import SECTOR_BYTES
 # A file holds space back, and each start on a full share releases one step of it.
 RESERVE_BYTES = 8 << 20
 _RESERVE_STEP_BYTES = 1 << 20
+
+_Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
 def has_quotas() -> bool:
@@ -80,21 +82,37 @@ def _merge(old: Path, current: Path) -> None:
 
 
 def _drop_records(records: Path, admitted: list[str], dead: list[str]) -> list[str]:
-    networks = [ipaddress.ip_network(text, strict=False) for text in admitted]
+    is_admitted = _is_among(admitted)
     dead_addresses = {ipaddress.ip_address(text) for text in dead}
     kept = []
     for record in records.iterdir():
         address = _address_of(record.name)
-        if address is None or (
-            address not in dead_addresses and any(address in network for network in networks)
-        ):
+        if address is None or (address not in dead_addresses and is_admitted(address)):
             kept.append(record.name)
         else:
             shutil.rmtree(record)
     return kept
 
 
-def _address_of(record: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+def read_clients(home: str, admitted: list[str]) -> list[str]:
+    """The admitted addresses that have a record. Ganesha removes a client's record when it unmounts
+    or its lease expires. Any machine can create one, so the others are left out.
+    """
+    paths = SharePaths(home)
+    with _naming(paths):
+        names = [*os.listdir(paths.old_records), *os.listdir(paths.records)]
+    addresses = {address for address in map(_address_of, names) if address is not None}
+    return sorted(map(str, filter(_is_among(admitted), addresses)))
+
+
+def _is_among(admitted: list[str]) -> Callable[[_Address], bool]:
+    networks = [ipaddress.ip_network(text, strict=False) for text in admitted]
+    hosts = {network.network_address for network in networks if network.num_addresses == 1}
+    wide = [network for network in networks if network.num_addresses > 1]
+    return lambda address: address in hosts or any(address in network for network in wide)
+
+
+def _address_of(record: str) -> _Address | None:
     try:
         address = ipaddress.ip_address(record.partition("-(")[0])
     except ValueError:

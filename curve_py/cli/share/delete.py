@@ -15,15 +15,15 @@ def run(
     name: str,
     force: Annotated[
         bool,
-        typer.Option("--force", help="Delete it even while it is published or has directories."),
+        typer.Option("--force", help="Delete it even while it is in use."),
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Delete a share and its files; there is no way back.
 
-    Unmount it everywhere first. The cluster does not know of mounts from the allowed networks, and
-    programs that use such a mount would wait forever.
+    A share is in use while it is mounted or published, or has directories that are claims. A
+    machine that has died counts until its NFS lease has expired.
     """
     with Cluster.connect(dir) as cluster:
         cluster.shares().delete(name, force=force)
