@@ -21,6 +21,7 @@ SCRIPTS = {
     "curve-agent",
     "curve-operator",
     "curve-exporter",
+    "curve-share-server",
 }
 
 
