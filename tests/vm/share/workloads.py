@@ -130,7 +130,13 @@ def start_load(path: Path, pause_seconds: float) -> None:
 
     def create(step: int) -> None:
         (directory / "new").write_text(str(step))
-        (directory / "new").replace(directory / str(step))
+        try:
+            (directory / "new").replace(directory / str(step))
+        except FileNotFoundError:
+            # The old server renamed the file and died before it answered, so the client has sent
+            # the rename again. This read fails if the file is lost instead.
+            if (directory / str(step)).read_text() != str(step):
+                raise
 
     _loads[path] = (descriptor, _Loop(append, pause_seconds), _Loop(create, pause_seconds))
 
