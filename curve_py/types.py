@@ -28,6 +28,7 @@ NAME_CHARACTERS_MAX = 128
 NODE_CHARACTERS_MAX = 253  # a node's name in Kubernetes; CSI and the kubelet allow ids of 256 bytes
 PROTOCOL_VERSION = 1
 EXPORT_HOLDER = "NBD export"  # how the holder of an export's attachment begins
+NVME_EXPORT_HOLDER = "NVMe export"  # likewise
 ENV_PREFIX = "CURVE_"  # of settings in the environment
 TRACE_MS_MAX = 600_000
 HEADROOM_SECONDS_MAX = 24 * 3600

@@ -1,4 +1,4 @@
-"""The metrics of an NBD export process: of its server, and of the client of each volume."""
+"""The metrics of a process that exports volumes: of its server, and of the client of each volume."""
 
 from __future__ import annotations
 
@@ -17,13 +17,25 @@ _SERVER = declare("curve_nbd", "gauge", connections="Open NBD connections.") | d
     read_bytes="Bytes that NBD clients have read.",
     written_bytes="Bytes that NBD clients have written.",
 )
+_TARGET = declare(
+    "curve_nvme", "gauge", connections="Open NVMe/TCP connections, one for each queue."
+) | declare(
+    "curve_nvme",
+    "counter",
+    commands="NVMe I/O commands.",
+    errors="NVMe I/O commands that were answered with an error.",
+    read_bytes="Bytes that NVMe hosts have read.",
+    written_bytes="Bytes that NVMe hosts have written.",
+    refusals="NVMe/TCP connections refused for their NQNs, their key or a limit.",
+    digest_errors="NVMe/TCP PDUs that arrived with a wrong header or data digest.",
+)
 _LONGEST_NS = MetricSpec(
     "curve_client_longest_ns",
     "gauge",
     "The older name of `curve_client_longest_seconds`, in nanoseconds.",
     ("volume",),
 )
-METRICS = (*_SERVER.values(), _LONGEST_NS)
+METRICS = (*_SERVER.values(), *_TARGET.values(), _LONGEST_NS)
 
 
 def export_metrics(
@@ -34,3 +46,12 @@ def export_metrics(
         yield spec.single(server[key])
     yield from volume_metrics(volumes)
     yield _LONGEST_NS.family(([name], stats["longest_ns"]) for name, stats in volumes.items())
+
+
+def nvme_metrics(
+    target: Mapping[str, int], volumes: Mapping[str, Mapping[str, int]]
+) -> Iterator[Metric]:
+    """From the native statistics of the NVMe/TCP target, and of each volume by its name."""
+    for key, spec in _TARGET.items():
+        yield spec.single(target[key])
+    yield from volume_metrics(volumes)
