@@ -33,6 +33,7 @@ namespace curve::io {
 class Loop;
 struct LoopBackend;    // of the implementation
 struct StreamBackend;  // of the implementation
+class Passthrough;     // of the implementation
 
 struct Op : base::ListHook {
   void (*done)(Op* op) = nullptr;  // runs on the loop thread
@@ -63,7 +64,12 @@ struct Silence {
   uint64_t reads_ns = 0, writes_ns = 0;
 };
 
+// How the reads and writes of a File reach the disk.
+enum class IoPath : uint8_t { kFile, kBlock, kNvmePassthrough };
+
 // An open file or block device. Movable handle; closes when destroyed (operations must have ended).
+// The generic device of an NVMe namespace (/dev/ngXnY) stands for the namespace's block device: the
+// contents and the lock are the same. See LoopOptions::nvme_passthrough.
 class File {
  public:
   File() = default;
@@ -75,6 +81,7 @@ class File {
   explicit operator bool() const { return loop_ != nullptr; }
   uint64_t size_bytes() const;
   bool direct() const;
+  IoPath io_path() const;
   Silence silence() const;  // of read() and write()
 
   // Never block. A short transfer is -EIO. Completion order is any.
@@ -99,6 +106,7 @@ class File {
  private:
   Loop* loop_ = nullptr;
   int64_t handle_ = -1;
+  Passthrough* passthrough_ = nullptr;  // owned
   friend class Loop;
 };
 
@@ -157,6 +165,8 @@ class Stream {
   void keep_alive(uint64_t ns);
   // Peer address for logs.
   std::string peer() const;
+  // The address of this end, in the form of an Address.
+  std::string local() const;
   StreamBackend* backend = nullptr;
 };
 
@@ -227,6 +237,9 @@ class Loop {
 // (kernel, limits, seccomp).
 struct LoopOptions {
   uint32_t entries = 4096;
+  // Files that are opened as /dev/ngXnY read, write and sync by NVMe commands, or log why they use
+  // the block device instead. Such commands need ring entries of twice the size.
+  bool nvme_passthrough = false;
 };
 Result<std::unique_ptr<Loop>> make_loop(const LoopOptions& options = {});
 

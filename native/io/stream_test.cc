@@ -76,6 +76,8 @@ TEST_F(StreamTest, TcpAndUnixCarryBytes) {
     auto [here, there] = connected(address);
     EXPECT_EQ(here->peer(), address.text);
     EXPECT_FALSE(there->peer().empty());
+    EXPECT_EQ(there->local(), address.text);
+    EXPECT_EQ(here->local(), text.starts_with("unix:") ? "unix:" : there->peer());
     std::byte in[100];
     EXPECT_EQ(send(here, "hello"), 5);
     EXPECT_EQ(receive(there, in), 5);

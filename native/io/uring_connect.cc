@@ -257,4 +257,6 @@ Result<Address> Loop::listen(const Address& address, Listener* listener) {
 }
 void Loop::close_listener(Listener* listener) { backend_->close_listener(listener); }
 
+std::string Stream::local() const { return address_text(name_of(backend->fd, getsockname)); }
+
 }  // namespace curve::io

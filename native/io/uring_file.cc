@@ -184,6 +184,8 @@ uint64_t File::size_bytes() const {
 
 bool File::direct() const { return handle_ & kDirect; }
 
+IoPath File::io_path() const { return handle_ & kBlockDevice ? IoPath::kBlock : IoPath::kFile; }
+
 Silence File::silence() const {
   const LoopBackend& backend = *loop_->backend();
   const LoopBackend::FileProgress& file = backend.files_[static_cast<size_t>(fd_of(handle_))];

@@ -467,6 +467,8 @@ uint64_t File::size_bytes() const {
 
 bool File::direct() const { return loop_->backend()->handles[static_cast<size_t>(handle_)].direct; }
 
+IoPath File::io_path() const { return IoPath::kFile; }
+
 Silence File::silence() const {
   const auto& item = loop_->backend()->handles[static_cast<size_t>(handle_)];
   return {item.reads.silent_ns(loop_->now_ns()), item.writes.silent_ns(loop_->now_ns())};

@@ -591,5 +591,6 @@ void Stream::limit_unacknowledged(uint64_t ns) {
 }
 void Stream::keep_alive(uint64_t ns) { backend->network->keep_alive(backend, ns); }
 std::string Stream::peer() const { return backend->peer_name; }
+std::string Stream::local() const { return backend->other->peer_name; }
 
 }  // namespace curve::io
