@@ -44,6 +44,21 @@ SHARE_MODULES = (
     "nft_nat",
     "nft_reject_inet",
 )
+# In addition, for NVMe: the algorithms of DH-HMAC-CHAP, both initiators and the kernel's target.
+NVME_MODULES = (
+    "virtio_net",
+    "veth",
+    "bridge",
+    "xfs",
+    "sha512_generic",
+    "jitterentropy_rng",
+    "drbg",
+    "dh_generic",
+    "nvme",
+    "nvme_tcp",
+    "nvmet_tcp",
+)
+EXTRA_MODULES = {"--shares": SHARE_MODULES, "--nvme": NVME_MODULES}
 PROGRAMS = (
     "blkdiscard",
     "blockdev",
@@ -136,7 +151,7 @@ def _libraries(program: str) -> list[str]:
     return re.findall(r"(/\S+) \(0x", output)
 
 
-def build(modules: Path, busybox: Path, init: Path, *, of_host: bool, shares: bool) -> bytes:
+def build(modules: Path, busybox: Path, init: Path, *, of_host: bool, extra: list[str]) -> bytes:
     """`of_host`: the guest has the host's file system, and needs no programs of its own."""
     archive = Archive()
     for directory in ("bin", "dev", "mnt", "proc", "sys", "tmp"):
@@ -151,7 +166,7 @@ def build(modules: Path, busybox: Path, init: Path, *, of_host: bool, shares: bo
         archive.file(f"tools/{program}", Path(path).read_bytes())
         for library in _libraries(path):
             archive.file(library.lstrip("/"), Path(library).read_bytes())
-    names = (HOST_MODULES if of_host else MODULES) + (SHARE_MODULES if shares else ())
+    names = (HOST_MODULES if of_host else MODULES) + tuple(extra)
     for number, (name, content) in enumerate(load_modules(modules, names)):
         archive.file(f"modules/{number:02}-{name}.ko", content)
     return archive.encoded()
@@ -159,5 +174,6 @@ def build(modules: Path, busybox: Path, init: Path, *, of_host: bool, shares: bo
 
 if __name__ == "__main__":
     modules, busybox, init, output = map(Path, sys.argv[1:5])
-    of_host, shares = (option in sys.argv[5:] for option in ("--of-host", "--shares"))
-    output.write_bytes(build(modules, busybox, init, of_host=of_host, shares=shares))
+    of_host = "--of-host" in sys.argv[5:]
+    extra = [name for option in sys.argv[5:] for name in EXTRA_MODULES.get(option, ())]
+    output.write_bytes(build(modules, busybox, init, of_host=of_host, extra=extra))
