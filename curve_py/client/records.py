@@ -145,6 +145,7 @@ class ChunkserverInfo:
     assigned_count: int  # replicas that are to be there, those on their way included
     failure: str  # why its store has failed, or ""
     version: str = ""  # "": it was not heard, or it or the metaservers' leader is version 0.1.0
+    io_path: str = ""  # file, block or nvme-passthrough; "": unknown
 
     @property
     def name(self) -> str:
@@ -375,6 +376,7 @@ def chunkserver_info(message: pb.Chunkserver) -> ChunkserverInfo:
         assigned_count=message.assigned_count,
         failure=message.failure,
         version=message.version,
+        io_path=message.io_path,
     )
 
 

@@ -155,16 +155,18 @@ class ReplicaReport(_message.Message):
     def __init__(self, copyset_id: _Optional[int] = ..., role: _Optional[_Union[ReplicaRole, str]] = ..., term: _Optional[int] = ..., leader_store_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., last_index: _Optional[int] = ..., peers: _Optional[_Iterable[_Union[PeerLag, _Mapping]]] = ..., config_index: _Optional[int] = ..., config_committed: _Optional[bool] = ..., damaged: _Optional[bool] = ..., used_bytes: _Optional[int] = ..., sync_bytes_done: _Optional[int] = ..., sync_bytes_total: _Optional[int] = ...) -> None: ...
 
 class StoreReport(_message.Message):
-    __slots__ = ("usage", "replicas", "status_json", "failure")
+    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path")
     USAGE_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     STATUS_JSON_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    IO_PATH_FIELD_NUMBER: _ClassVar[int]
     usage: StoreUsage
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaReport]
     status_json: str
     failure: str
-    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ...) -> None: ...
+    io_path: str
+    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ...) -> None: ...
 
 class TraceStage(_message.Message):
     __slots__ = ("name", "count", "sum_ns", "max_ns", "bucket_ns", "bucket_counts")

@@ -4,6 +4,7 @@ import grpc
 import warnings
 
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
+from curve_py.proto import gateway_pb2 as curve__py_dot_proto_dot_gateway__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
 from curve_py.proto import share_pb2 as curve__py_dot_proto_dot_share__pb2
 
@@ -256,6 +257,41 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_share__pb2.FollowSharesRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_share__pb2.FollowSharesResponse.FromString,
                 _registered_method=True)
+        self.CreateExport = channel.unary_unary(
+                '/curve.v1.MetaService/CreateExport',
+                request_serializer=curve__py_dot_proto_dot_gateway__pb2.CreateExportRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_gateway__pb2.Export.FromString,
+                _registered_method=True)
+        self.GetExport = channel.unary_unary(
+                '/curve.v1.MetaService/GetExport',
+                request_serializer=curve__py_dot_proto_dot_gateway__pb2.GetExportRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_gateway__pb2.Export.FromString,
+                _registered_method=True)
+        self.ListExports = channel.unary_unary(
+                '/curve.v1.MetaService/ListExports',
+                request_serializer=curve__py_dot_proto_dot_gateway__pb2.ListExportsRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_gateway__pb2.ListExportsResponse.FromString,
+                _registered_method=True)
+        self.UpdateExport = channel.unary_unary(
+                '/curve.v1.MetaService/UpdateExport',
+                request_serializer=curve__py_dot_proto_dot_gateway__pb2.UpdateExportRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_gateway__pb2.Export.FromString,
+                _registered_method=True)
+        self.DeleteExport = channel.unary_unary(
+                '/curve.v1.MetaService/DeleteExport',
+                request_serializer=curve__py_dot_proto_dot_gateway__pb2.DeleteExportRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_gateway__pb2.DeleteExportResponse.FromString,
+                _registered_method=True)
+        self.RemoveGateway = channel.unary_unary(
+                '/curve.v1.MetaService/RemoveGateway',
+                request_serializer=curve__py_dot_proto_dot_gateway__pb2.RemoveGatewayRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
+        self.GatewayHeartbeat = channel.unary_unary(
+                '/curve.v1.MetaService/GatewayHeartbeat',
+                request_serializer=curve__py_dot_proto_dot_gateway__pb2.GatewayHeartbeatRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_gateway__pb2.GatewayHeartbeatResponse.FromString,
+                _registered_method=True)
 
 
 class MetaServiceServicer:
@@ -443,7 +479,8 @@ class MetaServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def UnpublishVolume(self, request, context):
-        """R12: answered only after every copyset of the pool has fenced the node's attachments.
+        """R12: answered only after every copyset of the pool has fenced the node's attachments, or its NVMe host. The last
+        publication of an NVMe host takes the export with it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -547,6 +584,56 @@ class MetaServiceServicer:
     def FollowShares(self, request, context):
         """A node agent calls this without a pause while it has routes. The answer comes when they differ from `applied`, or
         after a second.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CreateExport(self, request, context):
+        """Exports on NVMe/TCP gateways (gateway.proto). Only the active gateway may attach an exported volume. Answers do not
+        wait for the gateways; GetExport can.
+        CONFLICT: the volume is in use. EXISTS: it is exported differently. NO_PLACEMENT: no gateway is up.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetExport(self, request, context):
+        """NOT_FOUND: there is no such volume, or it is not exported.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListExports(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def UpdateExport(self, request, context):
+        """R12: this and the next are answered only after every copyset has fenced the hosts that lost a right.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DeleteExport(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RemoveGateway(self, request, context):
+        """Forgets a gateway, and takes it out of its exports. CONFLICT while it is up.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GatewayHeartbeat(self, request, context):
+        """A gateway calls this without a pause, and the first call registers it. The answer comes when its exports change, or
+        after half a second. EXISTS: another process has the name or the address.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -774,6 +861,41 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.FollowShares,
                     request_deserializer=curve__py_dot_proto_dot_share__pb2.FollowSharesRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_share__pb2.FollowSharesResponse.SerializeToString,
+            ),
+            'CreateExport': grpc.unary_unary_rpc_method_handler(
+                    servicer.CreateExport,
+                    request_deserializer=curve__py_dot_proto_dot_gateway__pb2.CreateExportRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_gateway__pb2.Export.SerializeToString,
+            ),
+            'GetExport': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetExport,
+                    request_deserializer=curve__py_dot_proto_dot_gateway__pb2.GetExportRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_gateway__pb2.Export.SerializeToString,
+            ),
+            'ListExports': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListExports,
+                    request_deserializer=curve__py_dot_proto_dot_gateway__pb2.ListExportsRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_gateway__pb2.ListExportsResponse.SerializeToString,
+            ),
+            'UpdateExport': grpc.unary_unary_rpc_method_handler(
+                    servicer.UpdateExport,
+                    request_deserializer=curve__py_dot_proto_dot_gateway__pb2.UpdateExportRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_gateway__pb2.Export.SerializeToString,
+            ),
+            'DeleteExport': grpc.unary_unary_rpc_method_handler(
+                    servicer.DeleteExport,
+                    request_deserializer=curve__py_dot_proto_dot_gateway__pb2.DeleteExportRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_gateway__pb2.DeleteExportResponse.SerializeToString,
+            ),
+            'RemoveGateway': grpc.unary_unary_rpc_method_handler(
+                    servicer.RemoveGateway,
+                    request_deserializer=curve__py_dot_proto_dot_gateway__pb2.RemoveGatewayRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
+            'GatewayHeartbeat': grpc.unary_unary_rpc_method_handler(
+                    servicer.GatewayHeartbeat,
+                    request_deserializer=curve__py_dot_proto_dot_gateway__pb2.GatewayHeartbeatRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_gateway__pb2.GatewayHeartbeatResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -1964,6 +2086,195 @@ class MetaService:
             '/curve.v1.MetaService/FollowShares',
             curve__py_dot_proto_dot_share__pb2.FollowSharesRequest.SerializeToString,
             curve__py_dot_proto_dot_share__pb2.FollowSharesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CreateExport(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/CreateExport',
+            curve__py_dot_proto_dot_gateway__pb2.CreateExportRequest.SerializeToString,
+            curve__py_dot_proto_dot_gateway__pb2.Export.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetExport(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetExport',
+            curve__py_dot_proto_dot_gateway__pb2.GetExportRequest.SerializeToString,
+            curve__py_dot_proto_dot_gateway__pb2.Export.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListExports(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListExports',
+            curve__py_dot_proto_dot_gateway__pb2.ListExportsRequest.SerializeToString,
+            curve__py_dot_proto_dot_gateway__pb2.ListExportsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def UpdateExport(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/UpdateExport',
+            curve__py_dot_proto_dot_gateway__pb2.UpdateExportRequest.SerializeToString,
+            curve__py_dot_proto_dot_gateway__pb2.Export.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DeleteExport(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/DeleteExport',
+            curve__py_dot_proto_dot_gateway__pb2.DeleteExportRequest.SerializeToString,
+            curve__py_dot_proto_dot_gateway__pb2.DeleteExportResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RemoveGateway(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/RemoveGateway',
+            curve__py_dot_proto_dot_gateway__pb2.RemoveGatewayRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GatewayHeartbeat(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GatewayHeartbeat',
+            curve__py_dot_proto_dot_gateway__pb2.GatewayHeartbeatRequest.SerializeToString,
+            curve__py_dot_proto_dot_gateway__pb2.GatewayHeartbeatResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -221,6 +221,7 @@ def chunkserver_message(
         message.hostname = heartbeat.hostname
         message.failure = heartbeat.report.failure
         message.version = heartbeat.version
+        message.io_path = heartbeat.report.io_path
         message.damaged_count = sum(replica.damaged for replica in replicas)
         if heartbeat.scrub_findings is not None:
             message.scrub_findings.CopyFrom(heartbeat.scrub_findings)

@@ -13,6 +13,7 @@ from typing import Any
 
 from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.meta_pb2_grpc import MetaServiceServicer
 from curve_py.types import TRACE_MS_MAX
 from curve_py.version import VERSION
 from metaserver.adapters import log_version
@@ -62,7 +63,7 @@ def _member_state(member: Member, view: NodeView) -> pb.MemberState:
     return pb.MEMBER_STATE_VOTER if member.node_id in view.voters else pb.MEMBER_STATE_JOINING
 
 
-class MetaServicer(ShareServicer):
+class MetaServicer(ShareServicer, MetaServiceServicer):
     """One per process."""
 
     def __init__(
