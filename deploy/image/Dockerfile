@@ -22,11 +22,11 @@ FROM docker.io/library/debian:12-slim
 # What the extension is linked with, the mount helper's programs, the share server's Ganesha, and
 # the programs with which the agent forwards the ports of shares. Ganesha's package depends on
 # rpcbind and D-Bus, but nothing starts them. Ganesha reads /etc/mtab, which containerd does
-# not provide.
+# not provide. The package nvme-cli generates a host identity, which nodes must not share.
 RUN apt-get update && apt-get install -y --no-install-recommends \
       python3 liburing2 libssl3 e2fsprogs xfsprogs util-linux mount \
-      nfs-ganesha nfs-ganesha-vfs nftables conntrack iproute2 && \
-    rm -rf /var/lib/apt/lists/* && \
+      nfs-ganesha nfs-ganesha-vfs nftables conntrack iproute2 nvme-cli && \
+    rm -rf /var/lib/apt/lists/* /etc/nvme/hostnqn /etc/nvme/hostid && \
     ln -sf /proc/self/mounts /etc/mtab && \
     groupadd --system --gid 7100 curve && \
     useradd --system --uid 7100 --gid 7100 --home-dir /var/lib/curve --create-home curve
