@@ -14,9 +14,10 @@ import pytest
 
 sys.path.insert(0, str(Path(__file__).parent))
 sys.path.insert(0, str(Path(__file__).parent.parent))
+sys.path.insert(0, str(Path(__file__).parent.parent / "common"))
 
 from claims import Claim
-from share_bed import running_bed
+from share_bed import Bed
 
 if "CURVE_VM" not in os.environ:
     collect_ignore_glob = ["test_*.py"]
@@ -38,7 +39,7 @@ def pytest_collection_modifyitems(items):
 
 @pytest.fixture(scope="session")
 def bed():
-    with running_bed(METASERVER_SETTINGS) as running:
+    with Bed.running(METASERVER_SETTINGS) as running:
         for name in ("guest1", "guest2", "outsider", "host1", "host2"):
             in_guest = not name.startswith("host")
             running.add_node(name, in_guest=in_guest, server_settings=SERVER_SETTINGS)

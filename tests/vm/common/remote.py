@@ -5,7 +5,7 @@ comes back. Each call has a connection and a thread of its own, so a call that w
 not hold up the others. The processes listen only in the test's own network. Only the standard
 library is used, because imports are slow in the guest.
 
-As a program: remote.py ADDRESS PORT.
+As a program: remote.py ADDRESS PORT DIRECTORY. The directory has further modules to call.
 """
 
 from __future__ import annotations
@@ -73,4 +73,5 @@ def serve(address: str, port: int = PORT) -> None:
 
 
 if __name__ == "__main__":
+    sys.path.append(sys.argv[3])
     serve(sys.argv[1], int(sys.argv[2]))
