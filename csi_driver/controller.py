@@ -16,10 +16,11 @@ from csi_driver.capabilities import parse_access, parse_accesses, wants_share
 from csi_driver.capacity import BYTES_MAX, MIB, size_for
 from csi_driver.expansion import expand_volume
 from csi_driver.failures import CsiError, aborted, exhausted, invalid, not_found
-from csi_driver.handle import Handle, ShareHandle, parse_handle, parse_share_handle
+from csi_driver.handle import Handle, ShareHandle, Transport, parse_handle, parse_share_handle
 from csi_driver.in_flight import InFlight
 from csi_driver.listing import describe_volume, list_volumes
-from csi_driver.parameters import parse_parameters
+from csi_driver.nvme.publishing import publish_through_gateways
+from csi_driver.parameters import parse_parameters, parse_transport
 from csi_driver.pools import Pools
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.proto.csi_pb2_grpc import ControllerServicer
@@ -129,15 +130,16 @@ class Controller(ControllerServicer):
         mode = access.attach_mode(request.readonly)
         with self._in_flight.holding(_place(request)):
             volume = await self._existing(request.volume_id)
-            await self._client.call(
-                "PublishVolume",
-                pb.PublishVolumeRequest(
-                    volume_id=volume.id,
-                    node_id=request.node_id,
-                    mode=MODE_TO_PROTO[mode],
-                    single_node=access.single_node,
-                ),
+            publication = pb.PublishVolumeRequest(
+                volume_id=volume.id,
+                node_id=request.node_id,
+                mode=MODE_TO_PROTO[mode],
+                single_node=access.single_node,
             )
+            if _transport_of(request, volume) is Transport.NVME_TCP:
+                await publish_through_gateways(self._client, volume, publication)
+            else:
+                await self._client.call("PublishVolume", publication)
         reads_only = "true" if request.readonly or access.reads_only else "false"
         context = {CONTEXT_MODE: mode.value, CONTEXT_READ_ONLY: reads_only}
         if file_system := context_of(volume).get(CONTEXT_FILE_SYSTEM):
@@ -325,6 +327,19 @@ def _place(
 ) -> str:
     """Of a shared volume many nodes come at the same time, and wait for nobody."""
     return f"{request.volume_id} {request.node_id}"
+
+
+def _transport_of(request: csi.ControllerPublishVolumeRequest, volume: pb.Volume) -> Transport:
+    """The id decides. Raises CsiError if the attributes of a PersistentVolume contradict it."""
+    handle = parse_handle(request.volume_id)
+    assert handle is not None  # the volume was found by it
+    named = parse_transport({"transport": handle.transport, **request.volume_context})
+    if named is not handle.transport:
+        raise invalid(
+            f"For the transport {named}, give the PersistentVolume of '{volume.name}' the "
+            f"volumeHandle {Handle(volume.id, volume.uuid, named)}."
+        )
+    return named
 
 
 def _can_hold(volume: pb.Volume, file_system: str) -> bool:

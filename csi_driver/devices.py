@@ -1,26 +1,30 @@
-"""The node's devices, as the agent has them, and the proof that a device is the volume's.
+"""The node's devices, of whichever transport, and the proof that a device is the volume's.
 
-Invariants: no path of a device goes from here to mkfs, fsck or mount unless the agent says the
-volume's UUID, the node under /dev has the agent's device number, the link of that UUID leads to the
-same number, and a loop or nbd device names that UUID as what is behind it. A number alone says
-nothing: those of devices that are gone are used again, for other volumes. So no mount is taken for
-a volume's unless its device names the volume now; one that is mounted cannot change hands. Thread:
-the asyncio loop.
+Invariants: no path of a device goes from here to mkfs, fsck or mount unless its source
+(device_source.py) says the volume's UUID, the node under /dev has the source's device number, the
+link of that UUID leads to the same number, and the kernel names that UUID as what is behind the
+device. A number alone says nothing: those of devices that are gone are used again, for other
+volumes. So no mount is taken for a volume's unless its device names the volume now; one that is
+mounted cannot change hands. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 from enum import Enum, auto
 
+from csi_driver.device_source import AgentDevices, DeviceSource
 from csi_driver.failures import CsiError, failed_precondition
-from csi_driver.handle import Handle
+from csi_driver.handle import Handle, Transport
 from csi_driver.mounter.client import Mounter
 from csi_driver.mounter.mount_table import Mount
 from curve_py.client.agent import AsyncAgentClient
 from curve_py.client.records import AttachMode
+from curve_py.errors import CurveError
 from curve_py.proto import agent_pb2 as pb
 
-_MAJORS = (7, 43)  # loop, nbd
+_AGENT_SECONDS = 1.0  # how long a missing agent may delay the upkeep of other devices
 
 
 class Owner(Enum):
@@ -32,33 +36,43 @@ class Owner(Enum):
 
 
 class Devices:
-    def __init__(self, agent: AsyncAgentClient, mounter: Mounter) -> None:
-        self._agent = agent
+    def __init__(
+        self, agent: AsyncAgentClient, mounter: Mounter, nvme: DeviceSource | None = None
+    ) -> None:
+        self._agent = AgentDevices(agent)
         self._mounter = mounter
+        self._sources: dict[Transport, DeviceSource] = {Transport.AGENT: self._agent}
+        if nvme is not None:
+            self._sources[Transport.NVME_TCP] = nvme
+        self._majors = {m: kind for kind, source in self._sources.items() for m in source.majors}
 
     async def node_id(self) -> str:
         """What the agent attaches as."""
-        return (await self._agent.list()).node_id
+        return await self._agent.node_id()
 
     async def all(self) -> list[pb.Device]:
-        return list((await self._agent.list()).devices)
+        """Raises if the agent does not answer, unless the node has devices that need no agent."""
+        nvme = self._sources.get(Transport.NVME_TCP)
+        found = await nvme.all() if nvme else []
+        if not found:
+            return await self._agent.all()
+        with contextlib.suppress(CurveError, TimeoutError):
+            async with asyncio.timeout(_AGENT_SECONDS):
+                found += await self._agent.all()
+        return found
+
+    def handle_of(self, device: pb.Device) -> Handle:
+        """Of a device that `all` has returned. Only the agent lists devices without a number."""
+        transport = self._majors.get(device.major, Transport.AGENT)
+        return Handle(device.volume_id, device.volume_uuid, transport)
 
     async def find(self, handle: Handle) -> pb.Device | None:
         """None: the volume has no device here."""
-        for device in await self.all():
-            if device.volume_id == handle.volume_id and device.volume_uuid == handle.uuid:
-                return device
-        return None
+        return await self._sources[handle.transport].find(handle)
 
     async def attach(self, handle: Handle, mode: AttachMode) -> pb.Device:
         """By virtue of the volume's publication to this node. Raises CsiError, CurveError."""
-        device = await self._agent.attach(
-            volume_id=handle.volume_id,
-            volume_uuid=handle.uuid,
-            read_only=mode is AttachMode.READ_ONLY,
-            shared=mode is AttachMode.SHARED,
-            published=True,
-        )
+        device = await self._sources[handle.transport].attach(handle, mode)
         if device.state != pb.DEVICE_STATE_LOST:
             await self.check_identity(device, handle)
         return device
@@ -81,10 +95,10 @@ class Devices:
             )
 
     async def behind(self, number: tuple[int, int]) -> str:
-        """What a loop or nbd device says it is a device of, with the UUID where it is a volume;
-        empty for one that is not in use, and for other devices.
+        """What a loop, nbd or NVMe device says it is a device of, with the UUID where it is a
+        volume; empty for one that is not in use, and for other devices.
         """
-        return await self._mounter.backing_file(number) if number[0] in _MAJORS else ""
+        return await self._mounter.backing_file(number) if number[0] in self._majors else ""
 
     async def mounted(self, mounts: list[Mount], device: pb.Device) -> list[Mount]:
         """File systems on the device, and the device itself mounted over a file (raw block).
@@ -92,7 +106,7 @@ class Devices:
         Nothing where its number belongs to something else by now.
         """
         number = number_of(device)
-        if number[0] not in _MAJORS or not device.device:
+        if number[0] not in self._majors or not device.device:
             return []
         backing = await self.behind(number)
         if backing and device.volume_uuid not in backing:
@@ -106,6 +120,9 @@ class Devices:
 
     async def owner(self, mount: Mount, path: str, handle: Handle) -> Owner:
         """Whose it is that is mounted at `path`, uppermost. Raises CsiError when that hangs."""
+        source = self._sources[handle.transport]
+        if await source.has_vanished(mount.device):
+            return Owner.NOBODY
         mine = await self.find(handle)
         lost = mine is not None and mine.state == pb.DEVICE_STATE_LOST
         try:
@@ -130,15 +147,19 @@ class Devices:
             return Owner.NOBODY
         # A node that is mounted over a file keeps no number from being used again, by whomever.
         # This one was the volume's; who has the number now loses nothing with the mount.
-        return Owner.NOBODY if number[0] in _MAJORS else Owner.ANOTHER
+        return Owner.NOBODY if number[0] in source.majors else Owner.ANOTHER
 
     async def refresh(self, handle: Handle) -> pb.Device:
         """With the volume's size as of now."""
-        return await self._agent.refresh(volume_id=handle.volume_id)
+        return await self._sources[handle.transport].refresh(handle)
+
+    def unmounting(self, handle: Handle) -> contextlib.AbstractAsyncContextManager[None]:
+        """Surrounds the last unmount of the volume, as in DeviceSource."""
+        return self._sources[handle.transport].unmounting(handle)
 
     async def detach(self, handle: Handle, *, force: bool = False) -> None:
         """Raises CsiError (FAILED_PRECONDITION) while something has it open."""
-        await self._agent.detach(volume_id=handle.volume_id, force=force)
+        await self._sources[handle.transport].detach(handle, force=force)
 
 
 def number_of(device: pb.Device) -> tuple[int, int]:

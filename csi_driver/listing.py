@@ -10,7 +10,8 @@ from __future__ import annotations
 import re
 
 from csi_driver.failures import aborted
-from csi_driver.handle import Handle, ShareHandle
+from csi_driver.handle import Handle, ShareHandle, Transport
+from csi_driver.parameters import parse_transport
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.shares.records import describe_share, find_share
 from csi_driver.volume_request import context_of
@@ -22,11 +23,15 @@ _TOKEN = re.compile(r"([0-9]{1,19})(?:-([0-9]{1,19}))?")
 
 
 def describe_volume(volume: pb.Volume) -> csi.ListVolumesResponse.Entry:
+    context = context_of(volume)
+    transport = parse_transport(context)
+    if volume.publications:  # a static PersistentVolume may have chosen the other transport
+        transport = Transport.NVME_TCP if volume.publications[0].host_nqn else Transport.AGENT
     return csi.ListVolumesResponse.Entry(
         volume=csi.Volume(
-            volume_id=str(Handle(volume.id, volume.uuid)),
+            volume_id=str(Handle(volume.id, volume.uuid, transport)),
             capacity_bytes=volume.size_bytes,
-            volume_context=context_of(volume),
+            volume_context=context,
         ),
         status=csi.ListVolumesResponse.VolumeStatus(
             published_node_ids=[publication.node_id for publication in volume.publications]

@@ -20,6 +20,10 @@ from csi_driver.identity import Identity
 from csi_driver.in_flight import InFlight
 from csi_driver.mounter.client import Mounter
 from csi_driver.node import Node
+from csi_driver.nvme.devices import NvmeDevices
+from csi_driver.nvme.initiator import Initiator
+from csi_driver.nvme.path_watch import PathWatch
+from csi_driver.nvme.routes import Routes
 from csi_driver.proto.csi_pb2_grpc import (
     add_ControllerServicer_to_server,
     add_IdentityServicer_to_server,
@@ -74,7 +78,9 @@ async def serve(settings: CsiSettings, secret: bytes, stop: asyncio.Event) -> No
         if settings.mode != "node":
             add_ControllerServicer_to_server(controller, server)
         if mounter is not None:
-            devices = Devices(agent, mounter)
+            routes = Routes(settings.node_id, client)
+            initiator = Initiator(settings.node_id, mounter)
+            devices = Devices(agent, mounter, NvmeDevices(routes, initiator, mounter))
             in_flight = InFlight()
             watch = TakeoverWatch(agent, mounter)
             shares = ShareNode(settings.node_id, client, agent, mounter, watch)
@@ -87,6 +93,7 @@ async def serve(settings: CsiSettings, secret: bytes, stop: asyncio.Event) -> No
                 asyncio.create_task(upkeep.run()),
                 asyncio.create_task(node.keep_registered()),
                 asyncio.create_task(watch.run()),
+                asyncio.create_task(PathWatch(routes, initiator, settings.watch_seconds).run()),
             ]
         listen(server, settings.socket)
         await server.start()

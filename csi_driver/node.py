@@ -36,7 +36,7 @@ from csi_driver.shares.node import ShareNode
 from csi_driver.staging import Staging
 from csi_driver.targets import check_only_target, confirm_target
 from curve_py.client.records import AttachMode
-from curve_py.errors import CurveError
+from curve_py.errors import CurveError, UnavailableError
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
@@ -46,6 +46,7 @@ _log = logging.getLogger(__name__)
 _REGISTER_SECONDS = 600.0
 _RETRY_SECONDS = 2.0
 _INFO_SECONDS = 5.0
+_AGENT_SECONDS = 2.0
 _Rpc = csi.NodeServiceCapability.RPC
 _CAPABILITIES = (
     _Rpc.STAGE_UNSTAGE_VOLUME,
@@ -240,6 +241,9 @@ class Node(NodeServicer):
         if device.state == agent_pb2.DEVICE_STATE_LOST:
             response.volume_condition.abnormal = True
             response.volume_condition.message = f"The volume was taken away: {device.lost_reason}"
+        elif device.lost_reason:  # it has no path for now
+            response.volume_condition.abnormal = True
+            response.volume_condition.message = device.lost_reason
         if mount is None:
             size = device.size_bytes
             response.usage.add(unit=csi.VolumeUsage.BYTES, total=size)
@@ -305,10 +309,15 @@ class Node(NodeServicer):
     async def _at_path(self, volume_id: str, path: str) -> tuple[agent_pb2.Device, Mount | None]:
         """The device, and its mount at `path`; None for a raw block device. Raises NOT_FOUND."""
         handle = _handle_of(volume_id)
-        device = await self._device_here(handle)
+        device = await self._devices.find(handle)
         target = await self._volume_path(path)
         mounts = await self._mounter.mounts()
         found = mounts_at(mounts, target)
+        if device is None:
+            if found and await self._devices.owner(found[-1], target, handle) is Owner.NOBODY:
+                reason = "Its device is gone. Delete the Pods that use it on this node."
+                return agent_pb2.Device(state=agent_pb2.DEVICE_STATE_LOST, lost_reason=reason), None
+            raise not_found(f"There is no volume {handle} on this node.")
         if found and found[-1].device == number_of(device):
             return device, found[-1]
         lost = device.state == agent_pb2.DEVICE_STATE_LOST
@@ -360,7 +369,11 @@ class Node(NodeServicer):
 
     async def _register(self) -> None:
         settings = self._settings
-        agents = await self._devices.node_id()
+        try:
+            async with asyncio.timeout(_AGENT_SECONDS):
+                agents = await self._devices.node_id()
+        except (UnavailableError, TimeoutError):
+            agents = settings.node_id  # a node without an agent can still use gateways
         if agents != settings.node_id:
             raise failed_precondition(
                 f"This driver is for node '{settings.node_id}', its agent is '{agents}'."

@@ -17,6 +17,7 @@ from fractions import Fraction
 
 from csi_driver.capabilities import parse_file_system
 from csi_driver.failures import invalid
+from csi_driver.handle import Transport
 from csi_driver.mkfs_options import split_mkfs_options
 from curve_py.errors import CurveError
 from curve_py.sizes import exact_size, parse_size
@@ -77,6 +78,7 @@ class Parameters:
     file_system: str = ""
     mkfs_options: tuple[str, ...] = ()
     directory: DirectoryClass | None = None
+    transport: Transport = Transport.AGENT
 
     def context(self) -> dict[str, str]:
         """What nodes are told (volume_context); the same for ever."""
@@ -91,6 +93,8 @@ class Parameters:
             context["fsType"] = self.file_system
         if self.mkfs_options:
             context["mkfsOptions"] = shlex.join(self.mkfs_options)
+        if self.transport is not Transport.AGENT:
+            context["transport"] = self.transport.value
         return context
 
     def normal(self) -> dict[str, str]:
@@ -112,6 +116,7 @@ CONTEXT_KEYS = (
     "trimInterval",
     "fsType",
     "mkfsOptions",
+    "transport",
 )
 # Every parameter that the driver accepts; tools/gen-docs makes a table of it.
 MEANINGS = {
@@ -130,6 +135,8 @@ MEANINGS = {
     "autoGrowStep": "How much it grows: a size, or a share of the volume. Default: `20%`.",
     "trimInterval": "How often a mounted file system returns its free space to the pool, such as "
     "`12h` (units `s`, `m`, `h`, `d`). Default: never.",
+    "transport": "`agent` (default): the node agent serves the device. `nvme-tcp`: the node's "
+    "kernel connects to [gateways](#nvmetcp). Shares ignore it.",
     "share": "Claims become directories of the share with this name. The parameters above then "
     "describe that share.",
     "shareSize": "The size with which the first claim creates `share`. Without it, the share must "
@@ -164,7 +171,13 @@ def parse_parameters(given: Mapping[str, str]) -> Parameters:
         file_system=parse_file_system(file_systems.pop()) if file_systems else "",
         mkfs_options=split_mkfs_options(ours.get("mkfsOptions", "")),
         directory=_directory_class(ours),
+        transport=parse_transport(ours),
     )
+
+
+def parse_transport(given: Mapping[str, str]) -> Transport:
+    """Of parameters or of a volume_context. Raises CsiError."""
+    return Transport(_choice("transport", given, Transport.AGENT, Transport.NVME_TCP))
 
 
 def _directory_class(given: Mapping[str, str]) -> DirectoryClass | None:

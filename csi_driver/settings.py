@@ -58,7 +58,8 @@ class CsiSettings(ServiceSettings):
     watch_seconds: float = Field(
         10.0,
         gt=0,
-        description="How often mounted file systems are checked for automatic growth and trimming.",
+        description="How often mounted file systems are checked for automatic growth and trimming, "
+        "and NVMe devices for missing paths.",
     )
     server_claims: str = Field(
         "",

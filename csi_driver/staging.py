@@ -195,10 +195,11 @@ class Staging:
         held = [mount for mount in of_device if mount.target != path]
         if held and not lost:
             raise failed_precondition(f"Volume {handle} is still mounted at {held[0].target}.")
-        await self.unmount(handle, path, leave_others=True)
-        for mount in held:
-            await self._mounter.unmount(mount.target, lazily=True)
-        await self._mounter.renew_directory(path)
+        async with self._devices.unmounting(handle):
+            await self.unmount(handle, path, leave_others=True)
+            for mount in held:
+                await self._mounter.unmount(mount.target, lazily=True)
+            await self._mounter.renew_directory(path)
         if device is not None:
             await self._devices.detach(handle, force=lost)
 

@@ -129,7 +129,9 @@ class Upkeep:
         for device in devices:
             if device.state == agent_pb2.DEVICE_STATE_LOST:
                 if not await self._devices.mounted(mounts, device):
-                    self._start(self._tending, device, self._let_go(_handle_of(device)))
+                    self._start(
+                        self._tending, device, self._let_go(self._devices.handle_of(device))
+                    )
                 continue
             care = self._cares.get(device.volume_id)
             serving = device.state == agent_pb2.DEVICE_STATE_SERVING
@@ -155,7 +157,7 @@ class Upkeep:
             try:
                 await work
             except (CurveError, CsiError) as error:
-                extra = {"volume": str(_handle_of(device)), "error": str(error)}
+                extra = {"volume": str(self._devices.handle_of(device)), "error": str(error)}
                 _log.info("not tended", extra=extra)
 
         before = tasks.get(device.volume_id)
@@ -179,7 +181,7 @@ class Upkeep:
         return care
 
     async def _tend(self, device: agent_pb2.Device, mount: Mount) -> None:
-        handle = _handle_of(device)
+        handle = self._devices.handle_of(device)
         care = await self._care(handle)
         care.look_at = time.monotonic() + self._quick_seconds  # when it is busy, or fails
         due = care.trimmed_at + care.trim_interval_seconds
@@ -294,7 +296,3 @@ class Upkeep:
 
 def _running(tasks: dict[int, asyncio.Task[None]]) -> dict[int, asyncio.Task[None]]:
     return {number: task for number, task in tasks.items() if not task.done()}
-
-
-def _handle_of(device: agent_pb2.Device) -> Handle:
-    return Handle(device.volume_id, device.volume_uuid)

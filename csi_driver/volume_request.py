@@ -20,6 +20,7 @@ from csi_driver.capabilities import (
 )
 from csi_driver.capacity import check_range, in_range
 from csi_driver.failures import CsiError, already_exists, invalid
+from csi_driver.handle import Transport
 from csi_driver.mkfs_options import checked_mkfs_options
 from csi_driver.parameters import CONTEXT_KEYS, KUBERNETES_PREFIX, Parameters, parse_parameters
 from csi_driver.proto import csi_pb2 as csi
@@ -144,7 +145,9 @@ def _for_share(parameters: Parameters, request: csi.CreateVolumeRequest) -> Para
     named = {capability.mount.fs_type.lower() for capability in request.volume_capabilities}
     says_xfs = SHARE_FILE_SYSTEM in {*named, parameters.file_system}
     options = parameters.mkfs_options if says_xfs else ()
-    return replace(parameters, file_system=SHARE_FILE_SYSTEM, mkfs_options=options)
+    return replace(
+        parameters, file_system=SHARE_FILE_SYSTEM, mkfs_options=options, transport=Transport.AGENT
+    )
 
 
 def volume_name(name: str) -> str:

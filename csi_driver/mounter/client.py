@@ -22,6 +22,7 @@ import grpc
 
 from csi_driver.failures import CsiError
 from csi_driver.mounter.mount_table import Mount
+from csi_driver.mounter.nvme_table import Controller, Subsystem
 
 QUICK_SECONDS = 30.0
 _LONG_SECONDS = 600.0  # mkfs and growing of large file systems; the caller is gone by then
@@ -172,6 +173,9 @@ class Mounter:
             "check", _CHECK_SECONDS + 5, device=device, kind=kind, seconds=_CHECK_SECONDS
         )
 
+    async def check_unclaimed(self, device: str) -> None:
+        await self._call("check_unclaimed", device=device)
+
     async def mount(self, source: str, target: str, kind: str, options: list[str]) -> None:
         await self._call(
             "mount",
@@ -213,6 +217,30 @@ class Mounter:
 
     async def flush_nfs(self, target: str, seconds: float) -> None:
         await self._call("flush_nfs", seconds + 5, target=target, seconds=seconds)
+
+    async def check_nvme_initiator(self) -> None:
+        await self._call("check_nvme_initiator")
+
+    async def nvme_subsystems(self, nqn: str = "") -> list[Subsystem]:
+        """All that are connected over TCP, or the one named `nqn`."""
+        return [Subsystem.from_json(each) for each in await self._call("nvme_subsystems", nqn=nqn)]
+
+    async def nvme_connect(self, nqn: str, ip: str, port: int, host_nqn: str, host_id: str) -> None:
+        await self._call(
+            "nvme_connect",
+            nqn=nqn,
+            ip=ip,
+            port=port,
+            host_nqn=host_nqn,
+            host_id=host_id,
+            seconds=QUICK_SECONDS / 2,
+        )
+
+    async def nvme_disconnect(self, controller: Controller) -> None:
+        await self._call("nvme_disconnect", name=controller.name, host_nqn=controller.host_nqn)
+
+    async def nvme_rescan(self, controller: Controller) -> None:
+        await self._call("nvme_rescan", name=controller.name, host_nqn=controller.host_nqn)
 
     async def grow(self, device: str, kind: str, target: str) -> None:
         await self._call(

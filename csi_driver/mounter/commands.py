@@ -17,7 +17,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from csi_driver.mounter import ext4, mount_options, nfs, xfs
+from csi_driver.mounter import ext4, mount_options, nfs, nvme, xfs
 from csi_driver.mounter.mount_table import parse_mount_table
 from csi_driver.mounter.programs import CommandError, run, summary
 from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
@@ -116,7 +116,12 @@ def check(device: str, kind: str, seconds: float) -> None:
     if kind == "ext4":
         ext4.check(device, seconds)
     else:
-        os.close(_claimed(device, os.O_RDONLY))
+        check_unclaimed(device)
+
+
+def check_unclaimed(device: str) -> None:
+    """Raises "refused" while a file system, LVM or another exclusive user holds the device."""
+    os.close(_claimed(device, os.O_RDONLY))
 
 
 def _claimed(device: str, flags: int) -> int:
@@ -387,8 +392,8 @@ def mounts() -> list[dict[str, Any]]:
 
 
 def backing_file(major: int, minor: int) -> str:
-    """What a loop or nbd device says it is a device of; empty for others."""
-    for name in ("loop/backing_file", "backend"):
+    """What a loop, nbd or NVMe device says it is a device of; empty for others."""
+    for name in ("loop/backing_file", "backend", "wwid"):
         with contextlib.suppress(OSError):
             return Path(f"/sys/dev/block/{major}:{minor}/{name}").read_text().strip()
     return ""
@@ -401,6 +406,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
         make_file_system,
         allocate_log,
         check,
+        check_unclaimed,
         mount,
         bind,
         bound_read_only,
@@ -423,5 +429,10 @@ COMMANDS: dict[str, Callable[..., Any]] = {
         nfs.mount_nfs,
         nfs.ask_nfs_server,
         nfs.flush_nfs,
+        nvme.check_nvme_initiator,
+        nvme.nvme_subsystems,
+        nvme.nvme_connect,
+        nvme.nvme_disconnect,
+        nvme.nvme_rescan,
     )
 }

@@ -1,0 +1,82 @@
+"""The interface through which a transport provides block devices, and the agent as a transport.
+
+A source creates, lists and removes devices, and describes them with the agent's `Device` message.
+It knows nothing of mounts, and devices.py checks the identity of what it returns. The other source
+is nvme/devices.py. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+from contextlib import AbstractAsyncContextManager, nullcontext
+from typing import Protocol
+
+from csi_driver.handle import Handle
+from curve_py.client.agent import AsyncAgentClient
+from curve_py.client.records import AttachMode
+from curve_py.proto import agent_pb2 as pb
+
+
+class DeviceSource(Protocol):
+    """Every call can be repeated, and raises CsiError or CurveError."""
+
+    majors: tuple[int, ...]  # of the numbers that its devices can have
+
+    async def all(self) -> list[pb.Device]: ...
+
+    async def find(self, handle: Handle) -> pb.Device | None: ...
+
+    async def attach(self, handle: Handle, mode: AttachMode) -> pb.Device:
+        """Succeeds only while the volume is published to this node."""
+
+    async def refresh(self, handle: Handle) -> pb.Device:
+        """Gives the device the size that the volume has now."""
+
+    async def detach(self, handle: Handle, *, force: bool) -> None: ...
+
+    async def has_vanished(self, number: tuple[int, int]) -> bool:
+        """Whether the kernel has removed the device under a file system that is still mounted."""
+
+    def unmounting(self, handle: Handle) -> AbstractAsyncContextManager[None]:
+        """Surrounds the last unmount. The source may fail I/O that would otherwise wait forever."""
+
+
+class AgentDevices:
+    """The loop and nbd devices of the node agent."""
+
+    majors: tuple[int, ...] = (7, 43)
+
+    def __init__(self, agent: AsyncAgentClient) -> None:
+        self._agent = agent
+
+    async def node_id(self) -> str:
+        return (await self._agent.list()).node_id
+
+    async def all(self) -> list[pb.Device]:
+        return list((await self._agent.list()).devices)
+
+    async def find(self, handle: Handle) -> pb.Device | None:
+        for device in await self.all():
+            if device.volume_id == handle.volume_id and device.volume_uuid == handle.uuid:
+                return device
+        return None
+
+    async def attach(self, handle: Handle, mode: AttachMode) -> pb.Device:
+        return await self._agent.attach(
+            volume_id=handle.volume_id,
+            volume_uuid=handle.uuid,
+            read_only=mode is AttachMode.READ_ONLY,
+            shared=mode is AttachMode.SHARED,
+            published=True,
+        )
+
+    async def refresh(self, handle: Handle) -> pb.Device:
+        return await self._agent.refresh(volume_id=handle.volume_id)
+
+    async def detach(self, handle: Handle, *, force: bool) -> None:
+        await self._agent.detach(volume_id=handle.volume_id, force=force)
+
+    async def has_vanished(self, number: tuple[int, int]) -> bool:
+        return False  # loop and nbd devices stay while they are open
+
+    def unmounting(self, handle: Handle) -> AbstractAsyncContextManager[None]:
+        return nullcontext()
