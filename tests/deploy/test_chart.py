@@ -17,6 +17,7 @@ import yaml
 CHART = Path(__file__).parents[2] / "deploy/helm/curve"
 CURVE_AS_DEFAULT = [{"name": "c", "default": True, "fsType": "xfs", "reclaimPolicy": "Delete"}]
 ZONES = [{"name": name, "nodeSelector": {"zone": name}} for name in "abc"]
+GATEWAYS = {"gateways": {"enabled": True}}
 MONITORED = {"podMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}
 
 
@@ -91,6 +92,8 @@ def test_the_servers_claims_name_the_host_class_even_if_curve_is_the_default():
         ({"monitoring": {"job": 'a"b'}}, "job"),
         ({"shares": {"leaseSeconds": 30}}, "Raise shares.graceSeconds"),
         ({"shares": {"directory": "/"}}, "directory"),
+        ({"gateways": {"replicas": 0}}, "replicas"),
+        ({"gateways": {"allowedNetworks": ["10.0.0.1"]}}, "allowedNetworks"),
         (
             {"monitoring": {"prometheusRule": {"enabled": True, "disabledAlerts": ["Typo"]}}},
             "there is no alert Typo",
@@ -122,6 +125,9 @@ def test_the_values_of_the_first_release_are_enough(tmp_path):
     assert objects[key] == render()[key]
     assert render({"shares": {"replicas": 2}}, chart=chart)[key]["spec"]["replicas"] == 2
     assert key not in render({"shares": {"enabled": False}}, chart=chart)
+    key = ("StatefulSet", "curve-gateway")
+    assert key not in objects
+    assert render(GATEWAYS, chart=chart)[key] == render(GATEWAYS)[key]
 
 
 def test_bootstrap_has_no_effect_on_an_empty_metaserver():
@@ -143,6 +149,7 @@ def test_every_pod_takes_pull_secrets_tolerations_and_a_node_selector():
     place = {"nodeSelector": {"role": "storage"}, "tolerations": [{"key": "storage"}]}
     controller = {"controller" + key[0].upper() + key[1:]: value for key, value in place.items()}
     values = dict.fromkeys(("metaserver", "chunkserver", "operator", "shares"), place)
+    values["gateways"] = place | {"enabled": True}
     values |= {"csi": place | controller, "imagePullSecrets": ["one", {"name": "two"}]}
     for name, pod in pods(render(values)).items():
         assert pod["imagePullSecrets"] == [{"name": "one"}, {"name": "two"}], name
@@ -151,7 +158,7 @@ def test_every_pod_takes_pull_secrets_tolerations_and_a_node_selector():
 
 
 def test_unprivileged_pods_run_in_their_own_group():
-    for name, pod in pods(render()).items():
+    for name, pod in pods(render(GATEWAYS)).items():
         if name not in ("curve-agent", "curve-csi-node", "curve-share-server"):
             assert pod["securityContext"]["runAsGroup"] == 7100, name
 
@@ -201,6 +208,41 @@ def test_share_servers_tolerate_the_taints_of_storage_nodes_that_have_an_agent()
     assert "tolerations" not in pods(without_agents)["curve-share-server"]
 
 
+def test_gateways_are_optional_and_replaced_one_at_a_time():
+    assert not [name for _, name in render() if "gateway" in name]
+    objects = render({"gateways": {"enabled": True, "replicas": 3}})
+    for name in (f"curve-gateway-{number}" for number in range(3)):
+        assert list(objects["Service", name]["spec"]["selector"].values()) == [name]
+    gateways = objects["StatefulSet", "curve-gateway"]
+    assert gateways["spec"]["updateStrategy"] == {"type": "RollingUpdate"}
+    assert objects["PodDisruptionBudget", "curve-gateway"]["spec"]["maxUnavailable"] == 1
+    # The operator would take a StatefulSet with the digest of the values for one of chunkservers.
+    assert "annotations" not in gateways["metadata"]
+
+
+@pytest.mark.parametrize(
+    ("ip", "host", "anywhere"),
+    [("10.0.0.5", "10.0.0.5", "0.0.0.0"), ("fd00::5", "[fd00::5]", "[::]")],
+)
+def test_a_gateway_advertises_the_address_of_its_service(ip, host, anywhere):
+    script = pods(render(GATEWAYS))["curve-gateway"]["containers"][0]["command"][-1]
+    script = script[script.index("service=") :].replace("exec curve-gateway", "echo")
+    dns = f'getent() {{ [ "$2" = curve-gateway-1.storage.svc ] && echo "{ip} STREAM"; }}\n'
+    pod = os.environ | {"POD_NAME": "curve-gateway-1", "POD_IP": ip + "1"}
+    flags = subprocess.check_output(["sh", "-ec", dns + script], env=pod, text=True)
+    assert f"--nvme-listen {anywhere}:4420 --nvme-advertise {host}:4420" in flags
+
+
+def test_the_nvme_port_can_be_closed_to_other_networks():
+    key = ("NetworkPolicy", "curve-gateway")
+    assert key not in render(GATEWAYS)
+    policy = render({"gateways": {"enabled": True, "allowedNetworks": ["fd00::/64"]}})[key]
+    assert policy["spec"]["ingress"] == [
+        {"ports": [{"port": 4420}], "from": [{"ipBlock": {"cidr": "fd00::/64"}}]},
+        {"ports": [{"port": 7701}]},
+    ]
+
+
 def alerts(rule_file):
     return {rule["alert"]: rule for group in rule_file["groups"] for rule in group["rules"]}
 
@@ -231,7 +273,7 @@ def test_the_alerts_are_those_of_the_file_for_the_job_of_the_release(job, expect
 
 
 def test_the_pod_monitor_selects_the_servers_of_all_zones_by_a_port_that_they_have():
-    objects = render({"monitoring": MONITORED, "zones": ZONES})
+    objects = render({"monitoring": MONITORED, "zones": ZONES} | GATEWAYS)
     monitor = objects["PodMonitor", "curve"]["spec"]
     (endpoint,) = monitor["podMetricsEndpoints"]
     (one_of,) = monitor["selector"]["matchExpressions"]
@@ -243,7 +285,8 @@ def test_the_pod_monitor_selects_the_servers_of_all_zones_by_a_port_that_they_ha
             is_ours = monitor["selector"]["matchLabels"].items() <= labels.items()
             if is_ours and labels[one_of["key"]] in one_of["values"] and endpoint["port"] in ports:
                 scraped.add(name)
-    assert scraped == {"curve-metaserver", *(f"curve-chunkserver-{zone}" for zone in "abc")}
+    chunkservers = {f"curve-chunkserver-{zone}" for zone in "abc"}
+    assert scraped == {"curve-metaserver", "curve-gateway", *chunkservers}
 
 
 def test_an_alert_can_be_left_out():

@@ -183,14 +183,36 @@ shares:
   # metaservers and the agents have in common.
   tolerations: []
 
+gateways:
+  # Run NVMe/TCP gateways. They serve the claims of StorageClasses with `transport: nvme-tcp`.
+  enabled: false
+  # Gateways, each on a node of its own. A failover needs two.
+  replicas: 2
+  # Set it if nodes with gateways also use volumes through them. It has the same effect as
+  # `chunkserver.besideClients`.
+  besideClients: false
+  # The networks from which nodes reach Pods, such as `[10.0.0.0/24]`. A NetworkPolicy then closes
+  # the NVMe port to all others. Empty: no policy.
+  allowedNetworks: []
+  # Priority class of the gateways.
+  priorityClassName: system-cluster-critical
+  # Resources of each gateway.
+  resources:
+    requests: { cpu: 250m, memory: 256Mi }
+  # Nodes that may run gateways.
+  nodeSelector: {}
+  # Tolerations of the gateways. Empty: those of the metaservers.
+  tolerations: []
+
 monitoring:
   # Further labels of the PodMonitor and the PrometheusRule, by which your Prometheus selects them.
   labels: {}
   # The `job` label that the PodMonitor sets and the alerts match. Empty: `curve/NAMESPACE/RELEASE`.
   job: ""
   podMonitor:
-    # Create a PodMonitor for the metaservers and chunkservers, and for the agents and share servers
-    # if they have a metrics port. It needs the Prometheus Operator; see docs/guides/monitoring.md.
+    # Create a PodMonitor for the metaservers, chunkservers and gateways, and for the agents and
+    # share servers if they have a metrics port. It needs the Prometheus Operator; see
+    # docs/guides/monitoring.md.
     enabled: false
     # Time between scrapes, from `1s` to `30s`. The alerts do not allow a longer one.
     interval: 30s

@@ -193,3 +193,10 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- range $key, $value := .Values.shares }}{{ $_ := set $shares $key $value }}{{ end -}}
 {{- toYaml $shares -}}
 {{- end -}}
+
+{{/* The values of `gateways` as YAML, with their defaults for the same reason. */}}
+{{- define "curve.gateways" -}}
+{{- $gateways := dict "enabled" false "replicas" 2 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "250m" "memory" "256Mi")) -}}
+{{- range $key, $value := .Values.gateways }}{{ $_ := set $gateways $key $value }}{{ end -}}
+{{- toYaml $gateways -}}
+{{- end -}}

@@ -119,3 +119,6 @@ data:
     secret_file = "/run/curve/secret"
     metaservers = {{ include "curve.metaservers" . }}
     agent_socket = {{ printf "%s/agent.sock" .Values.csi.agentDir | quote }}
+  gateway.toml: |
+    secret_file = "/run/curve/secret"
+    metaservers = {{ include "curve.metaservers" . }}

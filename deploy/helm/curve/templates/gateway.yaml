@@ -1,0 +1,155 @@
+{{- $name := include "curve.name" . -}}
+{{- $gateways := include "curve.gateways" . | fromYaml -}}
+{{- $selector := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "gateway" -}}
+{{- if $gateways.enabled }}
+{{- range $i := until (int $gateways.replicas) }}
+# A node's kernel reconnects to the address that it first used, so each gateway has a Service of its own.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-gateway-{{ $i }}
+  labels: {{- include "curve.labels" $ | nindent 4 }}
+spec:
+  publishNotReadyAddresses: true   # A gateway also serves while the metaservers are down.
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ $name }}-gateway-{{ $i }}
+  ports:
+    - { name: nvme, port: 4420 }
+---
+{{- end }}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-gateway
+  labels: {{- include "curve.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  selector: {{- toYaml $selector | nindent 4 }}
+  ports:
+    - { name: http, port: 7701 }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}-gateway
+  labels: {{- include "curve.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-gateway
+  replicas: {{ int $gateways.replicas }}
+  podManagementPolicy: Parallel
+  # Kubernetes replaces one gateway at a time. The pause lets the nodes reconnect before the next one stops.
+  updateStrategy: { type: RollingUpdate }
+  minReadySeconds: 15
+  selector:
+    matchLabels: {{- toYaml $selector | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "curve.labels" . | nindent 8 }}
+        app.kubernetes.io/component: gateway
+    spec:
+      automountServiceAccountToken: false
+      {{- with $gateways.priorityClassName }}
+      priorityClassName: {{ . }}
+      {{- end }}
+      terminationGracePeriodSeconds: 60
+      securityContext:
+        {{- if $gateways.besideClients }}
+        runAsUser: 0   # Kubernetes gives capabilities only to root.
+        {{- else }}
+        {{- include "curve.user" . | nindent 8 }}
+        {{- end }}
+        seccompProfile: {{- include "curve.seccomp" . | nindent 10 }}
+      affinity:
+        podAntiAffinity:
+          {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $selector) }}
+          {{- if not (include "curve.sharedNodes" .) }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {{ toJson $term }}
+          {{- end }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - { weight: 100, podAffinityTerm: {{ toJson $term }} }
+            - { weight: 100, podAffinityTerm: {{ merge (dict "topologyKey" "topology.kubernetes.io/zone") $term | toJson }} }
+      {{- include "curve.scheduling" (dict "nodeSelector" $gateways.nodeSelector "tolerations" (default .Values.metaserver.tolerations $gateways.tolerations)) | nindent 6 }}
+      {{- include "curve.imagePullSecrets" . | nindent 6 }}
+      containers:
+        - name: gateway
+          image: {{ include "curve.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command:
+            - sh
+            - -ec
+            - |
+              umask 077
+              cat /etc/curve/secret/secret > /run/curve/secret
+              service=$POD_NAME.{{ .Release.Namespace }}.svc
+              own=$(getent ahosts "$service" | head -n 1 | cut -d ' ' -f 1)
+              case $own in
+                "") echo "The cluster's DNS does not know the Service $service." >&2; exit 1 ;;
+                *:*) any='[::]' own="[$own]" ;;
+                *) any=0.0.0.0 ;;
+              esac
+              case $POD_IP in *:*) any='[::]' ;; esac
+              exec curve-gateway --config /etc/curve/config/gateway.toml --name "$POD_NAME" \
+                --nvme-listen "$any:4420" --nvme-advertise "$own:4420" --http-listen "$any:7701"
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+              {{- if $gateways.besideClients }}
+              add: [IPC_LOCK, SYS_RESOURCE]
+              {{- end }}
+          ports:
+            - { name: nvme, containerPort: 4420 }
+            - { name: http, containerPort: 7701 }
+          livenessProbe:
+            tcpSocket: { port: http }
+            initialDelaySeconds: 30
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            periodSeconds: 5
+          resources: {{- include "curve.serverResources" (dict "root" . "resources" $gateways.resources) | nindent 12 }}
+          volumeMounts:
+            - { name: run, mountPath: /run/curve }
+            - { name: config, mountPath: /etc/curve/config, readOnly: true }
+            - { name: secret, mountPath: /etc/curve/secret, readOnly: true }
+      volumes:
+        - { name: run, emptyDir: { medium: Memory } }
+        - { name: config, configMap: { name: {{ $name }}-config } }
+        - { name: secret, secret: { secretName: {{ .Values.existingSecret }} } }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}-gateway
+  labels: {{- include "curve.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- toYaml $selector | nindent 6 }}
+{{- with $gateways.allowedNetworks }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $name }}-gateway
+  labels: {{- include "curve.labels" $ | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- toYaml $selector | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: 4420 }]
+      from:
+        {{- range . }}
+        - ipBlock: { cidr: {{ quote . }} }
+        {{- end }}
+    - ports: [{ port: 7701 }]
+{{- end }}
+{{- end }}
