@@ -24,6 +24,8 @@ HOST_NQN = f"nqn.2014-08.org.nvmexpress:uuid:{HOST_ID}"
 IDENTITY = f"--hostnqn={HOST_NQN} --hostid={HOST_ID}"
 # The emulated guest can stall for longer than the default of 5 s.
 KEEP_ALIVE_SECONDS = 30
+KEEP_ALIVE = f"--keep-alive-tmo={KEEP_ALIVE_SECONDS}"
+DIGESTS = "--hdr-digest --data-digest"
 MOUNT = "/var/tmp/mnt"
 MIB = 1 << 20
 
@@ -31,6 +33,7 @@ MIB = 1 << 20
 _STORAGE = re.compile(r"nvme|I/O error|EXT4-fs|XFS|JBD2|WARNING|BUG|Oops|blocked for more")
 _ROUTINE = (
     r"new ctrl: NQN|Removing ctrl: NQN|creating \d+ I/O queues|mapped [\d/]+ default/read/poll",
+    r"will reconnect forever",
     r"qid \d+: (controller )?authenticated",
     r"EXT4-fs \S+ (mounted|unmounting|resizing|resized) filesystem",
     r"XFS \S+ (Mounting|Ending clean mount|Unmounting)",
@@ -81,8 +84,17 @@ class Initiator:
         """The output of an `nvme` command."""
         return base64.b64decode(self.shell(f"nvme {arguments} >/run/page; base64 /run/page"))
 
+    def discover(self, target: Target, *options: str) -> set[Target]:
+        """The subsystems with namespaces that the discovery service at this address names."""
+        records = self.json(f"discover {target.options} {' '.join(options)}")["records"]
+        return {
+            Target(record["traddr"], int(record["trsvcid"]), record["subnqn"])
+            for record in records
+            if (record["trtype"], record["subtype"]) == ("tcp", "nvme subsystem")
+        }
+
     def add_path(self, target: Target, *options: str) -> None:
-        options = (*RECONNECT_OPTIONS, f"--keep-alive-tmo={KEEP_ALIVE_SECONDS}", *options)
+        options = (*RECONNECT_OPTIONS, KEEP_ALIVE, *options)
         self.shell(f"nvme connect {target.options} -n {target.nqn} {' '.join(options)}")
 
     def connect(self, target: Target, *options: str) -> Disk:
