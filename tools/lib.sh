@@ -235,6 +235,59 @@ _apt() {
     "${@:3}")
 }
 
+# _source_apt DIRECTORY RELEASE: writes an apt configuration whose only entries are the source
+# indexes of that release. They are derived from the machine's entries, with its mirrors and keys.
+_source_apt() {
+  local apt=$1 release=$2 codename file
+  codename=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
+  mkdir -p "$apt"/{lists/partial,cache/archives/partial,parts,download}
+  touch "$apt/status"
+  cat >"$apt/apt.conf" <<CONF
+Dir::State "$apt";
+Dir::State::Lists "$apt/lists";
+Dir::State::Status "$apt/status";
+Dir::Cache "$apt/cache";
+Dir::Etc::SourceList "$apt/sources.list";
+Dir::Etc::SourceParts "$apt/parts";
+Acquire::Languages "none";
+APT::Sandbox::User "";
+CONF
+  for file in /etc/apt/sources.list.d/*.sources; do
+    [ -r "$file" ] || continue
+    awk -v codename="$codename" 'BEGIN { RS = ""; ORS = "\n\n" }
+      $0 ~ "(^|\n)Suites:[^\n]*[ \t]" codename && !/(^|\n)Enabled:[ \t]*no/ {
+        sub(/(^|\n)Types:[^\n]*/, "\nTypes: deb-src"); print }' "$file" |
+      sed "/^Suites:/s/$codename/$release/g" >"$apt/parts/$(basename "$file")"
+  done
+  cat /etc/apt/sources.list /etc/apt/sources.list.d/*.list 2>/dev/null |
+    grep -E "^deb +(\[[^]]*\] +)?[^ ]+ $codename" |
+    sed "s/^deb /deb-src /; s/ $codename/ $release/" >"$apt/sources.list" || true
+  grep -qs '^Types\|^deb-src' "$apt/sources.list" "$apt"/parts/* ||
+    die "the machine's apt sources have no entry for $codename to take source packages from"
+}
+
+# unpack_source DIRECTORY RELEASE PACKAGE VERSION [TAR ARGUMENT...]: replaces the directory with
+# upstream's tarball from a source package of the distribution, which apt verifies. The
+# distribution's patches are not applied. Needs no root, and changes nothing of the system.
+unpack_source() {
+  local directory=$1 release=$2 package=$3 version=$4 apt=$1.apt full tarball
+  local -x APT_CONFIG=$apt/apt.conf
+  rm -rf "$apt"
+  _source_apt "$apt" "$release"
+  apt-get -qq update || note "   some source indexes could not be read"
+  full=$(apt-cache showsrc --only-source "$package" |
+    sed -n 's/^Version: //p' | grep "^${version//./\\.}-" | sort -V | tail -1) || true
+  [ -n "$full" ] ||
+    die "the package sources of this machine have no source of $package $version in $release"
+  (cd "$apt/download" && apt-get -qq source --download-only --tar-only "$package=$full") ||
+    die "the package sources of this machine do not give the source of $package $full"
+  tarball=("$apt/download/${package}_$version".orig.tar.*)
+  rm -rf "$directory"
+  mkdir "$directory"
+  tar -xf "${tarball[0]}" -C "$directory" "${@:5}"
+  rm -rf "$apt"
+}
+
 # Unpacks promtool from the distribution's package, which apt verifies. Installing that package
 # would start a Prometheus service on the machine. Debian 12 has promtool in the package
 # prometheus; later releases have a package of its own.
