@@ -13,6 +13,7 @@ from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
 from metaserver.adapters.raft_node import open_native
 from metaserver.domain.ports import RaftNode
 from metaserver.service.duties import Duties
+from metaserver.service.gateways import Gateways
 from metaserver.service.headroom import Headroom
 from metaserver.service.health import Health
 from metaserver.service.inspections import Inspections
@@ -42,6 +43,7 @@ class Parts:
     inspections: Inspections
     headroom: Headroom
     shares: Shares
+    nvme_gateways: Gateways
     gateway: GrpcChunkserverGateway
 
 
@@ -81,6 +83,7 @@ def assemble(
     gone_after_seconds: float,
     recovery_settings: RecoverySettings,
     share_failover_seconds: float,
+    gateway_failover_seconds: float,
 ) -> Parts:
     """Everything above the node, not yet running."""
     replicator = Replicator(node, dict(leader_addresses))
@@ -92,6 +95,7 @@ def assemble(
     recovery = Recovery(replicator, gateway, health, recovery_settings)
     write_offs = WriteOffs(replicator, gateway, health)
     shares = Shares(metaserver, share_failover_seconds)
+    nvme_gateways = Gateways(metaserver, gateway_failover_seconds)
     replicator.duties = [
         metaserver.found_cluster,
         *Duties(replicator, gateway, health).all(),
@@ -99,9 +103,19 @@ def assemble(
         *recovery.all(),
         *write_offs.all(),
         shares.supervise,
+        nvme_gateways.supervise,
     ]
     inspections = Inspections(replicator, gateway, health)
     headroom = Headroom(replicator, gateway, health)
     return Parts(
-        node, replicator, metaserver, recovery, write_offs, inspections, headroom, shares, gateway
+        node,
+        replicator,
+        metaserver,
+        recovery,
+        write_offs,
+        inspections,
+        headroom,
+        shares,
+        nvme_gateways,
+        gateway,
     )

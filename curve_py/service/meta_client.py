@@ -44,16 +44,19 @@ _PAUSE_SECONDS_MAX = 0.5
 # Keepalive ends it when the server is stopped.
 _LONG_TRY_SECONDS = 24 * 3600.0
 _LONG_METHODS = frozenset({"CheckCopyset", "TraceVolume"})
-# Also those that wait for chunkservers or share servers, which may be stopped.
+# Also those that wait for chunkservers, share servers or gateways, which may be stopped.
 _SLOW_METHODS = frozenset(
     {
         "AttachVolume",
         "CreatePool",
+        "DeleteExport",
+        "GetExport",
         "GetVolumeUsage",
         "ScrubStores",
         "TakeShare",
         "UnpublishShare",
         "UnpublishVolume",
+        "UpdateExport",
     }
 )
 # May be due to the metaserver that was asked: its clock, its version, its state, its host.

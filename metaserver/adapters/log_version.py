@@ -15,7 +15,8 @@ from curve_py.service.meta_client import AsyncMetaClient
 
 LONG_NODE_NAMES = 2
 SHARES = 3
-LOG_VERSION = SHARES  # the newest that this program reads
+GATEWAYS = 4
+LOG_VERSION = GATEWAYS  # the newest that this program reads
 
 
 async def require_of_all(addresses: Sequence[str], secret: bytes, version: int, what: str) -> None:

@@ -23,6 +23,7 @@ from metaserver.domain.entities import (
     Volume,
     freeing,
 )
+from metaserver.domain.export_takeover import check_gateway_attach
 from metaserver.domain.fencing import conflicting, oldest, raised
 from metaserver.domain.state import MetaState, Remembered
 
@@ -73,17 +74,21 @@ def _put_out(
     state: MetaState, volume: Volume, command: cmd.AttachVolume
 ) -> tuple[tuple[Attachment, ...], tuple[Publication, ...]]:
     """Attachments that an attach fences, and publications that it takes away."""
+    if command.gateway:
+        check_gateway_attach(state, volume.volume_id, command)
+        return volume.attachments, ()
     own = tuple(a for a in volume.attachments if a.node_id == command.node_id != "")
     if command.continues:
         # The node's newer one is of a successor that died before it was answered.
         before = volume.attachment(command.continues) or next(iter(own), None)
-        if before is None or before.mode is not command.mode:
+        if before is None or before.mode is not command.mode or volume.volume_id in state.exports:
             raise RefusedError(
                 Reason.FENCED,
                 f"Attachment {command.continues} of volume '{volume.name}' has ended.",
                 "Detach what used it, and attach the volume anew.",
             )
         return (before,), ()
+    state.check_not_exported(volume)
     publications.check_published(volume, command)
     displaced = publications.displaced(volume, command.node_id, command.mode)
     put_out = {publication.node_id for publication in displaced}
@@ -123,6 +128,7 @@ def detach_volume(state: MetaState, command: cmd.DetachVolume) -> Result:
     attachment = volume.attachment(command.attachment_id) if volume else None
     if volume is None or attachment is None:
         return Detached(command.volume_id, was_attached=False)
+    state.check_not_exported(volume)  # its gateway would only attach it again
     remaining = tuple(a for a in volume.attachments if a is not attachment)
     volume = replace(volume, version=state.next_version())
     state.put_volume(publications.without_attachments(volume, remaining))

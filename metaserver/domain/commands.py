@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from metaserver.domain.entities import (
     AttachMode,
+    ExportHost,
     FailureDomain,
     MoveReason,
     MoveStep,
@@ -150,6 +151,8 @@ class AttachVolume:
     # if there is none: somebody else may have the volume.
     continues: int = 0
     revoked_max: int = REVOKED_MAX_FORMERLY  # refused if more epochs would be; 0: any number
+    gateway: str = ""  # refused unless it is active for the volume's export, in this generation
+    gateway_generation: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -433,6 +436,80 @@ class ConfirmServing:
     request_id: bytes = b""
 
 
+@dataclass(frozen=True, slots=True)
+class RegisterGateway:
+    """Gives the name to a new process, and fences the attachments of the previous one (R12)."""
+
+    name: str
+    address: str
+    instance_id: bytes
+    replaces: bytes  # changes nothing unless this process has the name; empty: none has
+    request_id: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class RemoveGateway:
+    request_id: bytes
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class CreateExport:
+    request_id: bytes
+    volume_id: int
+    hosts: tuple[ExportHost, ...]
+    any_host: bool
+    read_only: bool
+    gateways: tuple[str, ...]  # empty: the least loaded of `up`
+    up: tuple[str, ...]  # the gateways that the leader hears
+
+
+@dataclass(frozen=True, slots=True)
+class UpdateExport:
+    request_id: bytes
+    volume_id: int
+    allow: tuple[ExportHost, ...] = ()
+    disallow: tuple[str, ...] = ()
+    sets_any_host: bool = False
+    any_host: bool = False
+    gateways: tuple[str, ...] = ()  # empty: they stay
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteExport:
+    request_id: bytes
+    volume_id: int
+
+
+@dataclass(frozen=True, slots=True)
+class PublishExport:
+    """Creates the publication and, if need be, the export, and admits the node's NVMe host."""
+
+    request_id: bytes
+    publication: PublishVolume  # without a request id
+    host: ExportHost
+    up: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class AddExportPaths:
+    """Gives an export that has too few gateways the least loaded of `up`."""
+
+    volume_id: int
+    up: tuple[str, ...]
+    request_id: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class ActivateGateway:
+    """Fences the active gateway (R12). Changes nothing unless the export has this generation."""
+
+    volume_id: int
+    generation: int
+    gateway: str  # empty: none
+    request_id: bytes = b""
+
+
 Command = (
     InitCluster
     | RegisterChunkserver
@@ -473,4 +550,12 @@ Command = (
     | AssignShare
     | TakeShare
     | ConfirmServing
+    | RegisterGateway
+    | RemoveGateway
+    | CreateExport
+    | UpdateExport
+    | DeleteExport
+    | PublishExport
+    | AddExportPaths
+    | ActivateGateway
 )

@@ -13,6 +13,9 @@ from typing import Any
 
 from metaserver.domain import (
     attachments,
+    export_takeover,
+    exports,
+    gateways,
     moves,
     publications,
     share_takeover,
@@ -67,7 +70,7 @@ _HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
     cmd.DetachVolume: attachments.detach_volume,
     cmd.RegisterNode: publications.register_node,
     cmd.PublishVolume: publications.publish_volume,
-    cmd.UnpublishVolume: publications.unpublish_volume,
+    cmd.UnpublishVolume: exports.unpublish_volume,
     cmd.SetVolumeContent: publications.set_content,
     cmd.DrainChunkserver: moves.drain_chunkserver,
     cmd.RemoveChunkserver: moves.remove_chunkserver,
@@ -91,4 +94,12 @@ _HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
     cmd.AssignShare: share_takeover.assign_share,
     cmd.TakeShare: share_takeover.take_share,
     cmd.ConfirmServing: share_takeover.confirm_serving,
+    cmd.RegisterGateway: gateways.register_gateway,
+    cmd.RemoveGateway: gateways.remove_gateway,
+    cmd.CreateExport: exports.create_export,
+    cmd.UpdateExport: exports.update_export,
+    cmd.DeleteExport: exports.delete_export,
+    cmd.PublishExport: exports.publish_export,
+    cmd.AddExportPaths: gateways.add_paths,
+    cmd.ActivateGateway: export_takeover.activate_gateway,
 }

@@ -137,6 +137,11 @@ def _has_most_volumes(state: MetaState, node: Node) -> bool:
 
 
 def publish_volume(state: MetaState, command: cmd.PublishVolume) -> Result:
+    state.check_not_exported(state.need_volume("", command.volume_id))
+    return add_publication(state, command)
+
+
+def add_publication(state: MetaState, command: cmd.PublishVolume) -> Result:
     volume = state.need_volume("", command.volume_id)
     node = need_node(state, command.node_id)
     if volume.volume_id in state.shares:
@@ -166,7 +171,7 @@ def publish_volume(state: MetaState, command: cmd.PublishVolume) -> Result:
             )
     strangers = [a for a in volume.attachments if a.node_id != command.node_id]
     for attachment in conflicting(strangers, command.mode):
-        if volume.publication(attachment.node_id) is None:
+        if volume.publication(attachment.node_id) is None and volume.volume_id not in state.exports:
             raise RefusedError(
                 Reason.CONFLICT,
                 f"Volume '{volume.name}' is attached {attachment.mode} by {attachment.holder}.",
@@ -253,7 +258,8 @@ def content_after_attach(volume: Volume, command: cmd.AttachVolume) -> VolumeCon
     marks the content before the volume is used.
     """
     untouched = volume.content is not VolumeContent.NEW
-    if untouched or command.published or command.mode is AttachMode.READ_ONLY:
+    is_published = command.published or (command.gateway and volume.publications)
+    if untouched or is_published or command.mode is AttachMode.READ_ONLY:
         return volume.content
     return VolumeContent.UNKNOWN
 

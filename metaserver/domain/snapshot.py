@@ -19,7 +19,9 @@ from metaserver.domain.entities import (
     Cluster,
     Copyset,
     Deletion,
+    Export,
     FinishedMove,
+    Gateway,
     Move,
     Node,
     Pool,
@@ -57,6 +59,8 @@ class Capture:
             dict(state.volume_ids),
             dict(state.silences),
             dict(state.shares),
+            dict(state.gateways),
+            dict(state.exports),
         ]
         self._remembered = dict(state.remembered)
         self._remembered_order = list(state.remembered_order)
@@ -187,6 +191,10 @@ class Restorer:
                 state.silences[record.store_id] = record
             case Share():
                 state.put_share(record)
+            case Gateway():
+                state.gateways[record.name] = record
+            case Export():
+                state.put_export(record)
             case _:
                 raise CodecError(f"A {type(record).__name__} does not belong into a snapshot.")
 

@@ -1,8 +1,8 @@
 """The tables of the metaserver's replicated state, and the indexes that are derived from them.
 
 Must not know: commands (machine.py applies them), time, randomness, the network (R16). Invariant:
-volumes, shares and deletions change only through the methods here, which keep the indexes in step.
-Thread: the asyncio loop.
+volumes, shares, exports and deletions change only through the methods here, which keep the indexes
+in step. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -17,7 +17,9 @@ from metaserver.domain.entities import (
     Cluster,
     Copyset,
     Deletion,
+    Export,
     FinishedMove,
+    Gateway,
     Move,
     Node,
     Pool,
@@ -29,6 +31,7 @@ from metaserver.domain.entities import (
     Volume,
     VolumeIds,
     WriteOff,
+    freeing,
 )
 
 # How many answered requests are remembered (R16): a retry later than this many other requests is a
@@ -87,12 +90,16 @@ class MetaState:
         self.finished_moves: dict[int, FinishedMove] = {}  # the last ones, by move
         self.write_offs: dict[int, WriteOff] = {}  # by copyset
         self.shares: dict[int, Share] = {}  # by volume
+        self.gateways: dict[str, Gateway] = {}
+        self.exports: dict[int, Export] = {}  # by volume
         self.remembered: dict[bytes, Remembered] = {}
         self.remembered_order: deque[bytes] = deque()
         # Derived, never in a snapshot:
         self.changes = Changes()
         self.volume_bytes = 0
         self.attachment_count = 0
+        self.export_changes: Counter[str] = Counter()  # by gateway, for polls that wait
+        self._exports_of_gateway: dict[str, set[int]] = {}
         self._volume_id_of_name: dict[str, int] = {}
         self._volume_ids: list[int] = []
         self._volumes_of_pool: dict[int, int] = {}
@@ -136,6 +143,27 @@ class MetaState:
     def shares_published_to(self, node_id: str) -> list[Share]:
         """In order of id."""
         return [self.shares[i] for i in sorted(self._shares_of_node.get(node_id, ()))]
+
+    def exports_on(self, gateway: str) -> list[Export]:
+        """In order of id."""
+        return [self.exports[i] for i in sorted(self._exports_of_gateway.get(gateway, ()))]
+
+    def export_count(self, gateway: str) -> int:
+        return len(self._exports_of_gateway.get(gateway, ()))
+
+    def active_count(self, gateway: str) -> int:
+        return sum(export.active == gateway for export in self.exports_on(gateway))
+
+    def check_not_exported(self, volume: Volume) -> None:
+        """Raises RefusedError if gateways export the volume, which excludes every other use."""
+        if export := self.exports.get(volume.volume_id):
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"Volume '{volume.name}' is exported on NVMe/TCP gateways.",
+                f"{freeing(volume)}."
+                if export.published
+                else f"End the export with `curve gateway unexport {volume.name}`.",
+            )
 
     def volumes_after(self, volume_id: int, limit: int) -> list[Volume]:
         """In order of id."""
@@ -214,6 +242,22 @@ class MetaState:
         self._unfenced.pop(volume.volume_id, None)
         if share := self.shares.pop(volume.volume_id, None):
             self._unindex_clients(share)
+        self.drop_export(volume.volume_id)
+
+    def put_export(self, export: Export) -> None:
+        self.drop_export(export.volume_id)
+        self.changes.volumes.add(export.volume_id)
+        self.exports[export.volume_id] = export
+        self.export_changes.update(export.gateways)
+        for name in export.gateways:
+            self._exports_of_gateway.setdefault(name, set()).add(export.volume_id)
+
+    def drop_export(self, volume_id: int) -> None:
+        if export := self.exports.pop(volume_id, None):
+            self.changes.volumes.add(volume_id)
+            self.export_changes.update(export.gateways)
+            for name in export.gateways:
+                self._exports_of_gateway[name].remove(volume_id)
 
     def put_share(self, share: Share) -> None:
         self.changes.volumes.add(share.volume_id)

@@ -97,12 +97,15 @@ def resize_volume(state: MetaState, command: cmd.ResizeVolume) -> Result:
     if command.size_bytes > volume.size_bytes:
         volume = replace(volume, size_bytes=command.size_bytes, version=state.next_version())
         state.put_volume(volume)
+        if export := state.exports.get(volume.volume_id):  # standby gateways report the size too
+            state.put_export(replace(export, version=volume.version))
     return volume
 
 
 def delete_volume(state: MetaState, command: cmd.DeleteVolume) -> Result:
     volume = state.need_volume(command.name, command.volume_id)
     if not command.force:
+        state.check_not_exported(volume)
         share = state.shares.get(volume.volume_id)
         if share is not None:
             _check_share_unused(volume, share)

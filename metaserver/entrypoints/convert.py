@@ -122,6 +122,8 @@ def node_message(node: Node) -> meta_pb2.Node:
 
 
 def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
+    export = state.exports.get(volume.volume_id)
+    host_nqns = {host.node_id: host.nqn for host in export.hosts} if export else {}
     return meta_pb2.Volume(
         id=volume.volume_id,
         name=volume.name,
@@ -144,10 +146,12 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
                 mode=_MODES[publication.mode],
                 single_node=publication.single_node,
                 published_at_ms=publication.published_at_ms,
+                host_nqn=host_nqns.get(publication.node_id, ""),
             )
             for publication in volume.publications
         ],
         is_share=volume.volume_id in state.shares,
+        is_exported=export is not None,
     )
 
 

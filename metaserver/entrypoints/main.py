@@ -25,6 +25,7 @@ from curve_py.service.structured_log import set_up_logging
 from metaserver.bootstrap import Member, Parts, assemble, open_node
 from metaserver.domain.ports import DAMAGE_REMEDY, RaftNode
 from metaserver.entrypoints.cluster_metrics import ClusterMetrics
+from metaserver.entrypoints.gateway_metrics import GatewayMetrics
 from metaserver.entrypoints.meta_servicer import MetaServicer
 from metaserver.entrypoints.metrics import MetaserverHttpPort, make_registry
 from metaserver.entrypoints.settings import MetaserverSettings
@@ -110,12 +111,14 @@ async def serve(
         settings.gone_after_seconds,
         settings.recovery,
         settings.share_failover_seconds,
+        settings.gateway_failover_seconds,
     )
     replicator = parts.replicator
     cluster_metrics = ClusterMetrics(replicator, parts.metaserver.health, parts.recovery.journal)
     replicator.duties = [*replicator.duties, cluster_metrics.while_leading]
     registry = make_registry(replicator, node, cluster_metrics)
     registry.register(ShareMetrics(replicator, parts.shares.heartbeats))
+    registry.register(GatewayMetrics(replicator, parts.nvme_gateways.heartbeats))
     http = MetaserverHttpPort(
         registry,
         cluster_metrics,
@@ -134,6 +137,7 @@ async def serve(
             parts.inspections,
             parts.headroom,
             parts.shares,
+            parts.nvme_gateways,
             node,
             settings.node_id,
             members,

@@ -13,7 +13,6 @@ from typing import Any
 
 from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.proto.meta_pb2_grpc import MetaServiceServicer
 from curve_py.types import TRACE_MS_MAX
 from curve_py.version import VERSION
 from metaserver.adapters import log_version
@@ -31,8 +30,10 @@ from metaserver.domain.publications import is_first_long_name
 from metaserver.domain.scheduler import Tables
 from metaserver.domain.state import MetaState
 from metaserver.entrypoints import convert, convert_tasks
+from metaserver.entrypoints.gateway_servicer import GatewayServicer
 from metaserver.entrypoints.share_servicer import ShareServicer
 from metaserver.service.copyset_condition import CopysetCounts, count_by_pool
+from metaserver.service.gateways import Gateways
 from metaserver.service.headroom import Headroom
 from metaserver.service.health import ReportOrder
 from metaserver.service.inspections import Inspections
@@ -63,7 +64,7 @@ def _member_state(member: Member, view: NodeView) -> pb.MemberState:
     return pb.MEMBER_STATE_VOTER if member.node_id in view.voters else pb.MEMBER_STATE_JOINING
 
 
-class MetaServicer(ShareServicer, MetaServiceServicer):
+class MetaServicer(ShareServicer, GatewayServicer):
     """One per process."""
 
     def __init__(
@@ -74,6 +75,7 @@ class MetaServicer(ShareServicer, MetaServiceServicer):
         inspections: Inspections,
         headroom: Headroom,
         shares: Shares,
+        gateways: Gateways,
         node: RaftNode,
         node_id: bytes,
         members: Sequence[Member],
@@ -81,7 +83,8 @@ class MetaServicer(ShareServicer, MetaServiceServicer):
         http_address: str,
         secret: bytes,
     ) -> None:
-        super().__init__(metaserver, shares, members, secret)
+        ShareServicer.__init__(self, metaserver, shares, members, secret)
+        GatewayServicer.__init__(self, metaserver, gateways, members, secret)
         self._health = metaserver.health
         self._journal = journal
         self._write_offs = write_offs
@@ -130,6 +133,8 @@ class MetaServicer(ShareServicer, MetaServiceServicer):
             recovery=convert_tasks.progress_message(self._journal.progress()),
             pool_conditions=[convert.pool_condition_message(*each) for each in by_pool.items()],
             share_count=len(state.shares),
+            gateway_count=len(state.gateways),
+            export_count=len(state.exports),
         )
 
     def _cluster_info(self) -> pb.ClusterInfo:
@@ -485,6 +490,8 @@ class MetaServicer(ShareServicer, MetaServiceServicer):
             node_id=request.node_id,
             published=request.published,
             continues=request.continues_attachment_id,
+            gateway=request.gateway,
+            gateway_generation=request.gateway_generation if request.gateway else 0,
         )
         answer = await self._meta.attach(
             command, convert.seconds_left(context), request.continues_epoch
@@ -531,18 +538,20 @@ class MetaServicer(ShareServicer, MetaServiceServicer):
         state = await self._replicator.read_barrier()
         return pb.ListNodesResponse(nodes=[convert.node_message(n) for n in state.nodes.values()])
 
-    async def PublishVolume(self, request: pb.PublishVolumeRequest, _: Any) -> pb.Volume:
+    async def PublishVolume(self, request: pb.PublishVolumeRequest, context: Any) -> pb.Volume:
         convert.check_reference("", request.volume_id)
-        await self._meta.publish(
-            cmd.PublishVolume(
-                request_id=convert.request_id_of(request.header),
-                at_ms=now_ms(),
-                volume_id=request.volume_id,
-                node_id=request.node_id,
-                mode=convert.mode_of(request.mode),
-                single_node=request.single_node,
-            )
+        command = cmd.PublishVolume(
+            request_id=convert.request_id_of(request.header),
+            at_ms=now_ms(),
+            volume_id=request.volume_id,
+            node_id=request.node_id,
+            mode=convert.mode_of(request.mode),
+            single_node=request.single_node,
         )
+        if request.HasField("nvme_host"):
+            await self._publish_export(command, request.nvme_host, convert.seconds_left(context))
+        else:
+            await self._meta.publish(command)
         volume = await self._meta.get_volume("", request.volume_id)
         return convert.volume_message(self._replicator.state, volume)
 

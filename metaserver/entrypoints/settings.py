@@ -96,6 +96,13 @@ class MetaserverSettings(ServiceSettings):
         description="After a share server has missed its heartbeats for this long, its shares "
         "move to other servers.",
     )
+    gateway_failover_seconds: float = Field(
+        4.0,
+        ge=2,
+        le=600,
+        description="A standby gateway takes an export over after the active one has missed its "
+        "heartbeats for this long, or has had no connected host while the standby had one.",
+    )
     sync_bytes_per_second: BytesPerSecond = Field(
         64 * 1024 * 1024,
         description="Backfill rate that each chunkserver may receive. 0: no limit.",

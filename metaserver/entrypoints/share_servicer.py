@@ -11,32 +11,25 @@ from typing import Any
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.proto import share_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
-from curve_py.proto.meta_pb2_grpc import MetaServiceServicer
 from metaserver.adapters import log_version
 from metaserver.bootstrap import Member
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import Share, ShareDirectory, Volume
 from metaserver.domain.state import MetaState
 from metaserver.entrypoints import convert, convert_shares
+from metaserver.entrypoints.servicer_base import ServicerBase
 from metaserver.service.metaserver import Metaserver, now_ms
 from metaserver.service.shares import Shares
 
 _PAGE_BYTES = 1024**2  # a page of ListShares ends with the share that takes it above this size
 
 
-class ShareServicer(MetaServiceServicer):
+class ShareServicer(ServicerBase):
     def __init__(
         self, metaserver: Metaserver, shares: Shares, members: Sequence[Member], secret: bytes
     ) -> None:
-        self._meta = metaserver
-        self._replicator = metaserver.replicator
+        ServicerBase.__init__(self, metaserver, members, secret)
         self._shares = shares
-        self._members = members
-        self._secret = secret
-
-    async def _require_log_version(self, version: int, what: str) -> None:
-        addresses = [member.grpc_address for member in self._members if not member.leaving]
-        await log_version.require_of_all(addresses, self._secret, version, what)
 
     # --- Shares ---------------------------------------------------------------------------------
 

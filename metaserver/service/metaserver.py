@@ -332,6 +332,10 @@ class Metaserver:
     ) -> AttachAnswer:
         """R12. Asked again with the same request id, it joins the attach that is under way."""
         volume = self.replicator.state.find_volume(command.name, command.volume_id)
+        if command.gateway:  # an older metaserver may be a member while nothing is exported
+            self.replicator.require_leader()
+            if volume is None or volume.volume_id not in self.replicator.state.exports:
+                raise FencedError("The volume is not exported on gateways.")
         if command.continues:
             self.replicator.require_leader()
             volume_id = volume.volume_id if volume else command.volume_id

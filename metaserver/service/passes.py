@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import time
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
 
 from curve_py.errors import CurveError
+from metaserver.service.replicator import Replicator
 from metaserver.service.watches import Watches
 
 _log = logging.getLogger(__name__)
@@ -17,6 +19,7 @@ _log = logging.getLogger(__name__)
 PASS_SECONDS = 0.5
 # When nothing is wanted there is nothing to try again, and what changes says so: only a safeguard.
 _IDLE_SECONDS = 10.0
+_LOOK_SECONDS = 0.02
 
 
 async def wait_for(changed: asyncio.Event, *, unfinished: bool) -> None:
@@ -24,6 +27,17 @@ async def wait_for(changed: asyncio.Event, *, unfinished: bool) -> None:
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(PASS_SECONDS if unfinished else _IDLE_SECONDS):
             await changed.wait()
+
+
+async def until(replicator: Replicator, condition: Callable[[], bool], seconds: float) -> bool:
+    """Whether the condition came to hold in time. Raises CurveError if the leadership ends."""
+    deadline = time.monotonic() + seconds
+    while not condition():
+        if time.monotonic() >= deadline:
+            return False
+        await asyncio.sleep(_LOOK_SECONDS)
+        replicator.require_leader()
+    return True
 
 
 async def for_each(

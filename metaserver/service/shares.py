@@ -23,7 +23,8 @@ from metaserver.domain.entities import Share, ShareChanged, ShareStep
 from metaserver.domain.share_takeover import Servers, choose_server
 from metaserver.domain.shares import needs_address
 from metaserver.service.metaserver import Metaserver
-from metaserver.service.passes import wait_for
+from metaserver.service.passes import until, wait_for
+from metaserver.service.server_heartbeats import STALL_SECONDS
 from metaserver.service.share_heartbeats import ShareHeartbeats
 
 _log = logging.getLogger(__name__)
@@ -31,7 +32,6 @@ _log = logging.getLogger(__name__)
 _SERVER_POLL_SECONDS = 0.5
 _AGENT_POLL_SECONDS = 1.0
 _PASS_SECONDS = 0.25
-_STALL_SECONDS = 1.5  # a pass that takes this long means that the leader was not listening
 _LOOK_SECONDS = 0.02
 _UNMOUNT_SECONDS = 1.5  # until a share server has reported an unmount
 
@@ -68,7 +68,7 @@ class Shares:
                     await asyncio.sleep(_LOOK_SECONDS)  # bounds the rate of passes
                 else:
                     await wait_for(changed, unfinished=False)
-                if time.monotonic() - began > _STALL_SECONDS:
+                if time.monotonic() - began > STALL_SECONDS:
                     self.heartbeats.listen_anew()
 
     def _decide(self) -> list[cmd.Command]:
@@ -101,8 +101,10 @@ class Shares:
     async def take(self, command: cmd.TakeShare, seconds: float) -> pb.TakeShareResponse:
         """Fences the previous server (R12), once the clients have been turned away from it."""
         await self._replicator.read_barrier()
-        await self._until(
-            lambda: self._is_released(command), min(seconds - 0.5, self.heartbeats.failover_seconds)
+        await until(
+            self._replicator,
+            lambda: self._is_released(command),
+            min(seconds - 0.5, self.heartbeats.failover_seconds),
         )
         result = await self._meta.change(command)
         assert isinstance(result, ShareChanged)
@@ -136,7 +138,9 @@ class Shares:
         result = await self._meta.change(command)
         if not isinstance(result, ShareChanged):
             return
-        if not await self._until(lambda: self._is_in_force(command.volume_id, result), seconds):
+        if not await until(
+            self._replicator, lambda: self._is_in_force(command.volume_id, result), seconds
+        ):
             state = self._replicator.state
             volume = state.volumes[command.volume_id]
             problem = self.heartbeats.problem_of(state.shares[volume.volume_id], volume)
@@ -175,20 +179,11 @@ class Shares:
             report = self.heartbeats.report_of(share.volume_id, share.server)
             return report.mounted_from if report else ()
 
-        if not await self._until(lambda: not mounted_from(), _UNMOUNT_SECONDS):
+        if not await until(self._replicator, lambda: not mounted_from(), _UNMOUNT_SECONDS):
             raise ConflictError(
                 f"Share '{volume.name}' is mounted by {', '.join(mounted_from()[:5])}.",
                 "Unmount it there first; --force deletes it all the same.",
             )
-
-    async def _until(self, condition: Callable[[], bool], seconds: float) -> bool:
-        deadline = time.monotonic() + seconds
-        while not condition():
-            if time.monotonic() >= deadline:
-                return False
-            await asyncio.sleep(_LOOK_SECONDS)
-            self._replicator.require_leader()
-        return True
 
     # --- Polls ----------------------------------------------------------------------------------
 
