@@ -119,6 +119,19 @@ _GROUPS = {
             "unpublish": "share.unpublish",
         },
     ),
+    "gateway": _group(
+        "Gateways: services that export volumes over NVMe/TCP, with failover.",
+        {
+            "export": "gateway.export",
+            "allow": "gateway.allow",
+            "disallow": "gateway.disallow",
+            "move": "gateway.move",
+            "unexport": "gateway.unexport",
+            "list": "gateway.list_gateways",
+            "show": "gateway.show",
+            "remove": "gateway.remove",
+        },
+    ),
     "pool": _group(
         "Pools: the copysets that volumes are spread over.",
         {"create": "pool.create", "list": "pool.list_pools"},

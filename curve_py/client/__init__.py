@@ -15,6 +15,14 @@ from curve_py.client.async_cluster import AsyncCluster, AsyncVolumes
 from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.cluster import Cluster, Volumes
 from curve_py.client.findings import Finding, HealthReport, Severity
+from curve_py.client.gateway_records import (
+    ExportHostInfo,
+    ExportInfo,
+    ExportPathInfo,
+    GatewayInfo,
+    GatewayList,
+)
+from curve_py.client.gateways import AsyncGateways, Gateways
 from curve_py.client.records import (
     AttachmentInfo,
     AttachMode,
@@ -41,9 +49,11 @@ from curve_py.client.share_records import (
 )
 from curve_py.client.shares import AsyncShares, Shares
 from curve_py.client.volume import Volume
+from curve_py.nvme import NvmeHost
 
 __all__ = [
     "AsyncCluster",
+    "AsyncGateways",
     "AsyncShares",
     "AsyncVolume",
     "AsyncVolumes",
@@ -53,9 +63,16 @@ __all__ = [
     "Cluster",
     "ClusterStatus",
     "CopysetInfo",
+    "ExportHostInfo",
+    "ExportInfo",
+    "ExportPathInfo",
     "Finding",
+    "GatewayInfo",
+    "GatewayList",
+    "Gateways",
     "HealthReport",
     "LostMajority",
+    "NvmeHost",
     "PassInfo",
     "PoolInfo",
     "RecoveryInfo",

@@ -18,6 +18,7 @@ from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.calls import run_async
 from curve_py.client.discovery import resolve
 from curve_py.client.findings import HealthReport
+from curve_py.client.gateways import AsyncGateways
 from curve_py.client.headroom import VolumeHeadroom
 from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.native import Buffer, VolumeNode, start_node
@@ -70,6 +71,10 @@ class AsyncCluster:
     def volumes(self) -> AsyncVolumes:
         """Returns the calls that create, manage and open volumes."""
         return AsyncVolumes(self)
+
+    def gateways(self) -> AsyncGateways:
+        """Returns the calls that export volumes on NVMe/TCP gateways."""
+        return AsyncGateways(self.client)
 
     def shares(self) -> AsyncShares:
         """Returns the calls that create and manage shares."""

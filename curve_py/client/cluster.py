@@ -19,6 +19,7 @@ from curve_py.client import attachment, headroom, health, inspections, operation
 from curve_py.client.calls import run
 from curve_py.client.discovery import resolve
 from curve_py.client.findings import HealthReport
+from curve_py.client.gateways import Gateways
 from curve_py.client.headroom import VolumeHeadroom
 from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.map_watch import MapWatcher
@@ -76,6 +77,10 @@ class Cluster:
     def volumes(self) -> Volumes:
         """Returns the calls that create, manage and open volumes."""
         return Volumes(self)
+
+    def gateways(self) -> Gateways:
+        """Returns the calls that export volumes on NVMe/TCP gateways."""
+        return Gateways(self._client)
 
     def shares(self) -> Shares:
         """Returns the calls that create and manage shares."""

@@ -13,6 +13,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from curve_py.client.findings import NEARLY_FULL_PERCENT, Finding, HealthReport, finding, report_of
+from curve_py.client.gateway_diagnosis import gateway_findings
+from curve_py.client.gateway_records import GatewayList
 from curve_py.client.placement_warning import placement_cause, placement_remedy
 from curve_py.client.records import metaserver_info
 from curve_py.client.share_diagnosis import share_findings
@@ -42,6 +44,7 @@ class Survey:
     copysets: Sequence[pb.Copyset] = ()  # of the pools that have a full store, if they came in time
     scrubs: Mapping[bytes, common_pb2.ScrubStatus] = field(default_factory=dict)  # of 0.1.0
     shares: ShareList = field(default_factory=ShareList)  # if the cluster has any
+    gateways: GatewayList = field(default_factory=GatewayList)  # likewise
 
 
 def diagnose(survey: Survey) -> HealthReport:
@@ -60,6 +63,7 @@ def diagnose(survey: Survey) -> HealthReport:
         found += _pool_layout(pool)
     machines = {each.server for each in status.chunkservers}
     found += share_findings(survey.shares, is_one_machine=len(machines) == 1)
+    found += gateway_findings(survey.gateways, is_one_machine=len(machines) == 1)
     if not status.pools:
         remedy = "Start all chunkservers, then run `curve pool create`."
         found.append(finding("no_pool", "", "The cluster has no pool.", remedy))

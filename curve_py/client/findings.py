@@ -34,6 +34,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "pool_full": (_ERROR, "Copysets of the pool refuse writes that need new space."),
     "corruption_not_repaired": (_ERROR, "No replica could supply a corrupt sector."),
     "share_not_served": (_ERROR, "No server serves a share, so its clients wait."),
+    "export_not_served": (_ERROR, "No gateway serves an NVMe/TCP export, so its hosts wait."),
     "metaserver_down": (_WARN, "A metaserver does not answer this client."),
     "metaserver_cut_off": (_WARN, "A metaserver answers, but knows no leader."),
     "metaserver_changing": (_WARN, "A metaserver is joining, catching up or leaving."),
@@ -80,6 +81,9 @@ CODES: dict[str, tuple[Severity, str]] = {
         "A share has directories with enforced sizes, and its server has no XFS quotas.",
     ),
     "shares_cannot_move": (_WARN, "Only one share server is up, so no other can take over."),
+    "gateway_down": (_WARN, "A registered NVMe/TCP gateway has stopped or misses its heartbeats."),
+    "export_cannot_move": (_WARN, "An export has no standby gateway that could take over."),
+    "export_path_unused": (_WARN, "A host is connected to only some gateways of an export."),
     "pool_forming": (_WARN, "A chunkserver has not created its replicas of a new pool yet."),
     "no_pool": (_WARN, "The cluster has no pool, so no volume can be created."),
     "mixed_versions": (_WARN, "The servers run different versions."),
@@ -92,7 +96,7 @@ class Finding:
 
     code: str
     severity: Severity
-    subject: str  # a store id, a pool's or share's name, a metaserver's address; "": the cluster
+    subject: str  # a store id, a name, a metaserver's address; "": the cluster
     message: str
     remedy: str
 

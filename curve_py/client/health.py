@@ -1,7 +1,7 @@
 """The operations (calls.py) that collect what `curve health` and `curve status` judge.
 
-They use only RPCs that version 0.1.0 has, unless the cluster has shares. diagnosis.py turns the
-answers into findings.
+They use only RPCs that version 0.1.0 has, unless the cluster has shares or gateways. diagnosis.py
+turns the answers into findings.
 """
 
 from __future__ import annotations
@@ -11,10 +11,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from curve_py.client import diagnosis, share_operations
+from curve_py.client import diagnosis, gateway_operations, share_operations
 from curve_py.client.calls import AskEach, Operation, Pause, Rpc
 from curve_py.client.diagnosis import Survey
 from curve_py.client.findings import HealthReport, report_of
+from curve_py.client.gateway_records import GatewayList
 from curve_py.client.share_records import ShareList
 from curve_py.errors import CurveError
 from curve_py.proto import common_pb2
@@ -57,7 +58,11 @@ def survey(timeout_seconds: float) -> Operation[Survey]:
     copysets = yield from _copysets_on_full_stores(status)
     scrubs = yield from _scrubs_of_release(status)
     shares = (yield from _shares()) if status.share_count else ShareList()
-    return Survey(status, nodes, tasks, copysets, scrubs, shares)
+    gateways = GatewayList()
+    if status.gateway_count or status.export_count:
+        with contextlib.suppress(CurveError):
+            gateways = yield from gateway_operations.list_all(_ANSWER_SECONDS)
+    return Survey(status, nodes, tasks, copysets, scrubs, shares, gateways)
 
 
 def _ask_nodes(addresses: Sequence[str]) -> Operation[dict[str, pb.NodeStatus | CurveError]]:

@@ -107,6 +107,7 @@ class VolumeInfo:
     content: str = "unknown"  # new, raw, ext4, xfs; unknown: somebody may have written to it
     publications: tuple[PublicationInfo, ...] = ()
     is_share: bool = False
+    is_exported: bool = False  # on NVMe/TCP gateways
 
 
 @dataclass(frozen=True, slots=True)
@@ -303,6 +304,8 @@ class ClusterStatus:
     copysets_at_risk: int
     recovery: RecoveryInfo
     share_count: int = 0
+    gateway_count: int = 0
+    export_count: int = 0
 
 
 def volume_info(message: pb.Volume) -> VolumeInfo:
@@ -340,6 +343,7 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
             for publication in message.publications
         ),
         message.is_share,
+        message.is_exported,
     )
 
 
@@ -483,6 +487,8 @@ def cluster_status(message: pb.ClusterStatus) -> ClusterStatus:
         copysets_at_risk=message.copysets_at_risk,
         recovery=recovery_info(message.recovery),
         share_count=message.share_count,
+        gateway_count=message.gateway_count,
+        export_count=message.export_count,
     )
 
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from typing import Any
+from functools import partial
 
 from curve_py.client.attachment import FENCE_SECONDS
-from curve_py.client.calls import Operation, Pause, Rpc
+from curve_py.client.calls import Operation, Pause, Rpc, feature_call
 from curve_py.client.operations import check_stripes
 from curve_py.client.share_records import ShareInfo, ShareList, share_info, share_server_info
-from curve_py.errors import CurveTimeoutError, UnsupportedError
+from curve_py.errors import CurveTimeoutError
 from curve_py.lists import split_list
 from curve_py.proto import meta_pb2
 from curve_py.proto import share_pb2 as pb
@@ -24,18 +24,7 @@ from curve_py.sizes import parse_sector_size
 
 WAIT_SECONDS = 60.0
 _POLL_SECONDS = 0.1
-
-
-def _call(method: str, request: Any, seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[Any]:
-    try:
-        return (yield Rpc(method, request, seconds))
-    except UnsupportedError as error:
-        if error.remedy:  # the metaserver knows the request, and says what else is missing
-            raise
-        raise UnsupportedError(
-            "The metaservers run a version that has no shares.",
-            "Upgrade all metaservers. `curve status` shows their versions.",
-        ) from None
+_call = partial(feature_call, "shares")
 
 
 def create(

@@ -22,6 +22,7 @@ SCRIPTS = {
     "curve-operator",
     "curve-exporter",
     "curve-share-server",
+    "curve-gateway",
 }
 
 

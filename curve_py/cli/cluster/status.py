@@ -14,7 +14,7 @@ from curve_py.cli.cluster.verdict import finding_lines, health_fields
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.words import progress_sentence
-from curve_py.client import Cluster, ShareList, calls, health
+from curve_py.client import Cluster, GatewayList, ShareList, calls, health
 from curve_py.client.agent import AgentClient
 from curve_py.client.diagnosis import Survey, diagnose
 from curve_py.client.directory import ClusterDirectory
@@ -73,6 +73,8 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
             "volume_bytes": status.volume_bytes,
             "attachment_count": status.attachment_count,
             "share_count": status.share_count,
+            "gateway_count": status.gateway_count,
+            "export_count": status.export_count,
             "deletions_pending": status.deletions_pending,
             "capacity_bytes": status.capacity_bytes,
             "used_bytes": status.used_bytes,
@@ -102,8 +104,19 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
             f"volumes    {status.volume_count} of {format_size(status.volume_bytes)} in sum, "
             f"{status.attachment_count} attachments",
             *_share_lines(survey.shares),
+            *_gateway_lines(survey.gateways),
             f"health     {report.health}",
             *finding_lines(report, names),
+        )
+
+
+def _gateway_lines(listed: GatewayList) -> Iterator[str]:
+    if listed.gateways or listed.exports:
+        up = sum(gateway.state == "up" for gateway in listed.gateways)
+        served = sum(not export.problem for export in listed.exports)
+        yield (
+            f"gateways   {len(listed.gateways)}, {up} up; "
+            f"{served} of {len(listed.exports)} exports served"
         )
 
 

@@ -31,6 +31,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
         [
             ("name", volume.name),
             *[("share", f"see: curve share show {name}")] * volume.is_share,
+            *[("gateways", f"see: curve gateway show {name}")] * volume.is_exported,
             ("id", volume.volume_id),
             ("pool", volume.pool),
             ("size", format_size(volume.size_bytes)),

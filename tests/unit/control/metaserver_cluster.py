@@ -52,6 +52,7 @@ class Cluster:
                 http_listen=self.http[number],
                 cluster_id=CLUSTER,
                 share_failover_seconds=2,
+                gateway_failover_seconds=2,
             )
             self._settings.append(settings)
             self.group.node(node_id)

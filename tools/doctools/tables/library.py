@@ -25,6 +25,7 @@ def blocks() -> dict[str, str]:
         "library/cluster": _calls(client.Cluster),
         "library/volumes": _calls(client.Volumes),
         "library/shares": _calls(client.Shares),
+        "library/gateways": _calls(client.Gateways),
         "library/volume": _calls(client.Volume),
         "library/records": _records(),
         "library/errors": _errors(),

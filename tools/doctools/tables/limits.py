@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from curve_py import types
+from curve_py import nvme, types
 from curve_py.sizes import format_size
-from metaserver.domain import limits, publications, shares
+from metaserver.domain import gateways, limits, publications, shares
 
 from doctools.markdown import table
 
@@ -37,5 +37,9 @@ def blocks() -> dict[str, str]:
         ("Directories (claims) of a share", f"at most {shares.DIRECTORIES_MAX:,}"),
         ("Publications of a share and its directories", f"at most {shares.CLIENTS_MAX:,}"),
         ("Addresses and networks that a share allows", f"at most {shares.NETWORKS_MAX}"),
+        ("NVMe/TCP gateways of a cluster", f"at most {gateways.GATEWAYS_MAX}"),
+        ("Exports of a gateway, active and standby", f"at most {gateways.EXPORTS_MAX}"),
+        ("Gateways of an export", f"at most {gateways.PATHS_MAX}"),
+        ("Hosts that an NVMe/TCP export names", f"at most {nvme.HOSTS_MAX:,}"),
     )
     return {"limits": table(("quantity", "limit"), rows)}

@@ -6,15 +6,16 @@ from chunkserver import metrics as chunkserver
 from csi_driver import upkeep
 from csi_driver.share_server import metrics as share_server
 from curve_py.export import metrics as export_metrics
+from curve_py.gateway import metrics as gateway
 from curve_py.service import rpc_metrics, volume_metrics
-from metaserver.entrypoints import cluster_metrics, share_metrics
+from metaserver.entrypoints import cluster_metrics, gateway_metrics, share_metrics
 from metaserver.entrypoints import metrics as metaserver
 from node_agent import metrics as agent
 
 from doctools.markdown import code, codes, prose, table
 
 _METRICS = {
-    "cluster": (*cluster_metrics.METRICS, *share_metrics.METRICS),
+    "cluster": (*cluster_metrics.METRICS, *share_metrics.METRICS, *gateway_metrics.METRICS),
     "volume": volume_metrics.METRICS,
     "metaserver": metaserver.METRICS,
     "chunkserver": chunkserver.METRICS,
@@ -22,6 +23,7 @@ _METRICS = {
     "csi": upkeep.METRICS,
     "share-server": share_server.METRICS,
     "export": export_metrics.METRICS,
+    "gateway": gateway.METRICS,
     "rpc": rpc_metrics.METRICS,
 }
 

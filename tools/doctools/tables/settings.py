@@ -25,6 +25,7 @@ from curve_py.config import (
     UserPath,
     Uuid,
 )
+from curve_py.gateway.settings import GatewaySettings
 from curve_py.sizes import format_size
 from curve_py.types import ENV_PREFIX
 from metaserver.entrypoints.settings import MemberSettings, MetaserverSettings
@@ -69,6 +70,7 @@ def blocks() -> dict[str, str]:
         "settings/agent": _table(AgentSettings, shared),
         "settings/csi": _table(CsiSettings, shared),
         "settings/share-server": _table(ShareServerSettings, shared),
+        "settings/gateway": _table(GatewaySettings, shared),
     }
 
 

@@ -1,0 +1,1 @@
+"""Verbs of `curve gateway`: one file each."""

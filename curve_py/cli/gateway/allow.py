@@ -1,0 +1,61 @@
+"""curve gateway allow VOLUME NQN..."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.gateway.fields import (
+    VolumeArgument,
+    WaitOption,
+    print_change,
+)
+from curve_py.cli.nvme_options import (
+    AllowHostOption,
+    AnyHostOption,
+    ControllerKeyOption,
+    HostKeyOption,
+    access_of,
+)
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+from curve_py.client.gateway_operations import WAIT_SECONDS
+from curve_py.errors import InvalidError
+
+
+def run(
+    volume: VolumeArgument,
+    hosts: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="[NQN]...", help="The same as --allow-host.", show_default=False),
+    ] = None,
+    allow_host: AllowHostOption = None,
+    any_host: AnyHostOption = False,
+    host_key: HostKeyOption = None,
+    controller_key: ControllerKeyOption = None,
+    read_only: Annotated[
+        bool, typer.Option("--read-only", help="Refuse the writes of these hosts.")
+    ] = False,
+    wait: WaitOption = WAIT_SECONDS,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Admit hosts to an export.
+
+    A host that is admitted already gets exactly the keys and rights that are given here.
+    """
+    access = access_of([*(hosts or ()), *(allow_host or ())], any_host, host_key, controller_key)
+    if not access.hosts and read_only:
+        raise InvalidError(
+            "--read-only applies to named hosts.",
+            "Name them, or export the volume with --read-only.",
+        )
+    if not (access.hosts or any_host):
+        raise InvalidError("No host is named.", "Give its NQN, or --allow-any-host.")
+    allowed = [replace(host, read_only=read_only) for host in access.hosts]
+    with Cluster.connect(dir) as cluster:
+        export = cluster.gateways().update(volume, allow=allowed, any_host=any_host or None)
+        print_change(Output(json), cluster, export, wait)

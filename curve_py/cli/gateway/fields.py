@@ -1,0 +1,59 @@
+"""What the verbs of `curve gateway` share: options, and an export as JSON and as text."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Annotated, Any
+
+import typer
+
+from curve_py.cli.options import finite_seconds
+from curve_py.cli.output import Output
+from curve_py.client import Cluster, ExportInfo
+
+VolumeArgument = Annotated[str, typer.Argument(help="Name of the volume.", show_default=False)]
+GatewayOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--gateway", metavar="NAME", help="Use this gateway. May be repeated.", show_default=False
+    ),
+]
+WaitOption = Annotated[
+    float,
+    typer.Option(
+        "--wait",
+        metavar="SECONDS",
+        min=0,
+        callback=finite_seconds,
+        help="How long to wait until the gateways serve it; 0 does not wait.",
+    ),
+]
+
+
+def export_fields(export: ExportInfo) -> dict[str, Any]:
+    """As in docs/reference/cli.md."""
+    return asdict(export) | {"connect_commands": export.connect_commands()}
+
+
+def state_text(export: ExportInfo) -> str:
+    return "not served" if export.problem else "serving"
+
+
+def connect_lines(export: ExportInfo) -> list[str]:
+    if export.published:
+        return ["Kubernetes connects its nodes to this export."]
+    if not (export.hosts or export.any_host):
+        return [f"No host may connect yet. Admit one with: curve gateway allow {export.name} NQN"]
+    commands = [f"  {command}" for command in export.connect_commands()]
+    return ["Connect each host to every gateway:", *commands] if commands else []
+
+
+def print_change(output: Output, cluster: Cluster, export: ExportInfo, wait_seconds: float) -> None:
+    """Waits until the gateways have applied a change, and says how to connect."""
+    if wait_seconds:
+        export = cluster.gateways().wait(export.name, wait_seconds)
+    names = ", ".join(path.gateway for path in export.paths) or "no gateway"
+    lines = [f"Volume '{export.name}' is exported on {names}."]
+    if len(export.paths) == 1 and not export.pinned:
+        lines.append("It gets a second gateway as soon as one is up.")
+    output.result({"export": export_fields(export)}, *lines, *connect_lines(export))

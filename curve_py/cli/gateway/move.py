@@ -1,0 +1,34 @@
+"""curve gateway move VOLUME --gateway NAME..."""
+
+from __future__ import annotations
+
+from curve_py.cli.gateway.fields import (
+    GatewayOption,
+    VolumeArgument,
+    WaitOption,
+    print_change,
+)
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+from curve_py.client.gateway_operations import WAIT_SECONDS
+from curve_py.errors import InvalidError
+
+
+def run(
+    volume: VolumeArgument,
+    gateway: GatewayOption = None,
+    wait: WaitOption = WAIT_SECONDS,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Give an export exactly these gateways.
+
+    To move it while it is in use, add the new gateway first, connect the hosts to it, and then
+    leave the old one out.
+    """
+    if not gateway:
+        raise InvalidError("No gateway is named.", "Give each one with --gateway NAME.")
+    with Cluster.connect(dir) as cluster:
+        export = cluster.gateways().update(volume, gateways=gateway)
+        print_change(Output(json), cluster, export, wait)

@@ -1,0 +1,22 @@
+"""curve gateway remove NAME."""
+
+from __future__ import annotations
+
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+
+
+def run(
+    name: str,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Forget a gateway that is gone for good.
+
+    Its exports get another gateway, unless their gateways were named and one of them is left. Hosts
+    must connect to the new gateway themselves.
+    """
+    with Cluster.connect(dir) as cluster:
+        cluster.gateways().remove(name)
+    Output(json).result({"removed": name}, f"Gateway {name} is removed.")

@@ -1,0 +1,54 @@
+"""curve gateway show VOLUME."""
+
+from __future__ import annotations
+
+from curve_py.cli.gateway.fields import (
+    VolumeArgument,
+    connect_lines,
+    export_fields,
+    state_text,
+)
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster, ExportHostInfo
+from curve_py.sizes import format_size
+
+
+def run(
+    volume: VolumeArgument,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Show one export: its gateways, its hosts and the commands that connect to it."""
+    output = Output(json)
+    with Cluster.connect(dir) as cluster:
+        export = cluster.gateways().get(volume)
+    rows = [
+        ("volume", export.name),
+        ("NQN", export.nqn),
+        ("size", format_size(export.size_bytes) + ", read-only" * export.read_only),
+        ("state", state_text(export)),
+        ("problem", export.problem),
+        ("failovers", str(export.failovers)),
+        ("host", "any" * export.any_host),
+        *(("host", _host_text(host)) for host in export.hosts),
+    ]
+    for path in export.paths:
+        rows.append(("gateway", f"{path.gateway} at {path.address}, {path.state}"))
+        rows.append(("  failure", path.failure))
+        rows += [("  connected", nqn) for nqn in path.connected_hosts]
+    rows = [(key, value) for key, value in rows if value]
+    output.table({"export": export_fields(export)}, ("property", "value"), rows)
+    if not json:
+        output.result({}, *connect_lines(export))
+
+
+def _host_text(host: ExportHostInfo) -> str:
+    parts = (
+        host.nqn,
+        host.node_id and f"node {host.node_id}",
+        "read-only" * host.read_only,
+        "host key" * host.has_key,
+        "controller key" * host.has_controller_key,
+    )
+    return ", ".join(filter(None, parts))

@@ -1,0 +1,56 @@
+"""The findings of `curve health` about NVMe/TCP gateways. diagnosis.py adds them to the others.
+
+Owns: the conditions and the wording of each finding. Does no I/O; any thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from curve_py.client.findings import Finding, finding
+from curve_py.client.gateway_records import ExportInfo, GatewayList
+
+
+def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[Finding]:
+    """A cluster on one machine cannot outlive that machine, so one gateway is enough there."""
+    for gateway in listed.gateways:
+        if gateway.state == "down":
+            yield finding(
+                "gateway_down",
+                gateway.name,
+                f"Gateway {gateway.name} ({gateway.address}) is down.",
+                f"Start it. If it is gone for good, run `curve gateway remove {gateway.name}`.",
+            )
+    for export in listed.exports:
+        if export.problem:
+            yield finding(
+                "export_not_served",
+                export.name,
+                f"The export of '{export.name}' is not being served. {export.problem}",
+                f"See `curve gateway show {export.name}` and the logs of its gateways.",
+            )
+        elif len(export.paths) > 1 or not (export.pinned or is_one_machine):
+            yield from _redundancy(export)
+
+
+def _redundancy(export: ExportInfo) -> Iterator[Finding]:
+    usable = [path for path in export.paths if path.state not in ("down", "failed")]
+    if len(usable) < 2:
+        yield finding(
+            "export_cannot_move",
+            export.name,
+            f"The export of '{export.name}' has no standby gateway that could take over.",
+            f"Start a second gateway. See: curve gateway show {export.name}",
+        )
+    elif export.ready:
+        hosts = {host for path in usable for host in path.connected_hosts}
+        for path in usable:
+            if missing := hosts.difference(path.connected_hosts):
+                yield finding(
+                    "export_path_unused",
+                    export.name,
+                    f"Host {min(missing)} uses '{export.name}', but is not connected to gateway "
+                    f"{path.gateway}. Its I/O waits while that gateway is active.",
+                    f"Check its network, and run the commands of `curve gateway show "
+                    f"{export.name}` there.",
+                )

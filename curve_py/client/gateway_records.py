@@ -1,0 +1,124 @@
+"""What the cluster says about its NVMe/TCP gateways and their exports, as plain values.
+
+Owns: the translation from protocol messages. No record holds a key. Pure functions, any thread.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from curve_py.nvme import connect_command
+from curve_py.proto import gateway_pb2 as pb
+
+_PATH_STATES = {
+    pb.PATH_STATE_DOWN: "down",
+    pb.PATH_STATE_STARTING: "starting",
+    pb.PATH_STATE_STANDBY: "standby",
+    pb.PATH_STATE_ACTIVE: "active",
+    pb.PATH_STATE_FAILED: "failed",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class ExportHostInfo:
+    """An NVMe host that may connect."""
+
+    nqn: str
+    has_key: bool
+    has_controller_key: bool
+    read_only: bool
+    node_id: str  # of its Kubernetes node; "": it was admitted by hand
+
+
+@dataclass(frozen=True, slots=True)
+class ExportPathInfo:
+    """One gateway of an export."""
+
+    gateway: str
+    address: str
+    state: str  # active, standby, starting, failed, down, unknown
+    connected_hosts: tuple[str, ...]
+    failure: str
+
+
+@dataclass(frozen=True, slots=True)
+class ExportInfo:
+    volume_id: int
+    name: str  # of the volume
+    uuid: str
+    nqn: str
+    size_bytes: int
+    read_only: bool
+    any_host: bool
+    hosts: tuple[ExportHostInfo, ...]
+    paths: tuple[ExportPathInfo, ...]
+    active: str  # a gateway's name, or ""
+    failovers: int
+    published: bool  # Kubernetes manages it
+    pinned: bool  # its gateways were named
+    ready: bool  # it is served, and all its running gateways have applied the last change
+    problem: str  # why it is not served, or ""
+
+    def connect_commands(self) -> list[str]:
+        """The commands with which a Linux host connects, one for each path."""
+        key = any(host.has_key for host in self.hosts)
+        own = any(host.has_controller_key for host in self.hosts)
+        return [
+            connect_command(path.address, self.nqn, key=key, controller_key=own)
+            for path in self.paths
+        ]
+
+
+@dataclass(frozen=True, slots=True)
+class GatewayInfo:
+    name: str
+    address: str
+    state: str  # starting, up, stopping, down, unknown
+    export_count: int
+    active_count: int
+    version: str
+
+
+@dataclass(frozen=True, slots=True)
+class GatewayList:
+    gateways: tuple[GatewayInfo, ...] = ()
+    exports: tuple[ExportInfo, ...] = ()
+
+
+def export_info(message: pb.Export) -> ExportInfo:
+    return ExportInfo(
+        volume_id=message.volume_id,
+        name=message.name,
+        uuid=message.uuid,
+        nqn=message.nqn,
+        size_bytes=message.size_bytes,
+        read_only=message.read_only,
+        any_host=message.any_host,
+        hosts=tuple(
+            ExportHostInfo(h.nqn, h.has_key, h.has_controller_key, h.read_only, h.node_id)
+            for h in message.hosts
+        ),
+        paths=tuple(map(_path_info, message.paths)),
+        active=message.active,
+        failovers=message.failovers,
+        published=message.published,
+        pinned=message.pinned,
+        ready=message.ready,
+        problem=message.problem,
+    )
+
+
+def _path_info(path: pb.ExportPath) -> ExportPathInfo:
+    state, hosts = _PATH_STATES.get(path.state, "unknown"), tuple(path.connected_hosts)
+    return ExportPathInfo(path.gateway, path.address, state, hosts, path.failure)
+
+
+def gateway_info(message: pb.Gateway) -> GatewayInfo:
+    return GatewayInfo(
+        message.name,
+        message.address,
+        message.state,
+        message.export_count,
+        message.active_count,
+        message.version,
+    )

@@ -1,0 +1,1 @@
+"""`curve-gateway`: exports volumes over NVMe/TCP as the metaservers tell it."""

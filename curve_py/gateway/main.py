@@ -1,0 +1,93 @@
+"""`curve-gateway --config F`: serves the exports that it is assigned, until SIGTERM or SIGINT.
+
+Owns: the order of starting and of stopping. The gateway stores nothing, so it may be killed at any
+time. Thread: the asyncio loop; all I/O of hosts runs on the native thread.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+import socket
+from collections.abc import Sequence
+
+from prometheus_client import CollectorRegistry
+
+from curve_py.addresses import parse_address, source_address
+from curve_py.client.native import start_node
+from curve_py.config import load_settings
+from curve_py.errors import ConfigError, CurveError
+from curve_py.gateway.gateway import Gateway
+from curve_py.gateway.metrics import TargetMetrics
+from curve_py.gateway.settings import ANY_ADDRESS, GatewaySettings
+from curve_py.service import memory
+from curve_py.service.http import Health, HttpPort
+from curve_py.service.lifecycle import fail, run_service
+from curve_py.service.meta_client import AsyncMetaClient
+from curve_py.service.secret import load_secret
+from curve_py.service.structured_log import set_up_logging
+from curve_py.volume_map import split_address
+
+PROGRAM = "curve-gateway"
+_log = logging.getLogger(__name__)
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """The console script; returns the exit code."""
+    try:
+        settings = load_settings(
+            GatewaySettings, PROGRAM, "Exports Curve's volumes over NVMe/TCP.", arguments
+        )
+        secret = load_secret(settings.secret_file)
+        _check_port(settings.nvme_listen)
+        address = _advertised(settings)
+    except (CurveError, OSError, MemoryError) as error:
+        return fail(PROGRAM, error)
+    set_up_logging("gateway", settings.log_level)
+    # This machine may be a host of its own gateway, and then needs it to free its dirty pages.
+    for missing in memory.prepare():
+        _log.info(missing)
+    return run_service(PROGRAM, lambda stop: _serve(settings, secret, address, stop))
+
+
+def _check_port(address: str) -> None:
+    """The target listens only after the gateway has registered, which is too late for a typo."""
+    host, port = split_address(address)
+    try:
+        with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.bind((host, port))
+    except OSError as error:
+        raise ConfigError(
+            f"The NVMe/TCP port {address} cannot be used: {error.strerror}.",
+            "Is another gateway listening there?"
+            if error.errno == errno.EADDRINUSE
+            else "Set nvme_listen to an address of this machine and a port above 1023.",
+        ) from None
+
+
+def _advertised(settings: GatewaySettings) -> str:
+    host, port = split_address(settings.nvme_listen)
+    if settings.nvme_advertise or host not in ANY_ADDRESS:
+        return settings.nvme_advertise or settings.nvme_listen
+    return parse_address(f"{source_address(settings.metaservers)}:{port}")
+
+
+async def _serve(
+    settings: GatewaySettings, secret: bytes, address: str, stop: asyncio.Event
+) -> None:
+    node = start_node(secret)
+    client = AsyncMetaClient(settings.metaservers, secret)
+    gateway = Gateway(settings, address, node, client)
+    registry = CollectorRegistry()
+    registry.register(TargetMetrics(node, gateway.exports))
+    http = HttpPort(registry, lambda: Health(True, "running"), gateway.readiness)
+    try:
+        http_address = await http.start(settings.http_listen)
+        _log.info("starting", extra={"gateway": settings.name, "http": http_address})
+        await gateway.run(stop)
+    finally:
+        await http.close()  # it asks the node
+        await gateway.close()
+        await client.close()
