@@ -2,8 +2,9 @@
 
 from cpython.buffer cimport PyBUF_C_CONTIGUOUS, PyBUF_SIMPLE, PyBUF_WRITABLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.exc cimport PyErr_CheckSignals
-from libc.stdint cimport uint16_t, uint32_t, uint64_t
+from libc.stdint cimport uint8_t, uint16_t, uint32_t, uint64_t
 from libcpp cimport bool as cbool
+from libcpp.map cimport map as cmap
 from libcpp.memory cimport unique_ptr
 from libcpp.string cimport string
 from libcpp.vector cimport vector
@@ -11,9 +12,12 @@ from libcpp.vector cimport vector
 from curve_py._native.common cimport Code, Error, Outcome, code_number
 
 from threading import main_thread
+from uuid import UUID
 
 from curve_py.errors import ClosedError, InvalidError
 from curve_py.native_errors import native_error
+from curve_py.nvme import decode_key, subsystem_nqn
+from curve_py.version import VERSION
 
 READ, WRITE, DISCARD, WRITE_ZEROES, FLUSH, BLOCK_STATUS = range(6)
 
@@ -33,6 +37,31 @@ cdef extern from "<poll.h>" nogil:
 
 cdef extern from "pythread.h":
     unsigned long PyThread_get_thread_ident()
+
+
+cdef extern from "native/export/nvme/config.h" namespace "curve::exports::nvme" nogil:
+    cdef cppclass Key:
+        uint8_t hash_id
+        string secret
+    cdef cppclass HostAccess:
+        Key key, controller_key
+        cbool read_only
+    cdef cppclass Path:
+        string address
+        uint16_t slot
+    cdef cppclass SubsystemConfig:
+        string nqn, firmware
+        uint64_t size_bytes
+        cbool read_only, any_host
+        cmap[string, HostAccess] hosts
+        uint16_t slot
+        vector[Path] paths
+    cdef cppclass SubsystemStatus:
+        string nqn
+        cbool active
+        vector[string] hosts
+    cdef struct TargetStats:
+        uint64_t connections, commands, errors, read_bytes, written_bytes, refusals, digest_errors
 
 
 cdef extern from "native/export/volume_node.h" namespace "curve::exports" nogil:
@@ -61,6 +90,11 @@ cdef extern from "native/export/volume_node.h" namespace "curve::exports" nogil:
         void nbd_remove(uint64_t server, const string& name)
         void nbd_close(uint64_t server)
         NbdStats nbd_stats(uint64_t server)
+        Outcome nvme_put(const SubsystemConfig& config)
+        Outcome nvme_activate(const string& nqn, uint64_t volume)
+        void nvme_remove(const string& nqn)
+        vector[SubsystemStatus] nvme_status()
+        TargetStats nvme_stats()
         int fuse_fd(uint64_t fuse)
         void fuse_grew(uint64_t fuse)
         cbool fuse_ended(uint64_t fuse)
@@ -93,6 +127,8 @@ cdef extern from "curve_py/_native/volume_glue.h" namespace "curve::glue" nogil:
     cbool node_open_volume(CVolumeNode& node, const string& map, uint64_t& into, Error& error)
     Outcome node_update_map(CVolumeNode& node, uint64_t volume, const string& map)
     cbool node_nbd_listen(CVolumeNode& node, const string& address, string& bound, uint64_t& into, Error& error)
+    cbool node_nvme_listen(CVolumeNode& node, const string& address, cbool knows_all, string& bound, Error& error)
+    void set_uuid(SubsystemConfig& config, const char* bytes)
     cbool node_fuse_start(CVolumeNode& node, uint64_t volume, const string& uuid, cbool read_only, int fd, uint64_t& into,
                           Error& error)
     cbool node_fuse_attach(CVolumeNode& node, uint64_t fuse, const string& uuid, cbool read_only, uint32_t& into, Error& error)
@@ -106,6 +142,32 @@ cdef extern from "curve_py/_native/volume_glue.h" namespace "curve::glue" nogil:
 cdef _raise(Outcome outcome):
     if not outcome.ok():
         raise native_error(code_number(outcome.error().code), outcome.error().message.decode())
+
+
+cdef _fill_key(Key* key, str text):
+    key.hash_id, key.secret = decode_key(text) if text else (0, b"")
+
+
+cdef _fill_config(SubsystemConfig* config, subsystem):
+    cdef HostAccess access
+    cdef Path path
+    cdef bytes uuid = UUID(subsystem.uuid).bytes
+    set_uuid(config[0], uuid)
+    config.nqn = subsystem_nqn(subsystem.uuid).encode()
+    config.firmware = VERSION.encode()
+    config.size_bytes = subsystem.size_bytes
+    config.read_only = subsystem.read_only
+    config.any_host = subsystem.access.any_host
+    config.slot = subsystem.slot
+    for host in subsystem.access.hosts:
+        _fill_key(&access.key, host.key)
+        _fill_key(&access.controller_key, host.controller_key)
+        access.read_only = host.read_only
+        config.hosts[host.nqn.encode()] = access
+    for each in subsystem.paths:
+        path.address = each.address.encode()
+        path.slot = each.slot
+        config.paths.push_back(path)
 
 
 cdef class _Pinned:
@@ -352,6 +414,63 @@ cdef class VolumeNode:
             s = node.nbd_stats(server)
         return {"connections": s.connections, "requests": s.requests, "errors": s.errors, "read_bytes": s.read_bytes,
                 "written_bytes": s.written_bytes}
+
+    def nvme_listen(self, str address, bint knows_all=True):
+        """The bound address. With `knows_all`, a host that asks for an unknown subsystem is told not to retry."""
+        cdef CVolumeNode* node = self._open()
+        cdef string text = address.encode(), bound
+        cdef Error error
+        cdef cbool good
+        with nogil:
+            good = node_nvme_listen(node[0], text, knows_all, bound, error)
+        if not good:
+            raise native_error(code_number(error.code), error.message.decode())
+        return bound.decode()
+
+    def nvme_put(self, subsystem):
+        """Adds or changes a curve_py.nvme.NvmeSubsystem. Hosts whose access changes are disconnected."""
+        cdef CVolumeNode* node = self._open()
+        cdef SubsystemConfig config
+        cdef Outcome outcome
+        _fill_config(&config, subsystem)
+        with nogil:
+            outcome = node.nvme_put(config)
+        _raise(outcome)
+
+    def nvme_activate(self, str uuid, uint64_t volume):
+        """Lets the subsystem's hosts use the volume, until close_volume."""
+        cdef CVolumeNode* node = self._open()
+        cdef string nqn = subsystem_nqn(uuid).encode()
+        cdef Outcome outcome
+        with nogil:
+            outcome = node.nvme_activate(nqn, volume)
+        _raise(outcome)
+
+    def nvme_remove(self, str uuid):
+        cdef CVolumeNode* node = self._open()
+        cdef string nqn = subsystem_nqn(uuid).encode()
+        with nogil:
+            node.nvme_remove(nqn)
+
+    def nvme_status(self):
+        """Of each subsystem, by its UUID."""
+        cdef CVolumeNode* node = self._open()
+        cdef vector[SubsystemStatus] found
+        cdef size_t i
+        with nogil:
+            found = node.nvme_status()
+        out = {}
+        for i in range(found.size()):
+            hosts = [nqn.decode(errors="replace") for nqn in <list>found[i].hosts]
+            out[found[i].nqn.decode().rpartition(":")[2]] = {"active": found[i].active, "hosts": hosts}
+        return out
+
+    def nvme_stats(self):
+        cdef CVolumeNode* node = self._open()
+        cdef TargetStats stats
+        with nogil:
+            stats = node.nvme_stats()
+        return stats
 
     def fuse_start(self, uint64_t volume, str uuid, bint read_only, int fd=-1):
         """The export. `fd` (taken over): of a file system that an earlier process began."""

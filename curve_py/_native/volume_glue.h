@@ -24,6 +24,16 @@ inline bool node_nbd_listen(exports::VolumeNode& node, const std::string& addres
                             Error& error) {
   return take(node.nbd_listen(address, &bound), into, error);
 }
+inline bool node_nvme_listen(exports::VolumeNode& node, const std::string& address, bool knows_all, std::string& bound,
+                             Error& error) {
+  io::Address into;
+  if (!take(node.nvme_listen(address, knows_all), into, error)) return false;
+  bound = into.text;
+  return true;
+}
+inline void set_uuid(exports::nvme::SubsystemConfig& config, const char* bytes) {
+  std::memcpy(config.uuid.data(), bytes, config.uuid.size());
+}
 inline bool node_fuse_start(exports::VolumeNode& node, uint64_t volume, const std::string& uuid, bool read_only, int fd,
                             uint64_t& into, Error& error) {
   return take(node.fuse_start(volume, uuid, read_only, fd), into, error);

@@ -1,6 +1,6 @@
-"""The NBD exporter, which serves the volumes of `curve volume export` at one address.
+"""The exporter, which serves the volumes of `curve volume export` at one address.
 
-It owns one NBD server, an attachment for each of its volumes, a control socket
+It owns one NBD or NVMe/TCP server, an attachment for each of its volumes, a control socket
 (curve_py/local/exports.py) and optionally a port for /metrics. All I/O runs on the native thread,
 so a stalled asyncio loop does not slow it down.
 
@@ -36,13 +36,13 @@ from curve_py.errors import (
     InvalidError,
     UnavailableError,
 )
-from curve_py.export.metrics import export_metrics
+from curve_py.export.servers import NbdServer, NvmeServer, Server
 from curve_py.host_errors import explain
-from curve_py.local.exports import START_SECONDS, Export, Exports, short_path
+from curve_py.local.exports import NVME_PREFIX, START_SECONDS, Export, Exports, short_path
 from curve_py.local.processes import Processes
+from curve_py.nvme import NvmeAccess, NvmeHost
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.http import Health, HttpPort
-from curve_py.types import EXPORT_HOLDER
 
 _log = logging.getLogger(__name__)
 
@@ -50,12 +50,15 @@ _GRACE_SECONDS = 5.0  # for requests in flight when an export ends
 _CLUSTER_SECONDS = 20.0  # until a metaserver has to answer
 _LOOK_SECONDS = 1.0  # between two checks that the caller still waits for an answer
 _WATCH_SECONDS = 2.0  # between two looks at the count of failed requests
+_REQUEST_BYTES_MAX = 2 << 20  # enough for the most hosts that an export admits
 
 IsGone = Callable[[], bool]  # whether the asker has hung up
 
 
 class Exporter:
-    """One NBD server and its control socket."""
+    """One server and its control socket."""
+
+    _server: Server  # from the start of `serve`
 
     def __init__(self, directory: ClusterDirectory, address: str, metrics: str) -> None:
         self._directory = directory
@@ -63,13 +66,12 @@ class Exporter:
         self._wanted, self._metrics = address, metrics
         self._volumes: dict[str, Volume] = {}
         self._full_pools: dict[str, FullPoolWatch] = {}  # for each of the volumes
+        self._options: dict[str, str] = {}  # likewise; see Export.options
         self._adding: set[str] = set()
         self._conversations = 0
         self._recording = asyncio.Lock()
         self._has_changed = False  # a client asked to add or to remove a volume
         self._unused = asyncio.Event()
-        self._server = 0
-        self._address = ""
         self._http_address = ""
 
     async def serve(self, stop: asyncio.Event) -> None:
@@ -78,7 +80,10 @@ class Exporter:
         path = self._wanted.removeprefix("unix:") if self._wanted.startswith("unix:") else ""
         if path:
             await asyncio.to_thread(_remove_dead_socket, path)
-        self._server, self._address = node.nbd_listen(self._wanted)
+        if self._wanted.startswith(NVME_PREFIX):
+            self._server = NvmeServer(node, self._wanted.removeprefix(NVME_PREFIX))
+        else:
+            self._server = NbdServer(node, self._wanted)
         registry = CollectorRegistry()
         registry.register(_Collector(self))
         http = HttpPort(registry, lambda: Health(True, "serving"))
@@ -91,10 +96,15 @@ class Exporter:
                 # Bound under another name, so that the real one appears when it is ready.
                 temporary = f"{folder}/{control.stem}.new"
                 await asyncio.to_thread(Path(temporary).unlink, missing_ok=True)
-                server = await asyncio.start_unix_server(self._converse, temporary)
+                server = await asyncio.start_unix_server(
+                    self._converse, temporary, limit=_REQUEST_BYTES_MAX
+                )
                 os.chmod(temporary, 0o600)
                 os.replace(temporary, control)
-            _log.info("serving", extra={"nbd": self._address, "http": self._http_address})
+            _log.info(
+                "serving",
+                extra={self._server.protocol: self._server.address, "http": self._http_address},
+            )
             asyncio.get_running_loop().call_later(START_SECONDS, self._end_if_unused)
             waits = {asyncio.ensure_future(event.wait()) for event in (stop, self._unused)}
             watching = asyncio.create_task(self._watch_pools())
@@ -105,9 +115,7 @@ class Exporter:
         finally:
             control.unlink(missing_ok=True)
             await http.close()  # it asks the node
-            await _end(
-                asyncio.to_thread(node.nbd_close, self._server), list(self._volumes.values())
-            )
+            await _end(asyncio.to_thread(self._server.close), list(self._volumes.values()))
             await asyncio.to_thread(self._cluster.close)
             if path:
                 await asyncio.to_thread(Path(path).unlink, missing_ok=True)
@@ -115,7 +123,7 @@ class Exporter:
                 Processes(self._directory).forget(exports.name_of(self._wanted))
 
     async def _watch_pools(self) -> None:
-        """An NBD client gets only ENOSPC, so the log names a full pool."""
+        """A client gets only ENOSPC, so the log names a full pool."""
         while True:
             await asyncio.sleep(_WATCH_SECONDS)
             for name, watch in list(self._full_pools.items()):
@@ -131,7 +139,7 @@ class Exporter:
 
     def _errors(self) -> int:
         """The server counts failed requests of all its volumes together."""
-        return self._cluster.node().nbd_stats(self._server)["errors"]
+        return self._server.errors()
 
     def _end_if_unused(self) -> None:
         if not (self._volumes or self._adding or self._conversations):
@@ -175,11 +183,13 @@ class Exporter:
 
     async def _add(self, request: dict[str, Any], is_gone: IsGone) -> dict[str, Any]:
         name, mode = request["volume"], AttachMode(request["mode"])
+        hosts = tuple(NvmeHost(**host) for host in request.get("hosts", ()))
+        access = NvmeAccess(hosts, bool(request.get("any_host")))
         if name in self._volumes or name in self._adding:
             known = self._volumes.get(name)
             if known is None or not known.fenced:
                 raise ExistsError(
-                    f"Volume '{name}' is exported at {self._address} already.",
+                    f"Volume '{name}' is exported at {self._server.address} already.",
                     f"End that export with `curve volume unexport {name}`.",
                 )
             await self._remove(name)
@@ -191,21 +201,16 @@ class Exporter:
                 name,
                 mode,
                 refuse_when_attached=bool(request.get("refuse_when_attached")),
-                holder=f"{EXPORT_HOLDER} {self._address} pid {os.getpid()}"[:128],
+                holder=f"{self._server.holder} {self._server.address} pid {os.getpid()}"[:128],
             )
             try:
                 _check_waited_for(is_gone)
-                self._cluster.node().nbd_add(
-                    self._server,
-                    name,
-                    f"Curve volume {name}",
-                    volume.handle,
-                    mode is AttachMode.READ_ONLY,
-                )
+                self._server.add(volume, before.uuid, access)
             except CurveError:
                 await asyncio.to_thread(volume.close)
                 raise
             self._volumes[name] = volume
+            self._options[name] = request.get("options", "")
             self._full_pools[name] = FullPoolWatch(self._errors())
         finally:
             self._adding.discard(name)
@@ -256,10 +261,9 @@ class Exporter:
         if volume is not None:
             self._has_changed = True
             removed.append(self._fields(name))
-            del self._volumes[name]
-            node = self._cluster.node()
+            del self._volumes[name], self._options[name]
             watch = self._full_pools.pop(name)
-            forced = await _end(asyncio.to_thread(node.nbd_remove, self._server, name), [volume])
+            forced = await _end(asyncio.to_thread(self._server.remove, name), [volume])
             await self._look_at_pool(volume, watch.last_look)
             await asyncio.to_thread(volume.close)
             try:
@@ -275,12 +279,14 @@ class Exporter:
         mode = str(volume.mode)
         return Export(
             name,
-            self._address,
+            self._server.address,
             os.getpid(),
             mode,
             self._http_address,
             volume.fenced,
             volume.attachment_id,
+            self._server.nqn(name),
+            self._options[name],
         )
 
     def _fields(self, name: str) -> dict[str, Any]:
@@ -298,10 +304,10 @@ class Exporter:
                 raise
 
     def metrics(self) -> Iterator[Metric]:
-        """What the NBD server and the native clients count."""
+        """What the server and the native clients count."""
         node = self._cluster.node()
         volumes = {name: node.stats(volume.handle) for name, volume in list(self._volumes.items())}
-        return export_metrics(node.nbd_stats(self._server), volumes)
+        return self._server.metrics(volumes)
 
 
 def _check_waited_for(is_gone: IsGone) -> None:

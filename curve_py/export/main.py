@@ -1,4 +1,4 @@
-"""`curve-exporter --dir D --address A`: one NBD exporter, until it is stopped or has no volume.
+"""`curve-exporter --dir D --address A`: one exporter, until it is stopped or has no volume.
 
 `curve volume export` starts it (curve_py/local/exports.py), so it has no configuration file.
 """
@@ -20,10 +20,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the exporter and returns the exit code."""
     parser = argparse.ArgumentParser(
         prog=EXPORTER_PROGRAM,
-        description="Serves volumes over NBD. `curve volume export` starts this program.",
+        description="Serves volumes over NBD or NVMe/TCP. `curve volume export` starts it.",
     )
     parser.add_argument("--dir", type=Path, required=True, help="the cluster's directory")
-    parser.add_argument("--address", required=True, help="unix:PATH or HOST:PORT for NBD")
+    parser.add_argument(
+        "--address", required=True, help="unix:PATH or HOST:PORT for NBD, or nvme+tcp://HOST:PORT"
+    )
     parser.add_argument("--metrics", default="", help="HOST:PORT for /metrics")
     given = parser.parse_args(arguments)
     set_up_logging("exporter", "INFO")

@@ -1,4 +1,4 @@
-"""The metrics of a process that exports volumes: of its server, and of the client of each volume."""
+"""The metrics of a process that exports volumes: of its server, and of each volume's client."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _LONGEST_NS = MetricSpec(
 METRICS = (*_SERVER.values(), *_TARGET.values(), _LONGEST_NS)
 
 
-def export_metrics(
+def nbd_metrics(
     server: Mapping[str, int], volumes: Mapping[str, Mapping[str, int]]
 ) -> Iterator[Metric]:
     """From the native statistics of the NBD server, and of each volume by its name."""

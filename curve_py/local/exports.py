@@ -13,6 +13,7 @@ import contextlib
 import hashlib
 import json
 import os
+import re
 import shlex
 import socket
 import time
@@ -23,7 +24,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from curve_py.addresses import parse_address
+from curve_py.addresses import numeric_address, parse_address
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import (
@@ -37,9 +38,11 @@ from curve_py.errors import (
 )
 from curve_py.local.processes import EXPORTER_PROGRAM, Processes, console_script
 from curve_py.local.siblings import find_siblings, record_cluster_id
+from curve_py.nvme import NvmeAccess
 from curve_py.proto import meta_pb2 as pb
 from curve_py.user_files import expand_home
 
+NVME_PREFIX = "nvme+tcp://"  # before the address of an exporter that speaks NVMe/TCP
 START_SECONDS = 30.0
 CALL_SECONDS = 90.0  # an attach may wait for a majority of each copyset
 _POLL_SECONDS = 0.05
@@ -56,9 +59,13 @@ class Export:
     http_address: str
     fenced: bool = False  # another attachment has the volume: clients get errors
     attachment_id: int = 0  # 0: an earlier version did not write it down
+    nqn: str = ""  # empty for NBD
+    options: str = ""  # those of the command that named its NVMe hosts and key files
 
     @property
     def uri(self) -> str:
+        if self.nqn:
+            return f"{NVME_PREFIX}{self.address}/{self.nqn}"
         volume = quote(self.volume, safe="")
         if self.address.startswith("unix:"):
             return f"nbd+unix:///{volume}?socket={quote(self.address.removeprefix('unix:'))}"
@@ -69,7 +76,8 @@ class Export:
         """What makes it again."""
         option = {"shared": " --shared", "read_only": " --read-only"}.get(self.mode, "")
         address = self.address if self.address.startswith("unix:") else f"tcp:{self.address}"
-        return f"curve volume export {self.volume} --nbd {shlex.quote(address)}{option}"
+        where = f"{'--nvme' if self.nqn else '--nbd'} {shlex.quote(address)}"
+        return f"curve volume export {self.volume} {where}{option} {self.options}".rstrip()
 
 
 def export_fields(export: Export) -> dict[str, Any]:
@@ -87,6 +95,17 @@ def parse_nbd_address(text: str) -> str:
     if kind == "tcp" and rest:
         return parse_address(rest)
     raise InvalidError(f"'{text}' is no NBD address.", "Write unix:PATH or tcp:HOST:PORT.")
+
+
+def parse_nvme_address(text: str) -> str:
+    """IP:PORT, of tcp:HOST:PORT or HOST:PORT. Raises CurveError."""
+    rest = re.sub(r"(?i)^(nvme\+)?tcp:(//)?", "", text.strip())
+    try:
+        return numeric_address(parse_address(rest))
+    except InvalidError:
+        raise InvalidError(
+            f"{text!r} is not an NVMe/TCP address.", "Write tcp:HOST:PORT, like tcp:10.0.0.1:4420."
+        ) from None
 
 
 class Exports:
@@ -114,14 +133,24 @@ class Exports:
         return self.folder / f"{name}.sock"
 
     def add(
-        self, volume: str, address: str, mode: str, http_address: str, refuse: bool
+        self,
+        volume: str,
+        address: str,
+        mode: str,
+        http_address: str,
+        refuse: bool,
+        nvme: NvmeAccess | None = None,
+        options: str = "",
     ) -> tuple[Export, builtins.list[str]]:
         """Exports the volume at the address; starts the process if there is none. Returns also who
-        was fenced by it. Raises CurveError.
+        was fenced by it. With `nvme` the protocol is NVMe/TCP, for those hosts. Raises CurveError.
         """
         self.release(volume)
-        name = self.name_of(address)
         request = {"verb": "add", "volume": volume, "mode": mode, "refuse_when_attached": refuse}
+        if nvme is not None:
+            address = NVME_PREFIX + address
+            request |= {**asdict(nvme), "options": options}
+        name = self.name_of(address)
         place = next((each for each in self._places if name in each._running()), self)
         added = place._add(name, address, http_address, request)
         record_cluster_id(self._directory)

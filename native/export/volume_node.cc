@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "native/export/loop_device.h"
+#include "native/export/nvme/target.h"
 #include "native/io/adopt.h"
 #include "native/io/loop_thread.h"
 
@@ -47,6 +48,7 @@ struct VolumeNode::State {
   std::map<uint64_t, std::unique_ptr<NbdServer>> servers;             // loop thread only
   std::map<uint64_t, std::unique_ptr<FuseExport>> fuses;              // loop thread only
   std::map<uint64_t, std::unique_ptr<NbdDevice>> nbds;                // loop thread only
+  std::unique_ptr<nvme::Target> target;                               // loop thread only
   base::List<ControlIo> running;  // loop thread only; of submit()
   io::EventQueue<Completion> events;
   uint64_t next_id = 1;  // loop thread only
@@ -85,6 +87,7 @@ Result<std::unique_ptr<VolumeNode>> VolumeNode::start(std::vector<std::byte> sec
   auto state = std::make_unique<State>();
   state->secret = std::move(secret);
   state->thread = std::make_unique<io::LoopThread>(std::move(*loop));
+  state->target = std::make_unique<nvme::Target>(state->thread->loop(), state->pool);
   try {
     state->thread->run();
   } catch (const std::system_error& error) {
@@ -110,7 +113,10 @@ Outcome VolumeNode::update_map(uint64_t volume, std::span<const std::byte> bytes
   auto map = client::decode_volume_map(bytes);
   if (!map) return map.error();
   state_->wait([&] {
-    if (auto* open = state_->find(volume)) open->update_map(std::move(*map));
+    client::VolumeClient* open = state_->find(volume);
+    if (!open) return;
+    open->update_map(std::move(*map));
+    state_->target->announce_size(*open);
   });
   return {};
 }
@@ -125,6 +131,7 @@ void VolumeNode::close_volume(uint64_t volume) {
   state_->wait_for([&](std::function<void()> ended) {
     client::VolumeClient* open = state_->find(volume);
     if (!open) return ended();
+    state_->target->deactivate(*open);
     open->close([this, volume, ended] {
       // Not from inside its own callback.
       state_->thread->call([this, volume, ended] {
@@ -292,6 +299,44 @@ NbdStats VolumeNode::nbd_stats(uint64_t server) const {
   return out;
 }
 
+// ---- NVMe ----
+
+Result<io::Address> VolumeNode::nvme_listen(const std::string& address, bool knows_all_subsystems) {
+  Result<io::Address> out = io::Address{};
+  state_->wait([&] { out = state_->target->listen({address}, knows_all_subsystems); });
+  return out;
+}
+
+Outcome VolumeNode::nvme_put(const nvme::SubsystemConfig& config) {
+  Outcome out;
+  state_->wait([&] { out = state_->target->put(config); });
+  return out;
+}
+
+Outcome VolumeNode::nvme_activate(const std::string& nqn, uint64_t volume) {
+  Outcome out = Error{Code::kNotFound, "no such volume"};
+  state_->wait([&] {
+    if (auto* open = state_->find(volume)) out = state_->target->activate(nqn, *open);
+  });
+  return out;
+}
+
+void VolumeNode::nvme_remove(const std::string& nqn) {
+  state_->wait([&] { state_->target->remove(nqn); });
+}
+
+std::vector<nvme::SubsystemStatus> VolumeNode::nvme_status() const {
+  std::vector<nvme::SubsystemStatus> out;
+  state_->wait([&] { out = state_->target->status(); });
+  return out;
+}
+
+nvme::TargetStats VolumeNode::nvme_stats() const {
+  nvme::TargetStats out;
+  state_->wait([&] { out = state_->target->stats(); });
+  return out;
+}
+
 // ---- FUSE ----
 
 Result<uint64_t> VolumeNode::fuse_start(uint64_t volume, const std::string& uuid, bool read_only,
@@ -424,6 +469,7 @@ void VolumeNode::stop() {
   for (uint64_t id : fuses) fuse_stop(id);
   for (uint64_t id : nbds) nbd_stop(id);
   for (uint64_t id : volumes) close_volume(id);
+  state_->wait_for([&](std::function<void()> ended) { state_->target->close(std::move(ended)); });
   state_->thread->stop_and_join();
   state_->thread->loop().abandon();
 }

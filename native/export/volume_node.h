@@ -1,5 +1,5 @@
-// Open volumes and their exports (NBD, FUSE with loop devices) on one native loop thread, for a
-// process whose control is elsewhere (Python). Data never passes through the control thread:
+// Open volumes and their exports (NBD, NVMe, FUSE with loop devices) on one native loop thread, for
+// a process whose control is elsewhere (Python). Data never passes through the control thread:
 // requests name memory of the caller, completions come back by an event queue or by waking a
 // waiter. Thread: methods may be called from any thread; those that say so block (without holding
 // anything the loop needs).
@@ -14,6 +14,7 @@
 #include "native/export/fuse_export.h"
 #include "native/export/nbd_device.h"
 #include "native/export/nbd_server.h"
+#include "native/export/nvme/config.h"
 
 namespace curve::exports {
 
@@ -55,6 +56,14 @@ class VolumeNode {
                   const std::string& name);  // blocks until its connections are gone
   void nbd_close(uint64_t server);           // likewise
   NbdStats nbd_stats(uint64_t server) const;
+
+  // The node's one NVMe/TCP target; see nvme/target.h. close_volume() deactivates a subsystem.
+  Result<io::Address> nvme_listen(const std::string& address, bool knows_all_subsystems);
+  Outcome nvme_put(const nvme::SubsystemConfig& config);
+  Outcome nvme_activate(const std::string& nqn, uint64_t volume);
+  void nvme_remove(const std::string& nqn);
+  std::vector<nvme::SubsystemStatus> nvme_status() const;
+  nvme::TargetStats nvme_stats() const;
 
   // A volume as a block device (fuse_export.h, loop_device.h). `fd` -1: a new file system;
   // otherwise the descriptor of one that an earlier process began, which is owned and continued.

@@ -12,6 +12,7 @@ import pytest
 sys.path.insert(0, str(Path(__file__).parent))
 
 from agent_harness import Node, fails, shell, until
+from nvme_host import CAPACITY_EXCEEDED, Host, NvmeError
 from running_cluster import RunningCluster
 
 from curve_py.client import AsyncCluster
@@ -97,3 +98,12 @@ def test_the_exporter(full, tmp_path):
     until(lambda: is_logged(log, FAILING), "the log does not say why")
     full.curve("volume", "unexport", "data")
     assert is_logged(log, DETACHED)
+
+
+def test_an_nvme_host(full):
+    export = full.curve("volume", "export", "filler", "--nvme", "tcp:127.0.0.1:0")["export"]
+    with Host(export["address"], export["nqn"]) as host:
+        with pytest.raises(NvmeError) as refused:
+            host.write(512 * MIB, b"d" * MIB)
+        assert (refused.value.status, refused.value.do_not_retry) == (CAPACITY_EXCEEDED, True)
+        assert host.read(0, MIB) == b"f" * MIB

@@ -1,14 +1,24 @@
-"""curve volume export NAME --nbd ADDRESS."""
+"""curve volume export NAME --nbd ADDRESS | --nvme ADDRESS."""
 
 from __future__ import annotations
 
+import ipaddress
+import shlex
 import signal
 import time
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from curve_py.cli.chunkserver.names import check_attachable
+from curve_py.cli.nvme_options import (
+    AllowHostOption,
+    AnyHostOption,
+    ControllerKeyOption,
+    HostKeyOption,
+    access_of,
+)
 from curve_py.cli.options import DirOption, JsonOption, ReadOnlyOption, SharedOption
 from curve_py.cli.output import Output
 from curve_py.client import AttachMode, Cluster
@@ -21,15 +31,31 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.local.agent import LocalAgent
-from curve_py.local.exports import Exports, export_fields, parse_nbd_address
+from curve_py.local.exports import (
+    Export,
+    Exports,
+    export_fields,
+    parse_nbd_address,
+    parse_nvme_address,
+)
+from curve_py.nvme import NvmeAccess, connect_command
 from curve_py.proto import agent_pb2 as pb
+from curve_py.user_files import expand_home
+from curve_py.volume_map import split_address
 
 
 def run(
     name: str,
     nbd: Annotated[
-        str, typer.Option("--nbd", metavar="ADDRESS", help="unix:PATH or tcp:HOST:PORT.")
-    ],
+        str, typer.Option("--nbd", metavar="ADDRESS", help="NBD at unix:PATH or tcp:HOST:PORT.")
+    ] = "",
+    nvme: Annotated[
+        str, typer.Option("--nvme", metavar="ADDRESS", help="NVMe/TCP at tcp:HOST:PORT.")
+    ] = "",
+    allow_host: AllowHostOption = None,
+    any_host: AnyHostOption = False,
+    host_key: HostKeyOption = None,
+    controller_key: ControllerKeyOption = None,
     read_only: ReadOnlyOption = False,
     shared: SharedOption = False,
     foreground: Annotated[
@@ -48,12 +74,17 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Export a volume over NBD, from a process of its own.
+    """Export a volume over NBD or NVMe/TCP, from a process of its own.
 
     An exclusive export (the default) fences the volume's present user. If that is a device of this
     machine, it needs --steal. Volumes at one address share a process, and clients choose among them
-    by name.
+    by name or NQN. Unless it is on a loopback address, an NVMe/TCP export needs --allow-host or
+    --allow-any-host.
     """
+    if bool(nbd) == bool(nvme):
+        raise typer.BadParameter("Give either --nbd ADDRESS or --nvme ADDRESS.")
+    if nbd and (allow_host or any_host or host_key or controller_key):
+        raise InvalidError("NBD has no hosts or keys.", "Use --nvme, or leave those options out.")
     if read_only and shared:
         raise InvalidError("--read-only and --shared exclude each other.", "Give one of them.")
     mode = AttachMode.EXCLUSIVE
@@ -63,20 +94,54 @@ def run(
         mode = AttachMode.SHARED
     directory = ClusterDirectory(dir)
     directory.load()
-    address = parse_nbd_address(nbd)
+    address = parse_nvme_address(nvme) if nvme else parse_nbd_address(nbd)
+    given = access_of(allow_host, any_host, host_key, controller_key)
+    access = _access_at(address, given) if nvme else None
+    options = _options_of(given, host_key, controller_key)
     if not steal and mode is not AttachMode.READ_ONLY:
         _check_device(directory, name, mode)
     check_attachable(directory, name)
     exports = Exports(directory)
-    export, fenced = exports.add(name, address, str(mode), metrics, refuse)
+    export, fenced = exports.add(name, address, str(mode), metrics, refuse, access, options)
     output = Output(json)
     output.result(
         {"export": export_fields(export), "fenced": fenced},
         f"Volume '{name}' is exported at {export.uri} by process {export.pid}.",
         *(f"It was taken from {holder}, who is fenced." for holder in fenced),
+        *_how_to_connect(export, bool(host_key), bool(controller_key)),
     )
     if foreground:
         _stay(exports, name, output)
+
+
+def _access_at(address: str, given: NvmeAccess) -> NvmeAccess:
+    """Raises InvalidError, before the volume is taken from its user, if no host could connect."""
+    if given.hosts or given.any_host:
+        return given
+    if ipaddress.ip_address(split_address(address)[0]).is_loopback:
+        return NvmeAccess(any_host=True)
+    raise InvalidError(
+        f"{address} is not a loopback address, so the export would admit no host.",
+        "Add --allow-host with what `nvme show-hostnqn` prints on the host, or --allow-any-host.",
+    )
+
+
+def _options_of(access: NvmeAccess, host_key: Path | None, controller_key: Path | None) -> str:
+    """The options that give the same access again, from any directory."""
+    words = [f"--allow-host={host.nqn}" for host in access.hosts]
+    if access.any_host:
+        words.append("--allow-any-host")
+    for option, path in (("--host-key", host_key), ("--controller-key", controller_key)):
+        if path:
+            words.append(f"{option}={expand_home(path).absolute()}")
+    return shlex.join(words)
+
+
+def _how_to_connect(export: Export, key: bool, controller_key: bool) -> list[str]:
+    if not export.nqn:
+        return []
+    command = connect_command(export.address, export.nqn, key=key, controller_key=controller_key)
+    return ["Connect a host with:", f"  {command}"]
 
 
 def _check_device(directory: ClusterDirectory, name: str, mode: AttachMode) -> None:

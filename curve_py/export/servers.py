@@ -1,0 +1,94 @@
+"""The two native servers that an exporter can run, NBD and NVMe/TCP, behind one interface.
+
+Each listens from its construction, which raises CurveError. `remove` and `close` may block until
+the requests in flight have ended.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Protocol
+
+from prometheus_client.core import Metric
+
+from curve_py.client import AttachMode, Volume
+from curve_py.client.native import VolumeNode
+from curve_py.export.metrics import nbd_metrics, nvme_metrics
+from curve_py.nvme import NvmeAccess, NvmeSubsystem, subsystem_nqn
+from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER
+
+VolumeStats = Mapping[str, Mapping[str, int]]  # by name
+
+
+class Server(Protocol):
+    protocol: str
+    holder: str  # how the holder of its attachments begins
+    address: str  # with the real port
+
+    def add(self, volume: Volume, uuid: str, access: NvmeAccess) -> None: ...
+    def remove(self, name: str) -> None: ...
+    def nqn(self, name: str) -> str: ...
+    def errors(self) -> int: ...
+    def metrics(self, volumes: VolumeStats) -> Iterator[Metric]: ...
+    def close(self) -> None: ...
+
+
+class NbdServer:
+    protocol = "nbd"
+    holder = EXPORT_HOLDER
+
+    def __init__(self, node: VolumeNode, address: str) -> None:
+        self._node = node
+        self._handle, self.address = node.nbd_listen(address)
+
+    def add(self, volume: Volume, uuid: str, access: NvmeAccess) -> None:
+        name, read_only = volume.name, volume.mode is AttachMode.READ_ONLY
+        self._node.nbd_add(self._handle, name, f"Curve volume {name}", volume.handle, read_only)
+
+    def remove(self, name: str) -> None:
+        self._node.nbd_remove(self._handle, name)
+
+    def nqn(self, name: str) -> str:
+        return ""
+
+    def errors(self) -> int:
+        return self._node.nbd_stats(self._handle)["errors"]
+
+    def metrics(self, volumes: VolumeStats) -> Iterator[Metric]:
+        return nbd_metrics(self._node.nbd_stats(self._handle), volumes)
+
+    def close(self) -> None:
+        self._node.nbd_close(self._handle)
+
+
+class NvmeServer:
+    protocol = "nvme"
+    holder = NVME_EXPORT_HOLDER
+
+    def __init__(self, node: VolumeNode, address: str) -> None:
+        self._node = node
+        self._uuids: dict[str, str] = {}  # by name
+        # After a restart the volumes are exported one by one, and their hosts must keep trying.
+        self.address = node.nvme_listen(address, knows_all=False)
+
+    def add(self, volume: Volume, uuid: str, access: NvmeAccess) -> None:
+        read_only = volume.mode is AttachMode.READ_ONLY
+        self._node.nvme_put(NvmeSubsystem(uuid, volume.size, access, read_only))
+        self._node.nvme_activate(uuid, volume.handle)
+        self._uuids[volume.name] = uuid
+
+    def remove(self, name: str) -> None:
+        self._node.nvme_remove(self._uuids.pop(name))
+
+    def nqn(self, name: str) -> str:
+        return subsystem_nqn(self._uuids[name])
+
+    def errors(self) -> int:
+        return self._node.nvme_stats()["errors"]
+
+    def metrics(self, volumes: VolumeStats) -> Iterator[Metric]:
+        return nvme_metrics(self._node.nvme_stats(), volumes)
+
+    def close(self) -> None:
+        for uuid in list(self._uuids.values()):
+            self._node.nvme_remove(uuid)

@@ -1,0 +1,104 @@
+// See subsystem.h.
+#include "native/export/nvme/subsystem.h"
+
+#include <utility>
+
+#include "native/base/mutant.h"
+
+namespace curve::exports::nvme {
+
+Subsystem::Subsystem(Transport& transport, SubsystemConfig config, Discover discover)
+    : loop_(transport.loop),
+      config_(std::move(config)),
+      discover_(std::move(discover)),
+      namespace_(config_, transport.stats),
+      announced_bytes_(config_.size_bytes) {}
+
+void Subsystem::configure(SubsystemConfig config) {
+  if (config.slot != config_.slot || config.is_multipath() != config_.is_multipath())
+    disconnect_all();
+  config_ = std::move(config);
+  close_controllers(
+      [&](const Controller& each) { return access_of(each.host().nqn) != each.host().access; },
+      "the host's access has been changed or withdrawn");
+  announce_size();
+}
+
+std::optional<HostAccess> Subsystem::access_of(const std::string& host_nqn) const {
+  const auto at = config_.hosts.find(host_nqn);
+  if (at == config_.hosts.end() && !config_.any_host) return std::nullopt;
+  HostAccess access = at == config_.hosts.end() ? HostAccess() : at->second;
+  access.read_only |= config_.read_only;
+  return access;
+}
+
+SubsystemStatus Subsystem::status() {
+  SubsystemStatus status{config_.nqn, namespace_.is_active(), {}};
+  for (Controller* each = controllers_.front(); each; each = controllers_.next(each)) {
+    if (each->is_admitted()) status.hosts.push_back(each->host().nqn);
+  }
+  return status;
+}
+
+void Subsystem::set_device(client::BlockDevice* device) {
+  if (device == namespace_.device()) return;
+  if (namespace_.device() && !CURVE_MUTANT("r12_nvme_controller_outlives_attachment"))
+    disconnect_all();
+  // The other hosts know that this path was inaccessible, and have sent no write to it.
+  close_controllers([](const Controller& each) { return each.ignores_ana(); });
+  namespace_.set_device(device);
+  raise(kAnaChanged);
+  announce_size();
+}
+
+void Subsystem::announce_size() {
+  if (std::exchange(announced_bytes_, namespace_.size_bytes()) != namespace_.size_bytes())
+    raise(kNamespaceChanged);
+}
+
+void Subsystem::raise(Event event) {
+  for (Controller* each = controllers_.front(); each; each = controllers_.next(each))
+    each->raise(event);
+}
+
+std::shared_ptr<Controller> Subsystem::add_controller(Host host, Connection& admin_queue) {
+  static_assert(kConnectionsMax <= kControllersPerSlot, "so there is always a free id");
+  uint16_t id = 0;
+  do {
+    id = config_.slot * kControllersPerSlot + next_controller_index_++ % kControllersPerSlot + 1;
+  } while (find_controller(id));
+  auto controller = std::make_shared<Controller>(loop_, config_, namespace_, discover_, id,
+                                                 std::move(host), admin_queue);
+  controllers_.push_back(controller.get());
+  return controller;
+}
+
+std::shared_ptr<Controller> Subsystem::find_controller(uint16_t id) {
+  for (Controller* each = controllers_.front(); each; each = controllers_.next(each)) {
+    if (each->id() == id) return each->shared_from_this();
+  }
+  return nullptr;
+}
+
+void Subsystem::admit(Controller& controller, uint32_t keep_alive_ms) {
+  const auto is_predecessor = [&](const Controller& each) {
+    return each.is_admitted() && each.host().nqn == controller.host().nqn;
+  };
+  if (!discover_ && !CURVE_MUTANT("r13_nvme_keeps_old_controller"))
+    close_controllers(is_predecessor, "the host has connected again, or two hosts have one NQN");
+  controller.admit(keep_alive_ms);
+}
+
+void Subsystem::disconnect_all() {
+  close_controllers([](const Controller&) { return true; });
+}
+
+void Subsystem::close_controllers(const std::function<bool(const Controller&)>& is_meant,
+                                  const char* problem) {
+  for (Controller *each = controllers_.front(), *next = nullptr; each; each = next) {
+    next = controllers_.next(each);
+    if (is_meant(*each)) each->close(problem);
+  }
+}
+
+}  // namespace curve::exports::nvme
