@@ -9,6 +9,7 @@ curve_library(devices SOURCES fuse_export.cc fuse_requests.cc apart.cc loop_devi
 curve_test(nbd_server_test SOURCES nbd_server_test.cc nbd_connections_test.cc DEPS export io_uring)
 curve_test(nbd_server_sim_test SOURCES nbd_server_test.cc nbd_connections_test.cc DEPS export io_sim)
 curve_test(nbd_device_test SOURCES nbd_device_test.cc DEPS export io_uring)
+curve_test(nvme_target_test SOURCES nvme/target_test.cc DEPS nvme export io_sim)
 
 curve_test(fuse_export_test SOURCES fuse_export_test.cc DEPS devices export io_uring)
 curve_test(loop_device_test SOURCES loop_device_test.cc DEPS devices export io_uring)

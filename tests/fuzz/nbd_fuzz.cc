@@ -11,6 +11,7 @@
 #include "native/export/nbd_server.h"
 #include "native/export/testing/ram_device.h"
 #include "native/sim/world.h"
+#include "tests/fuzz/byte_peer.h"
 
 namespace {
 
@@ -20,59 +21,6 @@ struct Server final : sim::Process {
   base::BufferPool pool{1 << 20};
   std::unique_ptr<exports::RamDevice> device;
   std::unique_ptr<exports::NbdServer> server;
-};
-
-// Sends what it is given, in pieces; throws away what comes back.
-struct Peer final : sim::Process {
-  explicit Peer(io::Loop& on) : loop(on) {}
-  io::Loop& loop;
-  io::ConnectOp connect;
-  io::Op receive, send;
-  io::Stream* stream = nullptr;
-  std::vector<std::byte> in = std::vector<std::byte>(64 << 10), out;
-  iovec iov{};
-  size_t sent = 0, piece = 1;
-  bool ended = false, sending = false;
-
-  void start() {
-    connect.owner = receive.owner = send.owner = this;
-    connect.done = [](io::Op* op) {
-      auto* peer = static_cast<Peer*>(op->owner);
-      if (op->result != 0) {
-        peer->ended = true;
-        return;
-      }
-      peer->stream = peer->connect.stream;
-      peer->stream->receive(&peer->receive, peer->in, false);
-      peer->next();
-    };
-    receive.done = [](io::Op* op) {
-      auto* peer = static_cast<Peer*>(op->owner);
-      if (op->result <= 0) {
-        peer->ended = true;
-      } else if (peer->stream) {
-        peer->stream->receive(&peer->receive, peer->in, false);
-      }
-    };
-    send.done = [](io::Op* op) {
-      auto* peer = static_cast<Peer*>(op->owner);
-      peer->sending = false;
-      if (op->result < 0) {
-        peer->ended = true;
-      } else {
-        peer->next();
-      }
-    };
-    loop.connect(&connect, {"server:10809"});
-  }
-  void next() {
-    if (ended || sent == out.size()) return;
-    const size_t count = std::min(piece, out.size() - sent);
-    iov = {out.data() + sent, count};
-    sent += count;
-    sending = true;
-    stream->send(&send, {&iov, 1});
-  }
 };
 
 // Flags, then the option GO for the only export (and, if wanted, structured replies before it).
@@ -109,9 +57,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       std::abort();
     return made;
   });
-  Peer* peer = nullptr;
+  fuzz::BytePeer* peer = nullptr;
   world.start(peer_node, [&](io::Loop& loop) {
-    auto made = std::make_unique<Peer>(loop);
+    auto made = std::make_unique<fuzz::BytePeer>(loop);
     peer = made.get();
     if (data[0] & 1) negotiate(peer->out, data[0] & 2, 1 | (data[0] & 4 ? 2 : 0));
     // Commands: the input gives short ones, the magic is put before them, so that mutations stay
@@ -124,7 +72,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       at += count;
     }
     peer->piece = 1 + data[1] * 7;
-    peer->start();
+    peer->start({"server:10809"});
     return made;
   });
   auto& server = static_cast<Server&>(*server_node.process);

@@ -16,7 +16,6 @@ enum Feature : uint8_t {
   kArbitration = 0x01,
   kPowerManagement = 0x02,
   kErrorRecovery = 0x05,
-  kVolatileWriteCache = 0x06,
   kNumberOfQueues = 0x07,
   kWriteAtomicity = 0x0a,
   kEventConfiguration = 0x0b,
@@ -190,7 +189,6 @@ void Controller::get_feature(Command* command) const {
     case kArbitration:
     case kPowerManagement:
     case kErrorRecovery:
-    case kVolatileWriteCache:
     case kWriteAtomicity:
       return command->complete(Status::kSuccess, 0);
     default:

@@ -50,7 +50,13 @@ client::IoType type_of(const SubmissionEntry& entry) {
 
 }  // namespace
 
+// The configuration may lag behind a resize that a previous device has shown to hosts.
+uint64_t Namespace::size_bytes() const {
+  return device_ ? device_->size_bytes() : std::max(config_.size_bytes, previous_size_bytes_);
+}
+
 void Namespace::set_device(client::BlockDevice* device) {
+  previous_size_bytes_ = size_bytes();
   device_ = device;
   is_fenced_ = false;
   ++state_changes_;

@@ -24,7 +24,7 @@ class Namespace {
   const client::BlockDevice* device() const { return device_; }
   bool is_active() const { return device_ && !is_fenced_; }
   uint64_t state_changes() const { return state_changes_; }
-  uint64_t size_bytes() const { return device_ ? device_->size_bytes() : config_.size_bytes; }
+  uint64_t size_bytes() const;
   const IoCounts& counts() const { return counts_; }
 
   void execute(Command* command, bool read_only);
@@ -44,6 +44,7 @@ class Namespace {
   TargetStats& stats_;
   IoCounts counts_;
   client::BlockDevice* device_ = nullptr;
+  uint64_t previous_size_bytes_ = 0;
   bool is_fenced_ = false;
   uint64_t state_changes_ = 0;
   base::List<Command> in_device_, behind_orphans_;
