@@ -7,6 +7,8 @@ the node. Thread: the asyncio loop.
 
 from __future__ import annotations
 
+import time
+
 from csi_driver.failures import failed_precondition, unavailable
 from csi_driver.nvme.host import new_host_nqn
 from curve_py.errors import NoPlacementError
@@ -15,6 +17,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 
 _WAIT_SECONDS = 25  # well within the sidecars' 60 s
+_HELD_MS = 2000  # the metaserver holds each answer this long, unless the export gets ready
 
 
 async def publish_through_gateways(
@@ -31,11 +34,12 @@ async def publish_through_gateways(
             "The metaservers are too old for the transport nvme-tcp. Upgrade all of them, then "
             f"run `curve volume unpublish {volume.name} --node {request.node_id}`."
         )
-    question = gateway_pb2.GetExportRequest(volume_id=volume.id, wait_ms=_WAIT_SECONDS * 1000)
-    export: gateway_pb2.Export = await client.call("GetExport", question, _WAIT_SECONDS + 5)
-    if not export.ready:
-        cause = export.problem or "They are still at work."
-        raise unavailable(f"The gateways do not serve volume '{volume.name}' yet. {cause}")
+    question = gateway_pb2.GetExportRequest(volume_id=volume.id, wait_ms=_HELD_MS)
+    deadline = time.monotonic() + _WAIT_SECONDS
+    while not (export := await client.call("GetExport", question)).ready:
+        if time.monotonic() > deadline:
+            cause = export.problem or "They are still at work."
+            raise unavailable(f"The gateways do not serve volume '{volume.name}' yet. {cause}")
 
 
 def _host_nqn(volume: pb.Volume, node_id: str) -> str:

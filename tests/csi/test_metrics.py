@@ -16,7 +16,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses
-from metaserver.entrypoints import share_metrics
+from metaserver.entrypoints import gateway_metrics, share_metrics
 
 PROMTOOL = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "promtool"
 ALERTS = Path(__file__).parents[2] / "deploy/helm/curve/files/alerts.yaml"
@@ -94,8 +94,8 @@ def test_promtool_objects_only_to_released_names_that_have_a_successor(pages):
 
 def test_every_series_that_an_alert_selects_is_exported(pages):
     exported = [sample for page in pages.values() for sample in samples(page)]
-    # This cluster has no share, so the declarations stand for the series of one.
-    for spec in share_metrics.METRICS:
+    # This cluster has no share and no gateway, so the declarations stand for their series.
+    for spec in (*share_metrics.METRICS, *gateway_metrics.METRICS):
         exported += spec.family([(spec.labels, 0)]).samples
     for group in yaml.safe_load(ALERTS.read_text())["groups"]:
         for rule in group["rules"]:

@@ -83,6 +83,11 @@ def share_servers(count):
     return [held("curve_share_servers_up", count)]
 
 
+def of_export(metric, minutes, *values):
+    labels = {"volume": "v"}
+    return minutes, labels, *([series(f"curve_export_{metric}", each, **labels)] for each in values)
+
+
 # For each alert: the minute at which it begins to fire, its labels, the series that make it fire,
 # and any number of sets of series that do not.
 CASES = {
@@ -186,6 +191,15 @@ CASES = {
         share_servers(2) + served(1),
         share_servers(1),
     ),
+    "CurveGatewayDown": (
+        5,
+        {"gateway": "g"},
+        [held("curve_gateway_up", 0, gateway="g")],
+        [held("curve_gateway_up", 1, gateway="g")],
+    ),
+    "CurveExportNotServed": of_export("serving", 2, "0x40", "1x40", "0 stale"),
+    "CurveExportWithoutStandby": of_export("paths_up", 15, "1x40", "2x40"),
+    "CurveExportMovesOften": of_export("failovers_total", 10, "0x9 6x40", "0x9 3x40"),
 }
 
 
@@ -261,6 +275,6 @@ def test_an_alert_says_what_happened_and_what_to_do(check):
     for alert, rule in RULES.items():
         assert rule["annotations"].keys() == {"summary", "remedy"}, alert
         assert rule["labels"]["severity"] in ("warning", "critical"), alert
-        for label in ("instance", "kind", "pool", "share", "state", "volume"):
+        for label in ("gateway", "instance", "kind", "pool", "share", "state", "volume"):
             is_named = f"$labels.{label} " in rule["annotations"]["summary"]
             assert not is_named or label in CASES[alert][1], alert

@@ -260,3 +260,44 @@ groups:
           remedy: >-
             Start a share server on another node. On Kubernetes, raise `shares.replicas`, or delete
             a Pod that stands by beside another.
+
+  - name: curve-gateways
+    rules:
+      - alert: CurveGatewayDown
+        expr: |-
+          max by (job, gateway) (last_over_time(curve_gateway_up{job=~"curve.*"}[90s])) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Gateway {{ $labels.gateway }} is down.
+          remedy: Start it. If it is gone for good, run `curve gateway remove NAME`.
+      - alert: CurveExportNotServed
+        expr: |-
+          max by (job, volume) (last_over_time(curve_export_serving{job=~"curve.*"}[90s])) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No gateway serves volume {{ $labels.volume }}, and the I/O of its hosts waits.
+          remedy: >-
+            `curve gateway show VOLUME` gives the cause. Start one of its gateways, or read the log
+            of the one that fails.
+      - alert: CurveExportWithoutStandby
+        expr: |-
+          max by (job, volume) (last_over_time(curve_export_paths_up{job=~"curve.*"}[90s])) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Only one gateway of volume {{ $labels.volume }} is up, so none can take over.
+          remedy: >-
+            `curve gateway show VOLUME` lists its gateways. Start the one that is down, or add a
+            second one.
+      - alert: CurveExportMovesOften
+        expr: |-
+          increase(max by (job, volume) (curve_export_failovers_total{job=~"curve.*"})[30m:1m]) > 5
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Volume {{ $labels.volume }} keeps moving between gateways, which pauses its I/O.
+          remedy: >-
+            Read the gateways' logs. If they miss heartbeats under load, give them more CPU, or
+            raise the metaservers' `gateway_failover_seconds`.
