@@ -16,11 +16,11 @@ constexpr uint32_t kDhHmacChapProtocol = 0xe9'01'01;  // the upper bytes of dwor
 constexpr uint8_t kFusedFlags = 0x03;
 constexpr uint64_t kRefusalNs = 5'000'000'000;  // for the host to fetch the reason
 
-// Empty if the field does not hold an NQN.
+// Empty if it is too long. Its form is not checked, because SPDK 20.07 omits the prefix "nqn.".
 std::string nqn_at(std::span<const std::byte> data, size_t offset) {
   const auto* text = reinterpret_cast<const char*>(data.data() + offset);
   const std::string_view nqn(text, strnlen(text, kNqnBytesMax + 1));
-  return nqn.starts_with("nqn.") && nqn.size() <= kNqnBytesMax ? std::string(nqn) : "";
+  return nqn.size() <= kNqnBytesMax ? std::string(nqn) : "";
 }
 
 // A host may send any bytes, and the log is UTF-8.
