@@ -11,10 +11,12 @@ from metaserver_cluster import SECRET
 
 from curve_py.client import (
     AsyncCluster,
+    AsyncGateways,
     AsyncShares,
     AsyncVolume,
     AsyncVolumes,
     Cluster,
+    Gateways,
     Shares,
     Volume,
     Volumes,
@@ -53,6 +55,7 @@ def calls_of(kind, hidden):
         (Cluster, AsyncCluster),
         (Volumes, AsyncVolumes),
         (Shares, AsyncShares),
+        (Gateways, AsyncGateways),
         (Volume, AsyncVolume),
         (AgentClient, AsyncAgentClient),
         (MetaClient, AsyncMetaClient),
@@ -60,7 +63,7 @@ def calls_of(kind, hidden):
 )
 def test_both_offer_the_same_calls(blocking, asynchronous):
     hidden = PLUMBING.get(blocking, set())
-    assert {"close", "create"} & calls_of(blocking, hidden).keys()
+    assert {"close", "create", "export"} & calls_of(blocking, hidden).keys()
     assert calls_of(blocking, hidden) == calls_of(asynchronous, hidden)
 
 

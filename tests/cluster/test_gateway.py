@@ -1,0 +1,271 @@
+"""Two `curve-gateway` processes on a real cluster, with the initiator of nvme_host.py."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import signal
+import subprocess
+import sys
+import time
+import urllib.request
+from pathlib import Path
+
+import nvme_host as nvme
+import pytest
+from nvme_host import BLOCK, HOST_NQN, Host
+
+from curve_py.client import NvmeHost
+from curve_py.errors import ConflictError
+from curve_py.local.ports import free_addresses
+
+MIB = 1 << 20
+OLD, NEW = b"o" * BLOCK, b"n" * BLOCK
+OTHER_NQN = "nqn.2026-01.org.example:other"
+_numbers = itertools.count()
+
+
+def wait_for(condition):
+    """The bound only ends a test that hangs."""
+    deadline = time.monotonic() + 90
+    while True:
+        with contextlib.suppress(OSError):
+            if value := condition():
+                return value
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+
+
+@contextlib.contextmanager
+def paused(*pids):
+    def has_stopped(pid):
+        threads = Path(f"/proc/{pid}/task").glob("*/stat")
+        return all(stat.read_text().rpartition(") ")[2][0] == "T" for stat in threads)
+
+    try:
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        wait_for(lambda: all(map(has_stopped, pids)))
+        yield
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+
+
+class Gateway:
+    def __init__(self, cluster, client, name):
+        self.name = name
+        self.address, self.http = free_addresses(2)
+        self.log = cluster.directory / f"gateway-{next(_numbers)}.log"
+        self._command = [
+            Path(sys.executable).with_name("curve-gateway"),
+            f"--metaservers={','.join(client.metaservers)}",
+            f"--secret-file={cluster.directory}/secret",
+            f"--name={name}",
+            f"--nvme-listen={self.address}",
+            f"--http-listen={self.http}",
+        ]
+        self.process = None
+
+    def start(self):
+        if self.process is None or self.process.poll() is not None:
+            with self.log.open("a") as log:
+                self.process = subprocess.Popen(self._command, stdout=log, stderr=log)
+
+    def stop(self, how=signal.SIGTERM):
+        self.process.send_signal(how)
+        return self.process.wait(60)
+
+    def page(self, name):
+        with urllib.request.urlopen(f"http://{self.http}/{name}", timeout=30) as answer:
+            return answer.read().decode()
+
+    def wait_ready(self):
+        wait_for(lambda: self.page("readyz"))
+
+
+@pytest.fixture(scope="module")
+def client(cluster):
+    with cluster.connect() as connected:
+        yield connected
+
+
+@pytest.fixture(scope="module")
+def pair(cluster, client):
+    both = [Gateway(cluster, client, name) for name in "ab"]
+    yield both
+    for gateway in both:
+        gateway.stop()
+    wait_for(lambda: all(each.state == "down" for each in client.gateways().list().gateways))
+    for gateway in both:
+        client.gateways().remove(gateway.name)
+        assert "Traceback" not in gateway.log.read_text()
+
+
+class Disk:
+    """A volume that is exported on both gateways."""
+
+    def __init__(self, client, pair):
+        self.name, self.gateways = f"gateway-disk-{next(_numbers)}", client.gateways()
+        self.hosts = contextlib.ExitStack()
+        client.volumes().create(self.name, 64 * MIB)
+        self.nqn = self.gateways.export(self.name, hosts=[HOST_NQN, OTHER_NQN]).nqn
+        self._pair = pair
+
+    def roles(self):
+        """The active gateway and the standby."""
+        active = self.gateways.wait(self.name).active
+        return sorted(self._pair, key=lambda gateway: gateway.name != active)
+
+    def connect(self, gateway, host_nqn=HOST_NQN, **keys):
+        return self.hosts.enter_context(Host(gateway.address, self.nqn, host_nqn, **keys))
+
+
+@pytest.fixture
+def disk(client, pair):
+    for gateway in pair:
+        gateway.start()
+    for gateway in pair:
+        gateway.wait_ready()
+    made = Disk(client, pair)
+    with made.hosts:
+        yield made
+    client.volumes().delete(made.name, force=True)
+
+
+def optimized(host):
+    wait_for(lambda: host.ana_state() == nvme.OPTIMIZED)
+    return host
+
+
+def status_of(function, *arguments):
+    with pytest.raises(nvme.NvmeError) as caught:
+        function(*arguments)
+    return caught.value.status
+
+
+def test_both_paths_show_one_namespace_and_its_growth(disk, client):
+    active, standby = disk.roles()
+    first, second = disk.connect(active), disk.connect(standby)
+    assert (first.ana_state(), second.ana_state()) == (nvme.OPTIMIZED, nvme.INACCESSIBLE)
+    assert first.controller_id != second.controller_id
+    assert first.identify(3, 1) == second.identify(3, 1)
+    found = {f"{ip}:{port}" for nqn, ip, port in nvme.discover(standby.address) if nqn == disk.nqn}
+    assert found == {active.address, standby.address}
+    assert status_of(second.write, 0, OLD) == nvme.ANA_INACCESSIBLE
+
+    client.volumes().resize(disk.name, 128 * MIB)
+    for host in (first, second):
+        assert host.next_event() == nvme.CHANGED_NAMESPACES_LOG
+        assert host.size_bytes() == 128 * MIB
+    first.write(100 * MIB, NEW)
+    assert f'curve_client_writes_total{{volume="{disk.name}"}} 1.0' in active.page("metrics")
+
+    with pytest.raises(ConflictError, match="curve gateway unexport"):
+        client.volumes().open(disk.name)
+    disk.gateways.unexport(disk.name, force=True)
+    with pytest.raises((nvme.NvmeError, ConnectionError)):
+        first.write(100 * MIB, OLD)
+    with client.volumes().open(disk.name, refuse_when_attached=True) as volume:
+        assert volume.read(100 * MIB, BLOCK) == NEW
+
+
+def test_either_gateway_may_be_killed_and_comes_back_with_the_export(disk):
+    active, standby = disk.roles()
+    first = disk.connect(active)
+    standby.stop(signal.SIGKILL)
+    first.write(0, OLD)
+    standby.start()
+    second = wait_for(lambda: disk.connect(standby))  # an NVMe refusal would fail the test
+    first.write(0, NEW)
+    active.stop(signal.SIGKILL)
+    assert second.next_event() == nvme.ANA_LOG
+    assert second.read(0, BLOCK) == NEW
+
+    assert standby.stop() == 0  # with no gateway left to take over
+    assert "None of its gateways is up" in disk.gateways.get(disk.name).problem
+    active.start()
+    assert optimized(wait_for(lambda: disk.connect(active))).read(0, BLOCK) == NEW
+
+
+@pytest.mark.parametrize("misses_the_takeover", [False, True])
+def test_a_write_in_the_socket_of_a_paused_gateway_never_lands(disk, misses_the_takeover):
+    """R12, R13. A gateway that misses the takeover is active before and after its pause."""
+    active, standby = disk.roles()
+    first, second = disk.connect(active), disk.connect(standby)
+    first.write(BLOCK, OLD)
+    with paused(active.process.pid):
+        stale = first.start_write(0, OLD)
+        optimized(second).write(0, OLD)  # the host's retry
+        second.write(0, NEW)
+        if misses_the_takeover:
+            assert standby.stop() == 0
+    with pytest.raises((nvme.NvmeError, ConnectionError)):
+        first.io.wait(stale)
+    if not misses_the_takeover:
+        assert second.read(0, BLOCK) == NEW
+        wait_for(lambda: "standby" in [p.state for p in disk.gateways.get(disk.name).paths])
+        assert standby.stop() == 0
+        assert disk.gateways.get(disk.name).active == active.name  # it has handed over
+    assert disk.roles()[0] is active
+    with pytest.raises(ConnectionError):  # a copy that the network has delayed until now
+        first.write(0, OLD)
+    assert disk.connect(active).read(0, BLOCK) == NEW
+
+
+def test_a_removed_host_cannot_write_through_a_gateway_that_does_not_know(disk, pair):
+    active, _ = disk.roles()
+    removed = disk.connect(active)
+    removed.write(0, NEW)
+    with paused(active.process.pid):
+        disk.gateways.update(disk.name, disallow=[HOST_NQN])
+        late = removed.start_write(0, OLD)
+    with pytest.raises((nvme.NvmeError, ConnectionError)):
+        removed.io.wait(late)
+    assert disk.connect(disk.roles()[0], OTHER_NQN).read(0, BLOCK) == NEW
+    wait_for(lambda: "standby" in [p.state for p in disk.gateways.get(disk.name).paths])
+    assert [status_of(disk.connect, gateway) for gateway in pair] == [nvme.INVALID_HOST] * 2
+
+
+def test_keys_and_rights_reach_the_gateways_but_no_log(disk, cluster):
+    keys = {"key": nvme.new_key(), "controller_key": nvme.new_key()}
+    disk.gateways.update(disk.name, allow=[NvmeHost(HOST_NQN, **keys, read_only=True)])
+    active, standby = disk.roles()
+    assert status_of(disk.connect, standby) == nvme.AUTHENTICATION_REQUIRED
+    assert status_of(disk.connect(active, **keys).write, 0, OLD) == nvme.WRITE_PROTECTED
+    logs = "".join(log.read_text() for log in cluster.directory.rglob("*.log"))
+    assert disk.name in logs
+    assert not [key for key in keys.values() if key.split(":")[2] in logs]
+
+    disk.gateways.unexport(disk.name, force=True)
+    disk.gateways.export(disk.name, any_host=True, read_only=True)
+    reader = disk.connect(disk.roles()[0])
+    assert reader.read(0, BLOCK) == bytes(BLOCK)
+    assert status_of(reader.write, 0, OLD) == nvme.WRITE_PROTECTED
+
+
+def test_hosts_need_no_metaserver(disk, cluster):
+    active, _ = disk.roles()
+    seen = len(active.log.read_text())
+    with paused(*cluster.pids("meta").values()):
+        wait_for(lambda: "a heartbeat failed" in active.log.read_text()[seen:])
+        host = disk.connect(active)
+        host.write(0, NEW)
+        assert host.read(0, BLOCK) == NEW
+
+
+def test_a_second_process_gets_a_name_only_from_a_silent_one(disk, cluster, client):
+    active, _ = disk.roles()
+    twin = Gateway(cluster, client, active.name)
+    twin.start()
+    try:
+        wait_for(lambda: "Another process runs as gateway" in twin.log.read_text())
+        with pytest.raises(ConnectionRefusedError):
+            disk.connect(twin)
+        with paused(active.process.pid):
+            twin.wait_ready()
+        assert active.process.wait(60) == 1
+        assert twin.address in [path.address for path in disk.gateways.wait(disk.name).paths]
+    finally:
+        twin.stop()
