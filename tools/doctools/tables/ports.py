@@ -16,6 +16,8 @@ _USES = {
     ("chunkserver", "data"): "`data_listen`: I/O of clients, and replication among chunkservers",
     ("chunkserver", "admin"): "`admin_listen`: gRPC for the metaservers",
     ("chunkserver", "http"): "`http_listen`: metrics and health checks",
+    ("gateway", "nvme"): "`nvme_listen`: NVMe/TCP for hosts, with discovery",
+    ("gateway", "http"): "`http_listen`: metrics and health checks",
     ("operator", "http"): "health checks of `curve-operator` (Kubernetes only)",
     ("controller", "health"): "liveness probe of the CSI controller (Kubernetes only)",
 }
