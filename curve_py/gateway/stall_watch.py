@@ -18,7 +18,7 @@ class StallWatch:
 
     def look(self, stats: Mapping[str, int], now: float) -> bool:
         """Whether requests wait and none has completed for long, by the client's statistics."""
-        completed = stats["reads"] + stats["writes"] + stats["errors"]
+        completed = stats["completed"]
         if completed != self._completed or not stats["inflight"]:
             self._completed, self._since = completed, now
         return now - self._since >= STALL_SECONDS

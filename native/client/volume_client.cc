@@ -139,6 +139,7 @@ void VolumeClientState::finish_piece(Piece* piece, Code code) {
 
 void VolumeClientState::finish_request(IoRequest* request) {
   --stats.inflight;
+  ++stats.completed;
   const uint64_t took_ns = loop.now_ns() - request->started_ns;
   stats.longest_ns = std::max(stats.longest_ns, took_ns);
   if (request->code != Code::kOk) {

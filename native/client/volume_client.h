@@ -59,6 +59,7 @@ struct ClientStats {
            leader_changes = 0, inflight = 0;
   uint64_t errors = 0;                 // requests of any type that failed
   uint64_t read_ns = 0, write_ns = 0;  // the summed durations of `reads` and of `writes`
+  uint64_t completed = 0;              // requests of any type, with any result
   uint64_t longest_ns = 0;
   uint64_t checksum_failures = 0;  // of data read; such a read is repeated
 };

@@ -6,35 +6,20 @@ import contextlib
 import itertools
 import os
 import signal
-import subprocess
-import sys
-import time
-import urllib.request
 from pathlib import Path
 
 import nvme_host as nvme
 import pytest
+from gateway_process import Gateway, wait_for
 from nvme_host import BLOCK, HOST_NQN, Host
 
 from curve_py.client import NvmeHost
 from curve_py.errors import ConflictError
-from curve_py.local.ports import free_addresses
 
 MIB = 1 << 20
 OLD, NEW = b"o" * BLOCK, b"n" * BLOCK
 OTHER_NQN = "nqn.2026-01.org.example:other"
 _numbers = itertools.count()
-
-
-def wait_for(condition):
-    """The bound only ends a test that hangs."""
-    deadline = time.monotonic() + 90
-    while True:
-        with contextlib.suppress(OSError):
-            if value := condition():
-                return value
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
 
 
 @contextlib.contextmanager
@@ -51,38 +36,6 @@ def paused(*pids):
     finally:
         for pid in pids:
             os.kill(pid, signal.SIGCONT)
-
-
-class Gateway:
-    def __init__(self, cluster, client, name):
-        self.name = name
-        self.address, self.http = free_addresses(2)
-        self.log = cluster.directory / f"gateway-{next(_numbers)}.log"
-        self._command = [
-            Path(sys.executable).with_name("curve-gateway"),
-            f"--metaservers={','.join(client.metaservers)}",
-            f"--secret-file={cluster.directory}/secret",
-            f"--name={name}",
-            f"--nvme-listen={self.address}",
-            f"--http-listen={self.http}",
-        ]
-        self.process = None
-
-    def start(self):
-        if self.process is None or self.process.poll() is not None:
-            with self.log.open("a") as log:
-                self.process = subprocess.Popen(self._command, stdout=log, stderr=log)
-
-    def stop(self, how=signal.SIGTERM):
-        self.process.send_signal(how)
-        return self.process.wait(60)
-
-    def page(self, name):
-        with urllib.request.urlopen(f"http://{self.http}/{name}", timeout=30) as answer:
-            return answer.read().decode()
-
-    def wait_ready(self):
-        wait_for(lambda: self.page("readyz"))
 
 
 @pytest.fixture(scope="module")
@@ -169,6 +122,8 @@ def test_both_paths_show_one_namespace_and_its_growth(disk, client):
         first.write(100 * MIB, OLD)
     with client.volumes().open(disk.name, refuse_when_attached=True) as volume:
         assert volume.read(100 * MIB, BLOCK) == NEW
+        volume.discard(0, MIB)
+        assert volume.stats()["completed"] == 2  # the progress that a gateway watches
 
 
 def test_either_gateway_may_be_killed_and_comes_back_with_the_export(disk):
@@ -269,3 +224,13 @@ def test_a_second_process_gets_a_name_only_from_a_silent_one(disk, cluster, clie
         assert twin.address in [path.address for path in disk.gateways.wait(disk.name).paths]
     finally:
         twin.stop()
+
+
+def test_a_gateway_with_an_invalid_name_exits(cluster, client):
+    gateway = Gateway(cluster, client, "rack 1")
+    gateway.start()
+    try:
+        assert gateway.process.wait(60) == 1
+    finally:
+        gateway.stop()
+    assert "'rack 1' is no gateway name: letters, digits" in gateway.log.read_text()
