@@ -18,6 +18,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -105,12 +106,24 @@ struct LoopBackend {
   void cancel(Completion kind, void* target);
 
   void pin(std::vector<std::span<std::byte>> memory);
+  // The kernel's index of the pinned memory in which `part` lies.
+  std::optional<uint16_t> pinned_index(const iovec& part) const;
+
+  // LoopOptions::nvme_passthrough.
+  bool takes_nvme_commands() const { return ring_.flags & IORING_SETUP_SQE128; }
+  // Makes the ring keep the file open, with its locks, until stop_holding() or abandon(). If the
+  // process is killed, the file closes after the ring's last request. Returns 0 or an errno.
+  int hold_open(int fd);
+  void stop_holding(int fd);
 
   // uring_file.cc
-  struct FileProgress {
+  struct OpenFile {
     Progress reads, writes;
+    Passthrough* passthrough = nullptr;
   };
   void submit_file(FileOp* op);
+  void submit_commands(FileOp* op, Passthrough& passthrough);
+  void command_completed(FileOp* op, int32_t result);
   void fix(io_uring_sqe* entry, const iovec& part) const;
   void file_completed(FileOp* op, int32_t result);
   // uring_stream.cc
@@ -137,8 +150,8 @@ struct LoopBackend {
   TimerHeap timers_;
   base::List<StreamBackend> streams_;
   base::List<ListenerBackend> listeners_;
-  base::List<Op> starting_;  // on files, of this turn: the kernel gets them after what is sent
-  std::vector<FileProgress> files_;           // by descriptor
+  base::List<Op> starting_;      // on files, of this turn: the kernel gets them after what is sent
+  std::vector<OpenFile> files_;  // by descriptor
   std::vector<std::span<std::byte>> pinned_;  // by the kernel's index
   uint64_t now_ns_ = 0;
   bool abandoned_ = false;
@@ -162,6 +175,7 @@ struct LoopBackend {
   void wake();
 
   io_uring ring_{};
+  std::vector<int> held_;  // the ring's registered files; -1: a free slot
   bool ring_created_ = false;
   bool enabled_ = false;
   int event_fd_ = -1;

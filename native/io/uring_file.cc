@@ -1,6 +1,7 @@
 // Files and block devices: opening, locking, asynchronous and start-up I/O.
 // A File's handle_ is the descriptor (low 32 bits) and what was found out when it was opened, so
-// that closing needs no loop. Thread: the loop's own; the *_sync functions and open() enter no
+// that closing needs no loop. A File on NVMe passthrough has the block device as that descriptor
+// (passthrough.h). Thread: the loop's own; the *_sync functions and open() submit nothing to its
 // ring.
 #include <fcntl.h>
 #include <linux/falloc.h>
@@ -17,7 +18,10 @@
 #include <memory>
 #include <utility>
 
+#include "native/base/log.h"
 #include "native/base/types.h"
+#include "native/io/nvme_device.h"
+#include "native/io/passthrough.h"
 #include "native/io/uring_backend.h"
 
 namespace curve::io {
@@ -29,7 +33,14 @@ constexpr size_t kZeroBytes = 1u << 20;
 constexpr uint64_t kRetriesMax = 16;
 
 // Op::backend of a FileOp; [0] stays 0 (see run_ready).
-enum Slot { kFd = 1, kExpected = 2, kRequest = 3, kRetries = 4, kLength = 5 };
+enum Slot {
+  kFd = 1,
+  kExpected = 2,
+  kRequest = 3,
+  kRetries = 4,
+  kLength = 5,    // of a discard
+  kCommands = 5,  // of any other request: its NVMe commands in flight
+};
 enum class Request : uint64_t { kRead, kWrite, kSync, kDiscard };
 
 int fd_of(int64_t handle) { return static_cast<int>(handle & 0xffffffff); }
@@ -127,22 +138,74 @@ int lock(int fd, bool read_only) {
   return fcntl(fd, F_OFD_SETLK, &whole) == 0 ? 0 : errno;
 }
 
+// Null if the block device has to be used. The log says which it is.
+std::unique_ptr<Passthrough> try_passthrough(LoopBackend& loop, const std::string& path,
+                                             const std::string& block_path, int block_fd) {
+  auto opened = Passthrough::open(loop, path, block_fd, probe_nvme);
+  if (!opened) {
+    base::log(base::LogLevel::kWarning, "nvme_passthrough_unavailable",
+              {{"path", path}, {"using", block_path}, {"reason", opened.error().message}});
+    return nullptr;
+  }
+  const NvmeNamespace& space = (*opened)->space();
+  base::log(base::LogLevel::kInfo, "nvme_passthrough",
+            {{"path", path},
+             {"block_bytes", uint64_t{space.block_bytes}},
+             {"transfer_bytes_max", space.transfer_bytes_max},
+             {"segments_max", space.segments_max},
+             {"write_cache", space.volatile_cache ? "volatile" : "none"}});
+  return std::move(*opened);
+}
+
+// The block device takes retries and discards, and decides about misaligned transfers.
+bool suits_passthrough(const FileOp& op) {
+  const auto request = static_cast<Request>(op.backend[kRequest]);
+  if (op.backend[kRetries] > 0 || request == Request::kDiscard) return false;
+  return request == Request::kSync || sector_aligned(op);
+}
+
+bool has_commands_in_flight(const FileOp& op) {
+  return op.backend[kCommands] > 0 &&
+         static_cast<Request>(op.backend[kRequest]) != Request::kDiscard;
+}
+
+NvmeOpcode opcode_of(const FileOp& op) {
+  const auto request = static_cast<Request>(op.backend[kRequest]);
+  if (request == Request::kSync) return NvmeOpcode::kFlush;
+  return request == Request::kRead ? NvmeOpcode::kRead : NvmeOpcode::kWrite;
+}
+
 }  // namespace
 
 File::File(File&& other) noexcept
-    : loop_(std::exchange(other.loop_, nullptr)), handle_(std::exchange(other.handle_, -1)) {}
+    : loop_(std::exchange(other.loop_, nullptr)),
+      handle_(std::exchange(other.handle_, -1)),
+      passthrough_(std::exchange(other.passthrough_, nullptr)) {}
 
 File& File::operator=(File&& other) noexcept {
   std::swap(loop_, other.loop_);
   std::swap(handle_, other.handle_);
+  std::swap(passthrough_, other.passthrough_);
   return *this;
 }
 
 File::~File() {
+  delete passthrough_;
   if (handle_ >= 0) ::close(fd_of(handle_));
 }
 
 Result<File> File::open(Loop& loop, const std::string& path, const FileOptions& options) {
+  const auto resolved = resolve_nvme_generic(path);
+  if (!resolved) return resolved.error();
+  if (*resolved != path) {
+    auto file = open(loop, *resolved, options);
+    if (!file) return Error{file.error().code, path + " is " + file.error().message};
+    if (options.direct && loop.backend()->takes_nvme_commands()) {
+      file->passthrough_ =
+          try_passthrough(*loop.backend(), path, *resolved, fd_of(file->handle_)).release();
+    }
+    return file;
+  }
   int flags = (options.read_only ? O_RDONLY : O_RDWR) | O_CLOEXEC;
   struct stat info {};
   const bool device = stat(path.c_str(), &info) == 0 && S_ISBLK(info.st_mode);
@@ -184,29 +247,53 @@ uint64_t File::size_bytes() const {
 
 bool File::direct() const { return handle_ & kDirect; }
 
-IoPath File::io_path() const { return handle_ & kBlockDevice ? IoPath::kBlock : IoPath::kFile; }
+IoPath File::io_path() const {
+  if (passthrough_) return IoPath::kNvmePassthrough;
+  return handle_ & kBlockDevice ? IoPath::kBlock : IoPath::kFile;
+}
 
 Silence File::silence() const {
   const LoopBackend& backend = *loop_->backend();
-  const LoopBackend::FileProgress& file = backend.files_[static_cast<size_t>(fd_of(handle_))];
+  const LoopBackend::OpenFile& file = backend.files_[static_cast<size_t>(fd_of(handle_))];
   return {file.reads.silent_ns(backend.now_ns()), file.writes.silent_ns(backend.now_ns())};
 }
 
 // --- asynchronous ---
 
-// A transfer of one part that lies in pinned memory: the kernel knows its pages.
-void LoopBackend::fix(io_uring_sqe* entry, const iovec& part) const {
+std::optional<uint16_t> LoopBackend::pinned_index(const iovec& part) const {
   const auto* from = static_cast<const std::byte*>(part.iov_base);
   for (size_t index = 0; index < pinned_.size(); ++index) {
     const std::span<std::byte> memory = pinned_[index];
-    if (from < memory.data() || from + part.iov_len > memory.data() + memory.size()) continue;
-    entry->opcode = entry->opcode == IORING_OP_READ ? IORING_OP_READ_FIXED : IORING_OP_WRITE_FIXED;
-    entry->buf_index = static_cast<uint16_t>(index);
-    return;
+    if (from >= memory.data() && from + part.iov_len <= memory.data() + memory.size())
+      return static_cast<uint16_t>(index);
   }
+  return std::nullopt;
+}
+
+// A transfer of one part that lies in pinned memory: the kernel knows its pages.
+void LoopBackend::fix(io_uring_sqe* entry, const iovec& part) const {
+  const auto index = pinned_index(part);
+  if (!index) return;
+  entry->opcode = entry->opcode == IORING_OP_READ ? IORING_OP_READ_FIXED : IORING_OP_WRITE_FIXED;
+  entry->buf_index = *index;
+}
+
+void LoopBackend::submit_commands(FileOp* op, Passthrough& passthrough) {
+  op->backend[kCommands] = passthrough.submit(op, opcode_of(*op));
+  if (op->backend[kCommands] == 0) file_completed(op, 0);
+}
+
+// An operation ends, or is retried, only after its last command: until then the controller uses its
+// memory, and a first write could overtake a later one.
+void LoopBackend::command_completed(FileOp* op, int32_t result) {
+  files_[op->backend[kFd]].passthrough->completed(op, opcode_of(*op), result);
+  if (--op->backend[kCommands] > 0) return;
+  file_completed(op, op->result < 0 ? op->result : static_cast<int32_t>(op->backend[kExpected]));
 }
 
 void LoopBackend::submit_file(FileOp* op) {
+  Passthrough* passthrough = files_[op->backend[kFd]].passthrough;
+  if (passthrough && suits_passthrough(*op)) return submit_commands(op, *passthrough);
   io_uring_sqe* entry = request();
   const int fd = static_cast<int>(op->backend[kFd]);
   const auto count = static_cast<unsigned>(op->iov.size());
@@ -244,11 +331,12 @@ void LoopBackend::submit_file(FileOp* op) {
 }
 
 void LoopBackend::file_completed(FileOp* op, int32_t result) {
+  if (has_commands_in_flight(*op)) return command_completed(op, result);
   if ((result == -EAGAIN || result == -EINTR) && op->backend[kRetries]++ < kRetriesMax) {
     submit_file(op);
     return;
   }
-  FileProgress& file = files_[op->backend[kFd]];
+  OpenFile& file = files_[op->backend[kFd]];
   if (static_cast<Request>(op->backend[kRequest]) == Request::kRead) file.reads.end(now_ns());
   if (static_cast<Request>(op->backend[kRequest]) == Request::kWrite) file.writes.end(now_ns());
   if (result >= 0 && static_cast<uint64_t>(result) != op->backend[kExpected]) result = -EIO;
@@ -273,8 +361,9 @@ void start(Loop* loop, int64_t handle, FileOp* op, Request request) {
   op->backend[kExpected] = bytes;
   op->backend[kRequest] = static_cast<uint64_t>(request);
   op->backend[kRetries] = 0;
+  if (request != Request::kDiscard) op->backend[kCommands] = 0;
   if (bytes > INT32_MAX || op->iov.size() > IOV_MAX) return backend->finish(op, -EINVAL);
-  LoopBackend::FileProgress& file = backend->files_[op->backend[kFd]];
+  LoopBackend::OpenFile& file = backend->files_[op->backend[kFd]];
   if (request == Request::kRead) file.reads.begin(backend->now_ns());
   if (request == Request::kWrite) file.writes.begin(backend->now_ns());
   backend->starting_.push_back(op);

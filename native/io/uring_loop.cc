@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "native/io/locked_memory.h"
+#include "native/io/passthrough.h"
 #include "native/io/uring_backend.h"
 
 namespace curve::io {
@@ -22,6 +23,7 @@ namespace {
 
 constexpr uint64_t kNsPerSecond = 1'000'000'000;
 constexpr uint64_t kKindMask = 7;
+constexpr unsigned kHeldFilesMax = 8;  // a store has two
 
 uint64_t clock_ns(clockid_t clock) {
   timespec t{};
@@ -75,13 +77,16 @@ thread_local LoopsOfThread loops_of_thread;
 uint64_t boot_time_ns() { return clock_ns(CLOCK_BOOTTIME); }
 
 Outcome LoopBackend::create(const LoopOptions& options) {
-  const auto create_ring = [this](uint32_t entries) {
+  const auto create_ring = [&](uint32_t entries) {
     io_uring_params parameters{};
     parameters.flags = IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN |
                        IORING_SETUP_TASKRUN_FLAG | IORING_SETUP_R_DISABLED | IORING_SETUP_CLAMP;
+    if (options.nvme_passthrough) parameters.flags |= kPassthroughRingFlags;
     return -io_uring_queue_init_params(entries, &ring_, &parameters);
   };
-  const uint32_t entries = ring_entries_within(raise_locked_memory_limit(), options.entries);
+  const uint64_t entry_size_factor = options.nvme_passthrough ? 2 : 1;
+  const uint32_t entries =
+      ring_entries_within(raise_locked_memory_limit() / entry_size_factor, options.entries);
   int error = create_ring(entries);
   // Other processes of this user have taken most of the limit. The kernel gives back the memory of
   // a closed ring only after a moment, so the last attempt is repeated.
@@ -157,6 +162,28 @@ void LoopBackend::pin(std::vector<std::span<std::byte>> memory) {
   if (!may_pin(raise_locked_memory_limit(), bytes)) return;
   if (io_uring_register_buffers(&ring_, parts.data(), static_cast<unsigned>(parts.size())) == 0)
     pinned_ = std::move(memory);
+}
+
+int LoopBackend::hold_open(int fd) {
+  if (held_.empty()) {
+    std::vector<int> slots(kHeldFilesMax, -1);
+    if (const int result = io_uring_register_files(&ring_, slots.data(), kHeldFilesMax); result < 0)
+      return -result;
+    held_ = std::move(slots);
+  }
+  const auto slot = static_cast<unsigned>(std::ranges::find(held_, -1) - held_.begin());
+  if (slot == held_.size()) return EMFILE;
+  if (const int result = io_uring_register_files_update(&ring_, slot, &fd, 1); result < 0)
+    return -result;
+  held_[slot] = fd;
+  return 0;
+}
+
+void LoopBackend::stop_holding(int fd) {
+  const auto slot = static_cast<unsigned>(std::ranges::find(held_, fd) - held_.begin());
+  if (slot == held_.size()) return;
+  held_[slot] = -1;
+  io_uring_register_files_update(&ring_, slot, &held_[slot], 1);
 }
 
 void LoopBackend::enable() {
@@ -418,6 +445,9 @@ void LoopBackend::abandon() {
   mail_.store(nullptr, std::memory_order_relaxed);
   if (!enabled_) return;
   if (!forked) drain();
+  // Only this thread may change the ring's files, and another one may destroy their owners.
+  if (!forked && !held_.empty()) io_uring_unregister_files(&ring_);
+  held_.clear();
   io_uring_unregister_ring_fd(
       &ring_);  // here, because it is this thread's: elsewhere it would hit another ring
   loops_of_thread.remove(this);

@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "native/base/crc32c.h"
+#include "native/io/nvme_device.h"
 #include "native/sim/loop_backend.h"
 
 namespace curve::sim {
@@ -468,6 +469,7 @@ uint64_t File::size_bytes() const {
 bool File::direct() const { return loop_->backend()->handles[static_cast<size_t>(handle_)].direct; }
 
 IoPath File::io_path() const { return IoPath::kFile; }
+bool is_nvme_generic(const std::string&) { return false; }
 
 Silence File::silence() const {
   const auto& item = loop_->backend()->handles[static_cast<size_t>(handle_)];

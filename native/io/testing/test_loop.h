@@ -17,8 +17,9 @@ namespace curve::io {
 
 class TestLoop {
  public:
-  TestLoop() {
-    auto made = make_loop();
+  TestLoop() : TestLoop(LoopOptions{}) {}
+  explicit TestLoop(const LoopOptions& options) {
+    auto made = make_loop(options);
     if (!made) {
       ADD_FAILURE() << made.error().message;
       abort();
