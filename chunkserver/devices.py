@@ -6,12 +6,16 @@ the native code's to say; what else is there, `blkid` of util-linux. May block (
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import stat
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
+from typing import BinaryIO
 
+from chunkserver.native import extension
 from curve_py.errors import ConfigError, ExistsError, UnavailableError
 
 _NOTHING_FOUND = 2  # exit codes of `blkid -p`
@@ -19,27 +23,52 @@ _AMBIGUOUS = 8
 _BLKID_SECONDS = 30.0
 
 
-def check_block_device(path: Path) -> None:
-    """Raises ConfigError: nothing is there (a typing error would make a file), or not a device."""
-    try:
-        mode = path.stat().st_mode
-    except OSError as error:
-        raise ConfigError(f"The device {path} cannot be found: {error.strerror}.") from None
-    if not stat.S_ISBLK(mode):
-        raise ConfigError(
-            f"{path} is not a block device.",
-            "A store in files needs only store_path, a directory.",
-        )
+def readable_path(path: Path) -> Path:
+    """The block device of the namespace for /dev/ngXnY, which takes only NVMe commands. Any other
+    path stays as it is. Raises CurveError.
+    """
+    return Path(extension().resolve_nvme_generic(str(path))) if path.is_char_device() else path
+
+
+def open_uncached(path: Path) -> BinaryIO:
+    """Opens a file or device for reading. Raises OSError or CurveError.
+
+    Cached pages are dropped first, because writes by NVMe passthrough do not update them.
+    """
+    file = readable_path(path).open("rb")
+    with contextlib.suppress(OSError):
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    return file
+
+
+def check_devices(paths: Sequence[Path]) -> None:
+    """Raises CurveError: nothing is there (a typing error would make a file), not a device, or one
+    device under two names.
+    """
+    seen: dict[int, Path] = {}
+    for path in paths:
+        try:
+            found = readable_path(path).stat()
+        except OSError as error:
+            raise ConfigError(f"The device {path} cannot be found: {error.strerror}.") from None
+        if not stat.S_ISBLK(found.st_mode):
+            raise ConfigError(
+                f"{path} is not a block device or an NVMe namespace (/dev/ngXnY).",
+                "A store in files needs only store_path, a directory.",
+            )
+        if found.st_rdev in seen:
+            raise ConfigError(
+                f"{seen[found.st_rdev]} and {path} are one device.",
+                "Use two partitions or namespaces, or keep the WAL in a file.",
+            )
+        seen[found.st_rdev] = path
 
 
 def device_bytes(path: Path) -> int:
     """The size of a block device. Raises UnavailableError."""
     try:
-        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            return os.lseek(descriptor, 0, os.SEEK_END)
-        finally:
-            os.close(descriptor)
+        with open_uncached(path) as device:
+            return device.seek(0, os.SEEK_END)
     except OSError as error:
         raise UnavailableError(
             f"The device {path} cannot be read: {error.strerror}.",
@@ -49,7 +78,8 @@ def device_bytes(path: Path) -> int:
 
 def check_empty(path: Path) -> None:
     """Raises ExistsError when a file system, a partition table or the like is on the device."""
-    device_bytes(path)  # says so when it cannot be read; blkid would say "nothing found"
+    # Drops cached pages, and says so when it cannot be read; blkid would say "nothing found".
+    device_bytes(path)
     program = shutil.which("blkid", path=f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin")
     if program is None:
         raise UnavailableError(
@@ -57,7 +87,7 @@ def check_empty(path: Path) -> None:
             "Install util-linux, or format with --force.",
         )
     found = subprocess.run(
-        [program, "-p", "-o", "export", str(path)],
+        [program, "-p", "-o", "export", str(readable_path(path))],
         capture_output=True,
         text=True,
         timeout=_BLKID_SECONDS,

@@ -16,6 +16,7 @@ import socket
 from dataclasses import dataclass
 from pathlib import Path
 
+from chunkserver.devices import open_uncached
 from chunkserver.ports import NativeStore
 from chunkserver.settings import ChunkserverSettings
 from curve_py.errors import CorruptError, CurveError, FencedError
@@ -139,10 +140,10 @@ def _heads(path: Path) -> list[bytes]:
     """The beginnings of both copies, as far as they can be read."""
     found = []
     try:
-        with open(path, "rb") as file:
+        with open_uncached(path) as file:
             for offset in _COPY_OFFSETS:
                 file.seek(offset)
                 found.append(file.read(_GENERATION.stop))
-    except OSError:
+    except (OSError, CurveError):
         pass
     return found

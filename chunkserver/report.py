@@ -7,6 +7,7 @@ A NativeStatus has these keys, `copysets` apart from the rest (ids are UUIDs: 16
               commit_index, applied_index, last_index, config_index, config_settled, damaged,
               used_bytes, sync_bytes_done, sync_bytes_total,
               peers: [{store_id, lag_entries, role (voter, learner), active, syncing}]}],
+  io_path: how the data reaches the disk (file, block, nvme-passthrough),
   failure: a sentence when the store is out of service, else "",
   counters: {name: number that only rises}, gauges: {name: number},
   latency: {operation: {"buckets_us": [upper bounds], "counts": [one more than bounds],
@@ -55,6 +56,7 @@ def store_report(status: dict[str, Any]) -> pb.StoreReport:
         ),
         replicas=[_replica(copyset) for copyset in status.get("copysets", ())],
         failure=str(status.get("failure", "")),
+        io_path=str(status.get("io_path", "")),
     )
 
 

@@ -38,10 +38,14 @@ class ChunkserverSettings(ServiceSettings):
         "peers and identity.json."
     )
     wal_device: UserPath | None = Field(
-        None, description="Block device that holds the WAL instead of the file."
+        None,
+        description="Block device that holds the WAL instead of the file. /dev/ngXnY selects "
+        "NVMe passthrough.",
     )
     data_device: UserPath | None = Field(
-        None, description="Block device that holds the data instead of the file."
+        None,
+        description="Block device that holds the data instead of the file. /dev/ngXnY selects "
+        "NVMe passthrough.",
     )
     data_listen: NumericAddress = Field(description="HOST:PORT for clients and other chunkservers.")
     data_advertise: OptionalAddress = Field(

@@ -7,13 +7,13 @@ happen before the loop has anything else to do. Thread: the asyncio loop.
 from __future__ import annotations
 
 import asyncio
-import importlib
 import logging
 from pathlib import Path
 from typing import Any
 
-from chunkserver.devices import check_block_device, check_empty, device_bytes
+from chunkserver.devices import check_devices, check_empty, device_bytes
 from chunkserver.lost import has_used_log, was_served
+from chunkserver.native import extension
 from chunkserver.ports import (
     CheckDone,
     CopysetsDone,
@@ -62,13 +62,7 @@ _log = logging.getLogger(__name__)
 
 
 def _native() -> Any:
-    try:
-        return importlib.import_module("curve_py._native.store").StoreServer
-    except ImportError as error:
-        raise ConfigError(
-            f"The native part of the chunkserver cannot be loaded: {error}.",
-            "Install the package again: pip install .",
-        ) from None
+    return extension().StoreServer
 
 
 def format_store(settings: ChunkserverSettings) -> bytes:
@@ -78,9 +72,9 @@ def format_store(settings: ChunkserverSettings) -> bytes:
 
     R1: a new store has a new id, always. Cut off before its end it has left no store.
     """
-    for device in settings.devices:
-        check_block_device(device)
-        if not settings.force:
+    check_devices(settings.devices)
+    if not settings.force:
+        for device in settings.devices:
             check_empty(device)
     data_bytes, wal_bytes = settings.sizes(
         device_bytes(settings.data_device) if settings.data_device else 0,
@@ -146,8 +140,7 @@ def was_complete(settings: ChunkserverSettings) -> bool:
 
 def open_store(settings: ChunkserverSettings, secret: bytes) -> NativeStore:
     """Raises CurveError: damage, another process's store, no store."""
-    for device in settings.devices:
-        check_block_device(device)
+    check_devices(settings.devices)
     try:
         store: NativeStore = _native()(
             wal=str(settings.wal),

@@ -173,6 +173,8 @@ cdef extern from "curve_py/_native/store_glue.h" namespace "curve::glue" nogil:
         vector[uint64_t] gone
     CopysetChanges copyset_changes(const ServerStatus& before, const ServerStatus& now)
     string code_text(Code code)
+    size_t io_path_number(const ServerStatus& status)
+    cbool store_device(const string& path, string& into, Error& error)
     cbool store_inspect(const string& wal, const string& data, string& into, Error& error)
     cbool store_dump_wal(const string& wal, const string& data, int descriptor, Error& error)
     int event_type(const StoreEvent& event)
@@ -189,6 +191,7 @@ _ROLES = ("follower", "candidate", "candidate", "leader")
 _CHANGES = {"add_learner": 0, "promote": 1, "remove": 2, "prefer": 3}
 _WRITE_OFF_STEPS = ("hold", "lead", "admit")
 _TRACE_STAGES = ("client", "network", "queue", "log", "follower", "commit", "answer", "total")  # TraceStage
+_IO_PATHS = ("file", "block", "nvme-passthrough")  # io::IoPath
 _BLOCK_BYTES = 65536
 
 
@@ -235,6 +238,15 @@ cdef dict _trace(const TraceReport& report):
         "code": code, "writes": report.writes, "whole": report.whole,
         "stages": {name: list(trace_stage(report, stage)) for stage, name in enumerate(_TRACE_STAGES)},
     }
+
+
+def resolve_nvme_generic(str path):
+    """The block device of the namespace if `path` is /dev/ngXnY, and otherwise `path`. Raises CurveError."""
+    cdef string resolved
+    cdef Error error
+    if not store_device(path.encode(), resolved, error):
+        raise native_error(code_number(error.code), error.message.decode())
+    return resolved.decode()
 
 
 def inspect_store(str wal_path, str data_path):
@@ -314,7 +326,7 @@ cdef class StoreStatus:
             "headroom_bytes": status.blocks_headroom * _BLOCK_BYTES, "full": bool(status.full),
             "reserved_bytes": status.blocks_reserved * _BLOCK_BYTES,
             "wal_capacity_bytes": status.wal_capacity_bytes, "wal_used_bytes": status.wal_used_bytes,
-            "direct_io": bool(status.direct_io),
+            "direct_io": bool(status.direct_io), "io_path": _IO_PATHS[io_path_number(self._status)],
             "failure": status.failure.decode(),
             "scrub": {
                 "running": bool(status.scrub.running), "bytes_per_second": status.scrub.bytes_per_second,

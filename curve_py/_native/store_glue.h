@@ -6,6 +6,7 @@
 #include "curve_py/_native/glue.h"
 #include "native/copyset/inspect.h"
 #include "native/copyset/store_node.h"
+#include "native/io/nvme_device.h"
 
 namespace curve::glue {
 
@@ -122,6 +123,17 @@ inline CopysetChanges copyset_changes(const copyset::ServerStatus& before,
   return out;
 }
 inline std::string code_text(Code code) { return std::string(code_name(code)); }
+inline size_t io_path_number(const copyset::ServerStatus& status) {
+  return static_cast<size_t>(status.io_path);
+}
+inline bool store_device(const std::string& path, std::string& into, Error& error) {
+  auto resolved = io::resolve_nvme_generic(path);
+  if (resolved)
+    into = *resolved;
+  else
+    error = resolved.error();
+  return resolved.ok();
+}
 inline bool store_inspect(const std::string& wal, const std::string& data, std::string& into,
                           Error& error) {
   auto text = copyset::inspect_store({wal, data});

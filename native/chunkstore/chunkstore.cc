@@ -30,6 +30,7 @@ ChunkStore::State::~State() {
 const StoreId& ChunkStore::store_id() const { return state_->superblock.store; }
 const StoreId& ChunkStore::cluster_id() const { return state_->superblock.cluster; }
 bool ChunkStore::direct_io() const { return state_->file.direct(); }
+io::IoPath ChunkStore::io_path() const { return state_->file.io_path(); }
 Incarnation ChunkStore::incarnation() const { return state_->superblock.incarnation; }
 uint32_t ChunkStore::pages_lost() const { return state_->pages_lost; }
 uint64_t ChunkStore::checkpoint_version() const { return state_->version; }

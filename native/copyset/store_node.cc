@@ -3,6 +3,7 @@
 #include <atomic>
 
 #include "native/io/loop_thread.h"
+#include "native/io/nvme_device.h"
 
 namespace curve::copyset {
 
@@ -35,7 +36,8 @@ Result<std::unique_ptr<StoreNode>> StoreNode::open(const StorePaths& paths,
                                                    const std::string& listen,
                                                    std::span<const std::byte> secret,
                                                    const ServerOptions& options) {
-  auto loop = io::make_loop();
+  auto loop = io::make_loop(
+      {.nvme_passthrough = io::is_nvme_generic(paths.data) || io::is_nvme_generic(paths.wal)});
   if (!loop) return loop.error();
   auto state = std::make_unique<State>();
   state->thread = std::make_unique<io::LoopThread>(std::move(*loop));

@@ -179,6 +179,7 @@ struct ServerStatus {
   uint64_t fence_bytes = 0, fence_bytes_max = 0;  // in a checkpoint; more volumes are refused then
   uint64_t wal_start_position = 0, wal_head_position = 0;  // docs/formats/wal.md
   bool direct_io = true;
+  io::IoPath io_path = io::IoPath::kFile;  // of the data
   bool wal_torn_tail = false, wal_damaged = false;
   uint32_t sessions = 0;
   ServerCounters counters;

@@ -78,6 +78,7 @@ def test_up_again_starts_nothing_and_status_shows_everything(cluster) -> None:  
     shown = cluster.curve("copyset", "show", copysets[5]["name"])["copyset"]
     assert shown["copyset_id"] == copysets[5]["copyset_id"]
     chunkservers = cluster.curve("chunkserver", "list")["chunkservers"]
+    assert {each["io_path"] for each in chunkservers} == {"file"}
     assert [c["state"] for c in chunkservers] == ["up"] * 3
     assert os.stat(cluster.directory / "secret").st_mode & 0o777 == 0o600
 

@@ -28,6 +28,7 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
             "#used",
             "#capacity",
             "#leads",
+            "io path",
         ),
         [
             (
@@ -41,6 +42,7 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
                 format_size(c.used_bytes),
                 format_size(c.capacity_bytes),
                 f"{c.leader_count} of {c.replica_count}",
+                c.io_path or "-",
             )
             for c in chunkservers
         ],

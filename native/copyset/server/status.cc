@@ -33,6 +33,7 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   out.incarnation = parts.identity.incarnation;
   const chunkstore::Usage usage = parts.chunks->usage();
   out.direct_io = parts.chunks->direct_io();
+  out.io_path = parts.chunks->io_path();
   out.pages_lost = parts.chunks->pages_lost();
   out.scrub = parts.scrubber.status();
   out.blocks_total = usage.blocks_total;
