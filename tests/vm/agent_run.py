@@ -23,7 +23,9 @@ MEMORY_MIB = 640
 DISK_BYTES = 6 << 30
 GUEST_SECONDS = 2400
 # By test, whose program is TEST_guest.py. A guest that ends earlier without a word has failed.
-STEPS_MIN = {"agent": 13, "nbd": 13, "limits": 9, "ext4_growth": 1}
+STEPS_MIN = {"agent": 13, "nbd": 13, "limits": 9, "ext4_growth": 1, "passthrough": 12}
+PASSTHROUGH_MEMORY_MIB = 1536  # for three chunkservers
+NAMESPACE_BYTES = 256 << 20
 
 
 def command(
@@ -43,6 +45,33 @@ def command(
         "-device", "virtio-blk-pci,drive=disk,romfile=",
     ]
     # fmt: on
+
+
+def nvme_devices(directory: Path) -> list[str]:
+    """Creates the disks of passthrough_guest.py, which finds them by serial number and NSID."""
+    blocks_4k = "logical_block_size=4096,physical_block_size=4096"
+    controllers = {
+        "small": ("mdts=3", "logical_block_size=512"),  # 32 KiB
+        # Only the kernel limits its transfers. The subsystem makes the kernel use multipath.
+        "large": ("mdts=0,subsys=subsystem", blocks_4k),
+        "metadata": ("mdts=7", f"{blocks_4k},ms=8"),
+    }
+    # One write into the first WAL fails, 512 KiB from its start.
+    fault = "event=none iotype=write sector=1024 once=on"
+    arguments = ["-device", "nvme-subsys,id=subsystem"]
+    for serial, (controller, blocks) in controllers.items():
+        arguments += ["-device", f"nvme,id={serial},serial={serial},{controller}"]
+        for nsid in (1, 2):
+            name = f"{serial}{nsid}"
+            with open(directory / name, "wb") as file:
+                file.truncate(NAMESPACE_BYTES)
+            source = f"file={directory / name}"
+            if name == "small2":
+                source = f"file.driver=blkdebug,file.image.filename={directory / name}"
+                source += "".join(f",file.inject-error.0.{each}" for each in fault.split())
+            arguments += ["-drive", f"{source},format=raw,if=none,id={name},cache=unsafe"]
+            arguments += ["-device", f"nvme-ns,bus={serial},drive={name},nsid={nsid},{blocks}"]
+    return arguments
 
 
 def watch(guest: subprocess.Popen[bytes], log: Path, steps_min: int) -> tuple[int, int]:
@@ -88,8 +117,11 @@ def main() -> int:
         with open(disk, "wb") as file:
             os.truncate(file.fileno(), DISK_BYTES)
         script = Path(__file__).resolve().with_name(f"{options.test}_guest.py")
+        memory_mib, devices = MEMORY_MIB, []
+        if options.test == "passthrough":
+            memory_mib, devices = PASSTHROUGH_MEMORY_MIB, nvme_devices(base)
         guest = subprocess.Popen(
-            command(options.kernel, options.initramfs, script, disk),
+            command(options.kernel, options.initramfs, script, disk, memory_mib) + devices,
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
         )
