@@ -2,7 +2,8 @@
 
 Curve's fio engine needs a fio that was built in the checkout. An installed package has neither, so
 it measures with the distribution's fio through NBD or a block device. Both add a process and its
-cost to every I/O, so each report names its path. May block.
+cost to every I/O, so each report names its path. The NVMe/TCP path uses SPDK's initiator, which is
+also built in the checkout, and is never the default. May block.
 """
 
 from __future__ import annotations
@@ -20,11 +21,13 @@ from curve_py.client import AttachMode
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConfigError, CurveError, UnsupportedError
 from curve_py.local.agent import LocalAgent
-from curve_py.local.exports import Exports
+from curve_py.local.exports import Export, Exports
 from curve_py.local.processes import console_script
+from curve_py.nvme import NvmeAccess
 from curve_py.service.memory import may_make_devices
 
 _BUILT_FIO, _BUILT_ENGINE = "build/fio/fio", "build/native/fio/fio-curve.so"
+_BUILT_SPDK = "build/spdk/fio-spdk.so"
 _ANSWER_SECONDS = 60.0
 
 
@@ -54,6 +57,9 @@ def choose_path(wanted: IoPath | None, *, parallel_jobs: bool = False) -> IoPath
     if wanted is IoPath.ENGINE:
         _fio_with_engine()
         return wanted
+    if wanted is IoPath.NVME:
+        _fio_with_spdk()
+        return wanted
     program = _plain_fio()
     has_nbd = "nbd" in run_program([str(program), "--enghelp"], _ANSWER_SECONDS).stdout.split()
     if wanted is None:
@@ -80,6 +86,17 @@ def _fio_with_engine() -> tuple[Path, Path]:
     )
 
 
+def _fio_with_spdk() -> tuple[Path, Path]:
+    """Raises UnsupportedError, so that a run continues with the jobs that need no initiator."""
+    remedy = "Build it with tools/fetch-spdk in a checkout of Curve and run there"
+    try:
+        engine = find_program("CURVE_FIO_SPDK", (_BUILT_SPDK,), "NVMe/TCP initiator", remedy)
+        program = find_program("CURVE_FIO", (_BUILT_FIO,), "fio of the pinned version", remedy)
+    except ConfigError as error:
+        raise UnsupportedError(str(error)) from None
+    return program, engine
+
+
 def _plain_fio() -> Path:
     # CURVE_FIO comes last, because the fio that the checkout builds has no NBD.
     candidates = ("/usr/bin/fio", os.environ.get("CURVE_FIO") or "fio")
@@ -94,7 +111,12 @@ def open_path(
 
     With `shared`, other shared attachments may use the volumes meanwhile. Raises CurveError.
     """
-    opens = {IoPath.ENGINE: _engine, IoPath.NBD: _exports, IoPath.DEVICE: _devices}[path]
+    opens = {
+        IoPath.ENGINE: _engine,
+        IoPath.NBD: _nbd_exports,
+        IoPath.DEVICE: _devices,
+        IoPath.NVME: _nvme_exports,
+    }[path]
     with contextlib.ExitStack() as stack:
         yield opens(stack, directory, volumes, shared)
 
@@ -109,11 +131,36 @@ def _engine(
     return Fio(program, [[*options, f"volume={name}"] for name in volumes], environment)
 
 
-def _exports(
+def _nbd_exports(
     stack: contextlib.ExitStack, directory: ClusterDirectory, volumes: Sequence[str], shared: bool
 ) -> Fio:
-    program, exports = _plain_fio(), Exports(directory)
-    address = f"unix:{directory.run_dir / 'bench.sock'}"
+    program = _plain_fio()
+    added = _export(stack, directory, volumes, shared, f"unix:{directory.run_dir / 'bench.sock'}")
+    options = [["ioengine=nbd", f"uri={export.uri}"] for export in added]
+    return Fio(program, options, servers=sorted({export.pid for export in added}))
+
+
+def _nvme_exports(
+    stack: contextlib.ExitStack, directory: ClusterDirectory, volumes: Sequence[str], shared: bool
+) -> Fio:
+    program, engine = _fio_with_spdk()
+    added = _export(stack, directory, volumes, shared, "127.0.0.1:0", NvmeAccess(any_host=True))
+    options = [
+        [f"ioengine=external:{engine}", f"address={export.address}", f"nqn={export.nqn}"]
+        for export in added
+    ]
+    return Fio(program, options, servers=sorted({export.pid for export in added}))
+
+
+def _export(
+    stack: contextlib.ExitStack,
+    directory: ClusterDirectory,
+    volumes: Sequence[str],
+    shared: bool,
+    address: str,
+    nvme: NvmeAccess | None = None,
+) -> list[Export]:
+    exports = Exports(directory)
     mode = str(AttachMode.SHARED if shared else AttachMode.EXCLUSIVE)
 
     def remove(name: str) -> None:
@@ -123,9 +170,8 @@ def _exports(
     added = []
     for name in volumes:
         stack.callback(remove, name)
-        added.append(exports.add(name, address, mode, "", False)[0])
-    options = [["ioengine=nbd", f"uri={export.uri}"] for export in added]
-    return Fio(program, options, servers=sorted({export.pid for export in added}))
+        added.append(exports.add(name, address, mode, "", False, nvme=nvme)[0])
+    return added
 
 
 def _devices(

@@ -238,6 +238,7 @@ _PATH_WORDS: dict[str, str] = {
     IoPath.ENGINE: "the system's own fio engine, without the kernel's block layer",
     IoPath.NBD: "an NBD export on a unix socket",
     IoPath.DEVICE: "a block device of the node agent, with direct I/O",
+    IoPath.NVME: "an NVMe/TCP export on loopback, with SPDK's initiator",
 }
 
 

@@ -46,6 +46,7 @@ class IoPath(StrEnum):
     ENGINE = "engine"
     NBD = "nbd"
     DEVICE = "device"
+    NVME = "nvme"
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +76,7 @@ class Job:
     seconds: float | None = None
     runs: int | None = None
     volumes: int = 1
-    export: str = ""  # how the volume is reached: "" the path of the whole run, nbd
+    export: str = ""  # how the volume is reached: "" the path of the whole run, nbd, nvme
     beside: str = ""  # engine: the same job on one volume, through the path of the whole run
     floor: str = ""  # operation of the floor; "" none
     floor_share: float = 1.0  # of the floor's rate
@@ -212,7 +213,7 @@ def _direct(suite: Suite, job: Job | None, word: str, value: str) -> None:
             add_limit(job.limits, parse_limit(value, goal=word == "goal"))
         case "volumes" if job is not None:
             job.volumes = _count(value)
-        case "export" if job is not None and value in ("nbd",):
+        case "export" if job is not None and value in (IoPath.NBD, IoPath.NVME):
             job.export = value
         case "beside" if job is not None and value in ("engine",):
             job.beside = value

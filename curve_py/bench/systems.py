@@ -52,7 +52,7 @@ class System(Protocol):
 
     @contextlib.contextmanager
     def reach(self, volumes: Sequence[str], export: str) -> Iterator[Fio]:
-        """How fio gets to them; export: "" the path of the whole run, or nbd."""
+        """How fio gets to them; export: "" the path of the whole run, nbd or nvme."""
 
     def undrained_bytes(self) -> float | None:
         """What waits in the logs of all stores; None: not known."""

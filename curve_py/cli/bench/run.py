@@ -135,7 +135,7 @@ def run(
     through: Annotated[
         IoPath | None,
         typer.Option(
-            metavar="engine|nbd|device",
+            metavar="engine|nbd|device|nvme",
             help="The path from fio to the volumes. By default Curve's fio engine where it is "
             "built, else NBD, else a block device, which needs root.",
             show_default=False,

@@ -30,6 +30,7 @@ def machine(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("CURVE_FIO", raising=False)
     monkeypatch.delenv("CURVE_FIO_ENGINE", raising=False)
+    monkeypatch.delenv("CURVE_FIO_SPDK", raising=False)
     return describe
 
 
@@ -59,6 +60,17 @@ def test_a_path_that_the_machine_lacks_is_refused(machine, monkeypatch):
     monkeypatch.setenv("CURVE_FIO_ENGINE", "absent.so")  # never replaced by a slower path
     with pytest.raises(ConfigError, match="tools/bench/run"):
         paths.choose_path(None)
+
+
+def test_nvme_without_its_initiator_says_how_to_build_it(machine):
+    machine("sync nbd", False)
+    with pytest.raises(UnsupportedError, match="tools/fetch-spdk"):
+        paths.choose_path(IoPath.NVME)
+    with (
+        pytest.raises(UnsupportedError, match="tools/fetch-spdk"),
+        paths.open_path(IoPath.NVME, None, ["v"], False),
+    ):
+        pass
 
 
 class Nothing:
