@@ -41,6 +41,11 @@ def parse_addresses(given: str | Iterable[str]) -> list[str]:
     return list(dict.fromkeys(map(parse_address, split_list(given))))
 
 
+def is_loopback(address: str) -> bool:
+    """Of IP:PORT in its normal form. The answer does not depend on the version of Python (R16)."""
+    return address.startswith(("127.", "[::1]:"))
+
+
 def numeric_address(address: str, *, prefer_ipv4: bool = True) -> str:
     """IP:PORT of HOST:PORT, as the native code needs it. Raises ConfigError. Blocks (name service).
 

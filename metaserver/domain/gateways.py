@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from curve_py.addresses import is_loopback
 from curve_py.nvme import SLOTS
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import (
@@ -73,18 +74,28 @@ def missing_gateways(state: MetaState, export: Export, up: Iterable[str]) -> lis
         return []
     loads = sorted(
         (state.export_count(name), name)
-        for name in up
-        if name in state.gateways and name not in export.gateways
+        for name in _reachable(state, up)
+        if name not in export.gateways
     )
     return [name for count, name in loads if count < EXPORTS_MAX][
         : PATHS_WANTED - len(export.paths)
     ]
 
 
+def _reachable(state: MetaState, up: Iterable[str]) -> list[str]:
+    """A gateway on a loopback address, as on a SmartNIC, serves only its own machine. It must be
+    named, unless the cluster has no other kind.
+    """
+    remote = {name for name, each in state.gateways.items() if not is_loopback(each.address)}
+    return [name for name in up if name in (remote or state.gateways)]
+
+
 def placed(state: MetaState, export: Export, up: Sequence[str]) -> Export:
     """The new export on the least loaded of the gateways `up`. Raises RefusedError."""
-    if not up:
-        raise RefusedError(Reason.NO_PLACEMENT, "No gateway is up.", START_ONE)
+    if not _reachable(state, up):
+        raise RefusedError(
+            Reason.NO_PLACEMENT, "No gateway is up that other machines can reach.", START_ONE
+        )
     names = missing_gateways(state, export, up)
     if not names:
         raise RefusedError(

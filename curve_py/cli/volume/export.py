@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import shlex
 import signal
 import time
@@ -11,6 +10,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.addresses import is_loopback
 from curve_py.cli.chunkserver.names import check_attachable
 from curve_py.cli.nvme_options import (
     AllowHostOption,
@@ -41,7 +41,6 @@ from curve_py.local.exports import (
 from curve_py.nvme import NvmeAccess, connect_command
 from curve_py.proto import agent_pb2 as pb
 from curve_py.user_files import expand_home
-from curve_py.volume_map import split_address
 
 
 def run(
@@ -118,7 +117,7 @@ def _access_at(address: str, given: NvmeAccess) -> NvmeAccess:
     """Raises InvalidError, before the volume is taken from its user, if no host could connect."""
     if given.hosts or given.any_host:
         return given
-    if ipaddress.ip_address(split_address(address)[0]).is_loopback:
+    if is_loopback(address):
         return NvmeAccess(any_host=True)
     raise InvalidError(
         f"{address} is not a loopback address, so the export would admit no host.",

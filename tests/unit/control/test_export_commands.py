@@ -234,3 +234,12 @@ def test_decisions_about_an_earlier_state_change_nothing(state):
 )
 def test_the_choice_of_the_active_gateway(trouble, standbys, chosen):
     assert choose_active("a", trouble, standbys) == chosen
+
+
+def test_a_gateway_on_loopback_must_be_named_once_there_are_others(state):
+    run(state, cmd.RegisterGateway("far", "192.0.2.1:4420", new_id(), b""))
+    assert reason(export(state)) is Reason.NO_PLACEMENT
+    export(state, up=(*UP, "far"))
+    assert list(state.exports[1].gateways) == ["far"]
+    export(state, on_card := new_volume(state, "on-card"), named=("b",))
+    assert state.exports[on_card].active == "b"
