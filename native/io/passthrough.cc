@@ -75,12 +75,9 @@ uint64_t Passthrough::submit(FileOp* op, NvmeOpcode opcode) {
   NvmeCommands commands(space_, opcode, *op);
   while (const auto command = commands.next()) {
     io_uring_sqe* entry = loop_.request();
+    // No IORING_URING_CMD_FIXED for pinned memory: Linux 6.1 answers EINVAL to a command that uses
+    // only a part of a registered buffer.
     prepare_command(entry, generic_fd_, *command);
-    const iovec memory{reinterpret_cast<void*>(command->fields.addr), command->fields.data_len};
-    if (const auto index = command->vectored ? std::nullopt : loop_.pinned_index(memory)) {
-      entry->uring_cmd_flags = IORING_URING_CMD_FIXED;
-      entry->buf_index = *index;
-    }
     LoopBackend::tag(entry, Completion::kFile, op);
     ++count;
   }

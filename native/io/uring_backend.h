@@ -18,7 +18,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -106,8 +105,6 @@ struct LoopBackend {
   void cancel(Completion kind, void* target);
 
   void pin(std::vector<std::span<std::byte>> memory);
-  // The kernel's index of the pinned memory in which `part` lies.
-  std::optional<uint16_t> pinned_index(const iovec& part) const;
 
   // LoopOptions::nvme_passthrough.
   bool takes_nvme_commands() const { return ring_.flags & IORING_SETUP_SQE128; }

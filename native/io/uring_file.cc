@@ -260,22 +260,16 @@ Silence File::silence() const {
 
 // --- asynchronous ---
 
-std::optional<uint16_t> LoopBackend::pinned_index(const iovec& part) const {
+// A transfer of one part that lies in pinned memory: the kernel knows its pages.
+void LoopBackend::fix(io_uring_sqe* entry, const iovec& part) const {
   const auto* from = static_cast<const std::byte*>(part.iov_base);
   for (size_t index = 0; index < pinned_.size(); ++index) {
     const std::span<std::byte> memory = pinned_[index];
-    if (from >= memory.data() && from + part.iov_len <= memory.data() + memory.size())
-      return static_cast<uint16_t>(index);
+    if (from < memory.data() || from + part.iov_len > memory.data() + memory.size()) continue;
+    entry->opcode = entry->opcode == IORING_OP_READ ? IORING_OP_READ_FIXED : IORING_OP_WRITE_FIXED;
+    entry->buf_index = static_cast<uint16_t>(index);
+    return;
   }
-  return std::nullopt;
-}
-
-// A transfer of one part that lies in pinned memory: the kernel knows its pages.
-void LoopBackend::fix(io_uring_sqe* entry, const iovec& part) const {
-  const auto index = pinned_index(part);
-  if (!index) return;
-  entry->opcode = entry->opcode == IORING_OP_READ ? IORING_OP_READ_FIXED : IORING_OP_WRITE_FIXED;
-  entry->buf_index = *index;
 }
 
 void LoopBackend::submit_commands(FileOp* op, Passthrough& passthrough) {
