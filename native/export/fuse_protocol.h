@@ -16,8 +16,9 @@ inline constexpr uint32_t kMinorMin = 36;           // Linux 5.17: 64 flags
 inline constexpr uint32_t kMinorSpoken = 40;        // Linux 6.10; a later kernel adapts
 inline constexpr uint64_t kHasResend = 1ULL << 39;  // Linux 6.9
 inline constexpr int32_t kNotifyResend = 7;
-inline constexpr uint64_t kUniqueResent = 1ULL << 63;    // in `unique`: asked before
-inline constexpr uint32_t kWriteBytesMax = 1024 * 1024;  // also of a read
+inline constexpr uint64_t kUniqueResent = 1ULL << 63;          // in `unique`: asked before
+inline constexpr uint32_t kOpenParallelDirectWrites = 1 << 6;  // open flag, protocol 7.38
+inline constexpr uint32_t kWriteBytesMax = 1024 * 1024;        // also of a read
 inline constexpr uint32_t kPagesMax = kWriteBytesMax / 4096;
 inline constexpr uint64_t kRootNode = FUSE_ROOT_ID, kVolumeNode = 2;
 

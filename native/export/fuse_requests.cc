@@ -135,7 +135,7 @@ void FuseExport::open(Request* request, const fuse::Message& message) {
   if (message.head.nodeid != fuse::kVolumeNode) return reply(request, EISDIR);
   if ((in.flags & O_ACCMODE) != O_RDONLY && read_only()) return reply(request, EROFS);
   fuse_open_out out{};
-  out.open_flags = FOPEN_DIRECT_IO | FOPEN_PARALLEL_DIRECT_WRITES | FOPEN_NOFLUSH;
+  out.open_flags = FOPEN_DIRECT_IO | fuse::kOpenParallelDirectWrites | FOPEN_NOFLUSH;
   reply_with(request, out);
 }
 
