@@ -136,8 +136,9 @@ void Nemesis::attack_by_late_requests(uint32_t leader, const std::vector<uint32_
       });
     }
   }
+  const uint64_t successor = random_.next();
   world_.after(random_.below(10 * kMillisecond),
-               [this, leader, pick = random_.next()] { targets_.transfer(leader, pick); });
+               [this, leader, successor] { targets_.transfer(leader, successor); });
   for (int i = 0; i < 3; ++i) {
     const uint64_t back = late - random_.below(late / 2);
     for (uint32_t follower : followers)

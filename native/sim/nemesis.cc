@@ -260,10 +260,12 @@ void Nemesis::lost_writes() {
 
 bool Nemesis::act(Fault fault) {
   switch (fault) {
-    case Fault::kCrash:
-      return crash(random_store(),
-                   random_.chance(plan_.power_chance) ? CrashKind::kPower : CrashKind::kKill,
-                   plan_.down_ns_max);
+    case Fault::kCrash: {
+      // One draw per statement: the order in which arguments are evaluated differs by architecture.
+      const CrashKind kind =
+          random_.chance(plan_.power_chance) ? CrashKind::kPower : CrashKind::kKill;
+      return crash(random_store(), kind, plan_.down_ns_max);
+    }
     case Fault::kCrashAll: {
       const CrashKind kind =
           random_.chance(plan_.power_chance) ? CrashKind::kPower : CrashKind::kKill;
