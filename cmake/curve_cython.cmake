@@ -2,6 +2,10 @@
 # build.
 
 find_package(Python REQUIRED COMPONENTS Interpreter Development.Module)
+if(CURVE_TRIPLET)
+  # In a cross build, the interpreter reports the file name suffix of the build machine.
+  set(Python_SOABI cpython-${Python_VERSION_MAJOR}${Python_VERSION_MINOR}-${CURVE_TRIPLET})
+endif()
 
 # curve_cython_module(name SOURCES name.pyx [more.cc ...] DEPS ...): the extension
 # curve_py._native.<name>. Our static libraries are linked into it and stay private to it; DEPS

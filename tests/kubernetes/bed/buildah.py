@@ -10,6 +10,8 @@ import json
 import os
 import ssl
 import tempfile
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from bed import programs
@@ -27,24 +29,84 @@ _BASE_ENVIRONMENT = [
     "SKBUILD_BUILD_DIR=build-package",
     "SKBUILD_CMAKE_DEFINE=CURVE_WERROR=ON",
 ]
-_STORE = CACHE / "buildah"
 
 
-def build(dockerfile: Path, context: Path, output: Path) -> None:
-    """Builds the image into the directory `output`. Unchanged steps come from the layer cache."""
-    with locked("build"), tempfile.TemporaryDirectory() as scratch:
-        cached(_STORE.name, _BASE_ENVIRONMENT, _create_store)
-        options = ["--layers", "--pull-never", "--isolation=chroot", f"--file={dockerfile}"]
-        options += [f"--volume={volume}" for volume in _volumes(Path(scratch))]
-        # Every stage gets a tag, because pruning would otherwise drop its cached layers.
-        for line in dockerfile.read_text().splitlines():
-            if line.startswith("FROM ") and " AS " in line:
-                stage = line.split()[-1]
-                tag = f"--tag={output.name}:{stage}"
-                _buildah("build", *options, f"--target={stage}", tag, context)
-        _buildah("build", *options, f"--tag={output.name}", context)
-        _buildah("push", "--disable-compression", output.name, f"dir:{output}")
-        _buildah("rmi", "--prune")
+@dataclass(frozen=True)
+class Builder:
+    """Builds for this machine, or for Debian's architecture `foreign`, in a store of its own.
+
+    `enter` is the command prefix under which the foreign programs run (emulation.py).
+    """
+
+    foreign: str = ""
+    enter: Sequence[str] = ()
+
+    def build(self, dockerfile: Path, context: Path, output: Path) -> None:
+        """Builds the image into the directory `output`. Unchanged steps come from the cache."""
+        with locked(self._named("build")), tempfile.TemporaryDirectory() as scratch:
+            cached(self._named("buildah"), _BASE_ENVIRONMENT, self._create_store)
+            options = ["--layers", "--pull-never", "--isolation=chroot", f"--file={dockerfile}"]
+            options += [f"--volume={volume}" for volume in _volumes(Path(scratch))]
+            if self.foreign:
+                options += [
+                    f"--platform=linux/{self.foreign}",
+                    f"--build-arg=TARGETPLATFORM=linux/{self.foreign}",
+                    "--build-arg=BUILDPLATFORM=linux/amd64",
+                ]
+            # Every stage gets a tag, because pruning would otherwise drop its cached layers.
+            for line in dockerfile.read_text().splitlines():
+                if line.startswith("FROM ") and " AS " in line:
+                    stage = line.split()[-1]
+                    tag = f"--tag={output.name}:{stage}"
+                    self._buildah("build", *options, f"--target={stage}", tag, context)
+            self._buildah("build", *options, f"--tag={output.name}", context)
+            self._buildah("push", "--disable-compression", output.name, f"dir:{output}")
+            self._buildah("rmi", "--prune")
+
+    def run_in(self, output: Path, *command: Word) -> str:
+        """Runs a command in the image that was built into `output`; returns what it prints."""
+        container = self._buildah("from", "--pull-never", output.name)
+        try:
+            return self._buildah("run", "--isolation=chroot", container, "--", *command)
+        finally:
+            self._buildah("rm", container)
+
+    def _named(self, name: str) -> str:
+        return f"{name}-{self.foreign}" if self.foreign else name
+
+    def _buildah(self, verb: str, *arguments: Word) -> str:
+        store = CACHE / self._named("buildah")
+        options = [f"--root={store}/root", f"--runroot={store}/run", "--storage-driver=overlay"]
+        if verb in ("build", "commit", "from", "push"):
+            arguments = (f"--signature-policy={store}/policy.json", *arguments)
+        return _run_unshared("buildah", *options, verb, *arguments, enter=self.enter).strip()
+
+    def _create_store(self, store: Path) -> None:
+        # All images are built here, so there is no signature to check.
+        policy = {"default": [{"type": "insecureAcceptAnything"}]}
+        (store / "policy.json").write_text(json.dumps(policy))
+        if not self.foreign:
+            self._commit(debian_root(), BASE)
+            return
+        # As in a registry, the name of the base stands for a list with one image per platform.
+        foreign_root = cached(self._named("bootstrap"), "bookworm", self._bootstrap_foreign)
+        self._commit(debian_root(), "native")
+        self._commit(foreign_root, "foreign", f"--arch={self.foreign}")
+        members = (f"containers-storage:localhost/{name}" for name in ("native", "foreign"))
+        self._buildah("manifest", "create", BASE, *members)
+
+    def _commit(self, root: Path, name: str, *settings: str) -> None:
+        container = self._buildah("from", "scratch")
+        self._buildah("add", container, root, "/")
+        environment = (f"--env={setting}" for setting in _BASE_ENVIRONMENT)
+        self._buildah("config", *environment, *settings, container)
+        self._buildah("commit", "--rm", container, name)
+
+    def _bootstrap_foreign(self, root: Path) -> None:
+        # In a container, debootstrap creates no device nodes, which a user namespace cannot do.
+        program = ["env", "container=lxc", "debootstrap", f"--arch={self.foreign}"]
+        _run_unshared(*program, "--variant=minbase", "bookworm", root, enter=self.enter)
+        _slim(root)
 
 
 def debian_root() -> Path:
@@ -68,7 +130,7 @@ def _volumes(scratch: Path) -> list[str]:
     ]
 
 
-def _run_unshared(*command: Word) -> str:
+def _run_unshared(*command: Word, enter: Sequence[str] = ()) -> str:
     """Runs a command in a mount namespace of its own, so that it cannot leave mounts behind."""
     settings = {
         "DEBOOTSTRAP_DIR": str(programs.DEBIAN / "usr/share/debootstrap"),
@@ -79,24 +141,7 @@ def _run_unshared(*command: Word) -> str:
     usual = f"/{programs.LIBRARIES}"
     script = f'mount -t overlay -o "lowerdir={usual}:$0{usual}" overlay {usual} && exec "$@"'
     unshare = ["unshare", "--mount", "sh", "-c", script, programs.DEBIAN]
-    return run(*unshare, *command, environment=environment)
-
-
-def _buildah(verb: str, *arguments: Word) -> str:
-    store = [f"--root={_STORE}/root", f"--runroot={_STORE}/run", "--storage-driver=overlay"]
-    if verb in ("build", "commit", "from", "push"):
-        arguments = (f"--signature-policy={_STORE}/policy.json", *arguments)
-    return _run_unshared("buildah", *store, verb, *arguments).strip()
-
-
-def _create_store(store: Path) -> None:
-    # All images are built here, so there is no signature to check.
-    policy = {"default": [{"type": "insecureAcceptAnything"}]}
-    (store / "policy.json").write_text(json.dumps(policy))
-    container = _buildah("from", "scratch")
-    _buildah("add", container, debian_root(), "/")
-    _buildah("config", *(f"--env={setting}" for setting in _BASE_ENVIRONMENT), container)
-    _buildah("commit", "--rm", container, BASE)
+    return run(*enter, *unshare, *command, environment=environment)
 
 
 def _bootstrap(root: Path) -> None:

@@ -68,11 +68,15 @@ def assembled(
 
 def curve() -> Image:
     """Returns the image of the checkout, with uncommitted changes."""
-    return _curve("images/curve", CHECKOUT)
+    return _curve("images/curve", CHECKOUT, buildah.Builder())
+
+
+def foreign_curve(builder: buildah.Builder) -> Image:
+    return _curve(f"images/curve-{builder.foreign}", CHECKOUT, builder)
 
 
 def released_curve() -> Image:
-    return _curve("images/curve-released", released_source())
+    return _curve("images/curve-released", released_source(), buildah.Builder())
 
 
 def released_source() -> Path:
@@ -84,7 +88,7 @@ def released_source() -> Path:
     return cached("released", RELEASED_COMMIT, export)
 
 
-def _curve(entry: str, source: Path) -> Image:
+def _curve(entry: str, source: Path, builder: buildah.Builder) -> Image:
     files = _copied_files(source)
 
     def build(directory: Path) -> None:
@@ -92,7 +96,7 @@ def _curve(entry: str, source: Path) -> Image:
             for file in files:
                 (context / file).parent.mkdir(parents=True, exist_ok=True)
                 shutil.copy(source / file, context / file)
-            buildah.build(context / _DOCKERFILE, Path(context), directory)
+            builder.build(context / _DOCKERFILE, Path(context), directory)
 
     chart = (source / CHART / "Chart.yaml").read_text()
     tag = re.findall(r'^appVersion: "?([^"\s]+)', chart, re.MULTILINE)[0]

@@ -34,6 +34,10 @@ _DEBIAN_PACKAGES = ["buildah", "busybox-static", "conntrack", "containerd", "deb
 
 def install() -> None:
     conda_environment("conda", _CONDA_PACKAGES)
+    install_debian_packages()
+
+
+def install_debian_packages() -> None:
     cached("debian", _DEBIAN_PACKAGES, _unpack_debian_packages)
 
 

@@ -1,0 +1,16 @@
+# The toolchain file for Debian's cross compilers; tools/cross.sh uses it. CMAKE_SYSTEM_PROCESSOR
+# names the target (aarch64 or x86_64), and CMAKE_SYSROOT the directory with its libraries.
+set(CMAKE_SYSTEM_NAME Linux)
+set(CMAKE_TRY_COMPILE_PLATFORM_VARIABLES CMAKE_SYSTEM_PROCESSOR CMAKE_SYSROOT)
+
+set(CURVE_TRIPLET ${CMAKE_SYSTEM_PROCESSOR}-linux-gnu)
+set(CMAKE_C_COMPILER ${CURVE_TRIPLET}-gcc)
+set(CMAKE_CXX_COMPILER ${CURVE_TRIPLET}-g++)
+
+set(CMAKE_FIND_ROOT_PATH_MODE_PROGRAM NEVER)
+foreach(kind IN ITEMS INCLUDE LIBRARY PACKAGE)
+  set(CMAKE_FIND_ROOT_PATH_MODE_${kind} ONLY)
+endforeach()
+set(ENV{PKG_CONFIG_PATH} "")
+set(ENV{PKG_CONFIG_SYSROOT_DIR} "${CMAKE_SYSROOT}")
+set(ENV{PKG_CONFIG_LIBDIR} "${CMAKE_SYSROOT}/usr/lib/${CURVE_TRIPLET}/pkgconfig")
