@@ -32,9 +32,10 @@ void identify_io_controller(const SubsystemConfig& config, std::span<std::byte> 
   store<uint8_t>(page, 1803, 1);                                                       // MSDBD
   // Two single exports do not fence each other, so a host must not take them for two paths.
   if (!config.is_multipath()) return;
+  // ANACAP does not say that the group is fixed: nvme-cli 2.3 would then misread the ANA log.
   store<uint8_t>(page, 76, 0x0b);         // CMIC: several ports, several controllers, ANA
   store<uint8_t>(page, 342, 10);          // ANATT
-  store<uint8_t>(page, 343, 0x45);        // ANACAP: optimized, inaccessible, a fixed group
+  store<uint8_t>(page, 343, 0x05);        // ANACAP: optimized, inaccessible
   store<uint32_t>(page, 344, kAnaGroup);  // ANAGRPMAX
   store<uint32_t>(page, 348, 1);          // NANAGRPID
 }
