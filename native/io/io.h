@@ -163,6 +163,9 @@ class Stream {
   // 9293 3.8.4). If not, operations fail with -ECONNRESET; a question without answer is
   // unacknowledged like anything else. Neither process is woken up for it. Unix sockets: no effect.
   void keep_alive(uint64_t ns);
+  // From now on, close() and the death of this process reset the connection (RST without FIN), and
+  // drop what has not been sent. The peer's next send fails with ECONNRESET, not with EPIPE.
+  void reset_on_close();
   // Peer address for logs.
   std::string peer() const;
   // The address of this end, in the form of an Address.

@@ -65,6 +65,7 @@ struct StreamBackend : base::ListHook {
   Stream stream;
   int fd = -1;
   bool closing = false;
+  bool resets_on_close = false;
   bool receive_all = false;
   bool receive_empty = false;  // the last receive took all there was: wait for data before trying
   Transfer receiving, sending;

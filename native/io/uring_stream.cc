@@ -114,7 +114,7 @@ void LoopBackend::close_stream(StreamBackend* stream) {
     if (transfer->op && !transfer->in_kernel) transfer->op->result = -ECANCELED;  // not run yet
   }
   if (stream->receiving.in_kernel || stream->sending.in_kernel) {
-    shutdown(stream->fd, SHUT_RDWR);
+    shutdown(stream->fd, stream->resets_on_close ? SHUT_RD : SHUT_RDWR);
     io_uring_sqe* entry = request();
     io_uring_prep_cancel_fd(entry, stream->fd, IORING_ASYNC_CANCEL_ALL);
     tag(entry, Completion::kIgnored, nullptr);
@@ -162,6 +162,11 @@ void Stream::keep_alive(uint64_t ns) {
   const int seconds = std::max(static_cast<int>(ns / 1'000'000'000), 1);
   setsockopt(backend->fd, IPPROTO_TCP, TCP_KEEPIDLE, &seconds, sizeof seconds);
   setsockopt(backend->fd, IPPROTO_TCP, TCP_KEEPINTVL, &seconds, sizeof seconds);
+}
+void Stream::reset_on_close() {
+  const linger none{.l_onoff = 1, .l_linger = 0};
+  setsockopt(backend->fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);
+  backend->resets_on_close = true;
 }
 std::string Stream::peer() const { return backend->peer; }
 

@@ -590,6 +590,7 @@ void Stream::limit_unacknowledged(uint64_t ns) {
   backend->network->limit_unacknowledged(backend, ns);
 }
 void Stream::keep_alive(uint64_t ns) { backend->network->keep_alive(backend, ns); }
+void Stream::reset_on_close() {}  // simulated peers treat both ways of closing alike
 std::string Stream::peer() const { return backend->peer_name; }
 std::string Stream::local() const { return backend->other->peer_name; }
 

@@ -177,7 +177,8 @@ def test_abort(disk):
 def test_a_silent_host_is_disconnected(disk):
     with Host(*disk) as host:
         host.admin.call(nvme.SET_FEATURES, 0, (0xF, 100))
-        assert host.io.socket.recv(1) == b""
+        with pytest.raises(ConnectionResetError):  # an orderly close gives Linux programs SIGPIPE
+            host.io.socket.recv(1)
 
 
 def test_each_resize_raises_an_event(export, volumes):

@@ -55,6 +55,9 @@ void Connection::set_queue(uint16_t id, uint16_t entries) {
   queue_id_ = id;
   queue_entries_ = entries;
   queue_head_ %= entries;
+  // Linux sends a command from the thread that submits it. If that send fails with EPIPE, as it
+  // does after an orderly close, the host's program gets SIGPIPE.
+  if (id != 0) stream_->reset_on_close();
 }
 
 // ---- receiving ----
