@@ -136,13 +136,12 @@ class Bed:
 
     def _start_cluster(self, settings: Settings, metaservers: int) -> None:
         home = self.directory / "cluster"
-        up = [sys.executable, "-c", _CURVE_ON_BRIDGE, "up", "--dir", str(home)]
-        programs.shell(shlex.join([*up, "--metaservers", str(metaservers)]))
+        self.up("--metaservers", str(metaservers))
         if settings:
             self.curve("down")
             for config in home.glob("*/metaserver*.toml"):
                 config.write_text(toml(settings) + config.read_text())
-            programs.shell(shlex.join(up))
+            self.up()
         members = json.loads((home / "cluster.json").read_text())["metaservers"]
         self.access = {
             "secret_file": str(home / "secret"),
@@ -169,6 +168,11 @@ class Bed:
         ]
         # fmt: on
         programs.start("guest", command, str(self.logs / "console.log"))
+
+    def up(self, *options: str) -> None:
+        """Starts the services of the cluster that are not running."""
+        command = [sys.executable, "-c", _CURVE_ON_BRIDGE, "up", *options]
+        programs.shell(shlex.join([*command, "--dir", str(self.directory / "cluster")]))
 
     def curve(self, *words: str) -> str:
         return programs.shell(

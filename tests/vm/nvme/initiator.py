@@ -5,7 +5,6 @@ This code runs on the host, and sends shell commands to the guest.
 
 from __future__ import annotations
 
-import base64
 import glob
 import json
 import os
@@ -43,7 +42,8 @@ _ROUTINE = (
 RECONNECTION = (
     r"starting error recovery|Reconnecting in|Failed reconnect attempt|Successfully reconnected"
     r"|failed to connect socket|failed to send request|receive failed|no usable path - requeuing"
-    r"|failed nvme_keep_alive_end_io"
+    r"|failed nvme_keep_alive_end_io|long keepalive RTT|submit_bio: \d+ callbacks suppressed"
+    r"|Property Set error: 880, offset 0x14"  # the shutdown of a controller without a connection
 )
 
 
@@ -63,12 +63,13 @@ class Target:
 class Initiator:
     def __init__(self, guest: Remote) -> None:
         self.guest = guest
+        guest.call(os.putenv, "PATH", os.environ["PATH"])
         self._expected = list(_ROUTINE)
         self._earlier_lines = 0
         self._earlier_lines = len(self.kernel_log())
 
     def shell(self, script: str) -> str:
-        return self.guest.call(programs.shell, f"PATH='{os.environ['PATH']}'\n{script}")
+        return self.guest.call(programs.shell, script)
 
     def read(self, path: str) -> str:
         return self.guest.call(Path.read_text, Path(path)).strip()
@@ -79,10 +80,6 @@ class Initiator:
     def json(self, arguments: str) -> Any:
         """The output of an `nvme` command."""
         return json.loads(self.shell(f"nvme {arguments} -o json"))
-
-    def binary(self, arguments: str) -> bytes:
-        """The output of an `nvme` command."""
-        return base64.b64decode(self.shell(f"nvme {arguments} >/run/page; base64 /run/page"))
 
     def discover(self, target: Target, *options: str) -> set[Target]:
         """The subsystems with namespaces that the discovery service at this address names."""
@@ -150,8 +147,8 @@ class Disk:
         return int(self.attribute("stat").split()[6]) * 512
 
     def controllers(self) -> list[str]:
-        found = self.host.find(f"/sys/block/{self.name}/device/nvme*/cntlid")
-        return [Path(path).parent.name for path in found]
+        nqn, found = self.attribute("device/subsysnqn"), self.host.find("/sys/class/nvme/*")
+        return [Path(path).name for path in found if self.host.read(f"{path}/subsysnqn") == nqn]
 
     @property
     def controller(self) -> str:
