@@ -1,6 +1,6 @@
 """Every file in deploy/examples is applied unchanged and does what its comment promises.
 
-The examples of shares are in test_shares.py.
+The examples of shares are in test_shares.py, and that of NVMe/TCP is in test_nvme_gateways.py.
 """
 
 from __future__ import annotations

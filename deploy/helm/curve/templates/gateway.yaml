@@ -37,9 +37,8 @@ spec:
   serviceName: {{ $name }}-gateway
   replicas: {{ int $gateways.replicas }}
   podManagementPolicy: Parallel
-  # Kubernetes replaces one gateway at a time. The pause lets the nodes reconnect before the next one stops.
+  # Kubernetes replaces one gateway at a time.
   updateStrategy: { type: RollingUpdate }
-  minReadySeconds: 15
   selector:
     matchLabels: {{- toYaml $selector | nindent 6 }}
   template:
@@ -114,6 +113,8 @@ spec:
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 5
+            # This pause lets the nodes reconnect before an upgrade or a drain stops the next gateway.
+            successThreshold: 4
           resources: {{- include "curve.serverResources" (dict "root" . "resources" $gateways.resources) | nindent 12 }}
           volumeMounts:
             - { name: run, mountPath: /run/curve }
