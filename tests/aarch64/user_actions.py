@@ -8,10 +8,13 @@ from __future__ import annotations
 import json
 import mmap
 import os
+import re
 import select
 import signal
 import subprocess
 import sys
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
@@ -75,14 +78,19 @@ def read_device(path: str) -> bytes:
 
 
 def wait_for_checkpoint(directory: Path) -> None:
-    """Returns when the only chunkserver has flushed data and released that part of its WAL."""
-    with Cluster.connect(directory) as cluster:
+    """Returns when the only chunkserver has flushed its WAL to the chunk store."""
+    (server,) = json.loads((directory / "cluster.json").read_text())["chunkservers"]
 
-        def is_flushed() -> bool:
-            (store,) = cluster.chunkservers()
-            return store.used_bytes > 0 and store.wal_used_bytes < 1 << 20
+    def is_flushed() -> bool:
+        with closing(HTTPConnection(server["http_address"], timeout=SECONDS)) as connection:
+            connection.request("GET", "/metrics")
+            text = connection.getresponse().read().decode()
+        samples = re.findall(r"^curve_chunkserver_(\w+) (\S+)$", text, re.MULTILINE)
+        values = {name: float(value) for name, value in samples}
+        has_flushed = values["background_blocks_total"] > 0 and values["checkpoints_total"] > 0
+        return has_flushed and values["wal_undrained_bytes"] == 0
 
-        until(is_flushed, "a checkpoint", pause_seconds=2)
+    until(is_flushed, "a checkpoint", pause_seconds=2)
 
 
 def write_and_kill(directory: Path, name: str, writes: list[tuple[int, bytes]]) -> None:
