@@ -156,6 +156,7 @@ class Bed:
         kernel, initramfs = self._vm / "vmlinuz", self._vm / f"{self.suite}-initramfs.cpio"
         command = agent_run.command(kernel, initramfs, HERE / "guest.py", disk, GUEST_MEMORY_MIB)
         parameters = f" {_FASTER_EMULATION} curve.address={GUEST} curve.logs={self.logs}"
+        parameters += " log_buf_len=16M"  # tests count the lines of the kernel's log
         command[command.index("-cpu") + 1] = "Westmere"  # QEMU is slow at emulating later ones
         command[command.index("-smp") + 1] = "1"  # on a busy host, two would wait for each other
         command[command.index("-append") + 1] += parameters

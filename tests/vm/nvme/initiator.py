@@ -114,7 +114,9 @@ class Initiator:
 
     def kernel_log(self) -> list[str]:
         """The lines since this object was created."""
-        return self.shell("dmesg").splitlines()[self._earlier_lines :]
+        lines = self.shell("dmesg").splitlines()
+        assert "Linux version" in lines[0], "the kernel's log has overflowed; raise log_buf_len"
+        return lines[self._earlier_lines :]
 
     def expect(self, *patterns: str) -> None:
         """Lines of the kernel's log that match are no complaints."""
