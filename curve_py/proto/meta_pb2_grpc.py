@@ -8,6 +8,7 @@ from curve_py.proto import gateway_pb2 as curve__py_dot_proto_dot_gateway__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
 from curve_py.proto import share_pb2 as curve__py_dot_proto_dot_share__pb2
 from curve_py.proto import snapshot_pb2 as curve__py_dot_proto_dot_snapshot__pb2
+from curve_py.proto import transfer_pb2 as curve__py_dot_proto_dot_transfer__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
 GRPC_VERSION = grpc.__version__
@@ -242,6 +243,51 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/UpdateSchedules',
                 request_serializer=curve__py_dot_proto_dot_snapshot__pb2.UpdateSchedulesRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
+        self.CreateBackup = channel.unary_unary(
+                '/curve.v1.MetaService/CreateBackup',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.CreateBackupRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.Transfer.FromString,
+                _registered_method=True)
+        self.LoadVolume = channel.unary_unary(
+                '/curve.v1.MetaService/LoadVolume',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.LoadVolumeRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
+        self.ListTransfers = channel.unary_unary(
+                '/curve.v1.MetaService/ListTransfers',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.ListTransfersRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.TransferList.FromString,
+                _registered_method=True)
+        self.CancelTransfer = channel.unary_unary(
+                '/curve.v1.MetaService/CancelTransfer',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.ChangeTransferRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.Transfer.FromString,
+                _registered_method=True)
+        self.RetryTransfer = channel.unary_unary(
+                '/curve.v1.MetaService/RetryTransfer',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.ChangeTransferRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.Transfer.FromString,
+                _registered_method=True)
+        self.ScheduleMetadata = channel.unary_unary(
+                '/curve.v1.MetaService/ScheduleMetadata',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.ScheduleMetadataRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.MetadataSchedule.FromString,
+                _registered_method=True)
+        self.ReadMetadata = channel.unary_unary(
+                '/curve.v1.MetaService/ReadMetadata',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.ReadMetadataRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.MetadataPiece.FromString,
+                _registered_method=True)
+        self.WorkerHeartbeat = channel.unary_unary(
+                '/curve.v1.MetaService/WorkerHeartbeat',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.WorkerHeartbeatRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.WorkerHeartbeatResponse.FromString,
+                _registered_method=True)
+        self.ReportMisses = channel.unary_unary(
+                '/curve.v1.MetaService/ReportMisses',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.FromString,
                 _registered_method=True)
         self.CreateShare = channel.unary_unary(
                 '/curve.v1.MetaService/CreateShare',
@@ -614,6 +660,67 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def CreateBackup(self, request, context):
+        """Transfers (transfer.proto). Asked again for the same snapshot and URL, CreateBackup answers with the unfinished
+        transfer, which takes the new settings and starts again if it has failed.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def LoadVolume(self, request, context):
+        """Creates a volume that loads its content in the background. The answer comes when it can be attached. Asked again for
+        a volume that still loads the same content, it takes the new secrets, and starts again if it has failed.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListTransfers(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CancelTransfer(self, request, context):
+        """CONFLICT for a load, which ends when its volume is deleted.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RetryTransfer(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ScheduleMetadata(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReadMetadata(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def WorkerHeartbeat(self, request, context):
+        """A worker calls this without a pause. The answer comes when there is news for it, or after a short time.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReportMisses(self, request, context):
+        """A chunkserver calls this, again and again, while requests wait for data that is not loaded yet.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def CreateShare(self, request, context):
         """Shares (share.proto). ResizeVolume and DeleteVolume apply to them too; without `force`, a share is not deleted while
         it is published or mounted, or has directories. Answers do not wait for the share server unless that is stated.
@@ -954,6 +1061,51 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.UpdateSchedules,
                     request_deserializer=curve__py_dot_proto_dot_snapshot__pb2.UpdateSchedulesRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'CreateBackup': grpc.unary_unary_rpc_method_handler(
+                    servicer.CreateBackup,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.CreateBackupRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.Transfer.SerializeToString,
+            ),
+            'LoadVolume': grpc.unary_unary_rpc_method_handler(
+                    servicer.LoadVolume,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.LoadVolumeRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'ListTransfers': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListTransfers,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ListTransfersRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.TransferList.SerializeToString,
+            ),
+            'CancelTransfer': grpc.unary_unary_rpc_method_handler(
+                    servicer.CancelTransfer,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ChangeTransferRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.Transfer.SerializeToString,
+            ),
+            'RetryTransfer': grpc.unary_unary_rpc_method_handler(
+                    servicer.RetryTransfer,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ChangeTransferRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.Transfer.SerializeToString,
+            ),
+            'ScheduleMetadata': grpc.unary_unary_rpc_method_handler(
+                    servicer.ScheduleMetadata,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ScheduleMetadataRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.MetadataSchedule.SerializeToString,
+            ),
+            'ReadMetadata': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReadMetadata,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ReadMetadataRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.MetadataPiece.SerializeToString,
+            ),
+            'WorkerHeartbeat': grpc.unary_unary_rpc_method_handler(
+                    servicer.WorkerHeartbeat,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.WorkerHeartbeatRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.WorkerHeartbeatResponse.SerializeToString,
+            ),
+            'ReportMisses': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportMisses,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.SerializeToString,
             ),
             'CreateShare': grpc.unary_unary_rpc_method_handler(
                     servicer.CreateShare,
@@ -2158,6 +2310,249 @@ class MetaService:
             '/curve.v1.MetaService/UpdateSchedules',
             curve__py_dot_proto_dot_snapshot__pb2.UpdateSchedulesRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CreateBackup(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/CreateBackup',
+            curve__py_dot_proto_dot_transfer__pb2.CreateBackupRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.Transfer.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def LoadVolume(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/LoadVolume',
+            curve__py_dot_proto_dot_meta__pb2.LoadVolumeRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListTransfers(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListTransfers',
+            curve__py_dot_proto_dot_transfer__pb2.ListTransfersRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.TransferList.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CancelTransfer(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/CancelTransfer',
+            curve__py_dot_proto_dot_transfer__pb2.ChangeTransferRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.Transfer.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RetryTransfer(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/RetryTransfer',
+            curve__py_dot_proto_dot_transfer__pb2.ChangeTransferRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.Transfer.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ScheduleMetadata(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ScheduleMetadata',
+            curve__py_dot_proto_dot_transfer__pb2.ScheduleMetadataRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.MetadataSchedule.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReadMetadata(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ReadMetadata',
+            curve__py_dot_proto_dot_transfer__pb2.ReadMetadataRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.MetadataPiece.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def WorkerHeartbeat(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/WorkerHeartbeat',
+            curve__py_dot_proto_dot_transfer__pb2.WorkerHeartbeatRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.WorkerHeartbeatResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportMisses(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ReportMisses',
+            curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.FromString,
             options,
             channel_credentials,
             insecure,

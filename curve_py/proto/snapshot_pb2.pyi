@@ -1,4 +1,5 @@
 from curve_py.proto import common_pb2 as _common_pb2
+from curve_py.proto import transfer_pb2 as _transfer_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -144,21 +145,25 @@ class RollbackVolumeRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., snapshot_id: _Optional[int] = ...) -> None: ...
 
 class SnapshotSchedule(_message.Message):
-    __slots__ = ("name", "every_seconds", "keep", "next_at_ms", "failure")
+    __slots__ = ("name", "every_seconds", "keep", "backup", "next_at_ms", "failure", "backed_up_at_ms")
     NAME_FIELD_NUMBER: _ClassVar[int]
     EVERY_SECONDS_FIELD_NUMBER: _ClassVar[int]
     KEEP_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_FIELD_NUMBER: _ClassVar[int]
     NEXT_AT_MS_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    BACKED_UP_AT_MS_FIELD_NUMBER: _ClassVar[int]
     name: str
     every_seconds: int
     keep: int
+    backup: _transfer_pb2.BackupTarget
     next_at_ms: int
     failure: str
-    def __init__(self, name: _Optional[str] = ..., every_seconds: _Optional[int] = ..., keep: _Optional[int] = ..., next_at_ms: _Optional[int] = ..., failure: _Optional[str] = ...) -> None: ...
+    backed_up_at_ms: int
+    def __init__(self, name: _Optional[str] = ..., every_seconds: _Optional[int] = ..., keep: _Optional[int] = ..., backup: _Optional[_Union[_transfer_pb2.BackupTarget, _Mapping]] = ..., next_at_ms: _Optional[int] = ..., failure: _Optional[str] = ..., backed_up_at_ms: _Optional[int] = ...) -> None: ...
 
 class CloneVolumeRequest(_message.Message):
-    __slots__ = ("header", "source_name", "source_id", "name", "size_bytes", "labels", "schedules")
+    __slots__ = ("header", "source_name", "source_id", "name", "size_bytes", "labels", "schedules", "pool_name")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -173,6 +178,7 @@ class CloneVolumeRequest(_message.Message):
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
     SCHEDULES_FIELD_NUMBER: _ClassVar[int]
+    POOL_NAME_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     source_name: str
     source_id: int
@@ -180,7 +186,8 @@ class CloneVolumeRequest(_message.Message):
     size_bytes: int
     labels: _containers.ScalarMap[str, str]
     schedules: _containers.RepeatedCompositeFieldContainer[SnapshotSchedule]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[SnapshotSchedule, _Mapping]]] = ...) -> None: ...
+    pool_name: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[SnapshotSchedule, _Mapping]]] = ..., pool_name: _Optional[str] = ...) -> None: ...
 
 class FlattenVolumeRequest(_message.Message):
     __slots__ = ("header", "name", "volume_id")

@@ -1,0 +1,302 @@
+from curve_py.proto import common_pb2 as _common_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class TransferSecrets(_message.Message):
+    __slots__ = ("access_key_id", "secret_access_key", "session_token", "data_key", "url")
+    ACCESS_KEY_ID_FIELD_NUMBER: _ClassVar[int]
+    SECRET_ACCESS_KEY_FIELD_NUMBER: _ClassVar[int]
+    SESSION_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    DATA_KEY_FIELD_NUMBER: _ClassVar[int]
+    URL_FIELD_NUMBER: _ClassVar[int]
+    access_key_id: str
+    secret_access_key: str
+    session_token: str
+    data_key: str
+    url: str
+    def __init__(self, access_key_id: _Optional[str] = ..., secret_access_key: _Optional[str] = ..., session_token: _Optional[str] = ..., data_key: _Optional[str] = ..., url: _Optional[str] = ...) -> None: ...
+
+class BackupTarget(_message.Message):
+    __slots__ = ("url", "secrets", "recipient", "bytes_per_second", "keep")
+    URL_FIELD_NUMBER: _ClassVar[int]
+    SECRETS_FIELD_NUMBER: _ClassVar[int]
+    RECIPIENT_FIELD_NUMBER: _ClassVar[int]
+    BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    KEEP_FIELD_NUMBER: _ClassVar[int]
+    url: str
+    secrets: TransferSecrets
+    recipient: str
+    bytes_per_second: int
+    keep: int
+    def __init__(self, url: _Optional[str] = ..., secrets: _Optional[_Union[TransferSecrets, _Mapping]] = ..., recipient: _Optional[str] = ..., bytes_per_second: _Optional[int] = ..., keep: _Optional[int] = ...) -> None: ...
+
+class LoadSource(_message.Message):
+    __slots__ = ("url", "format", "version", "size_bytes", "local", "secrets", "bytes_per_second")
+    URL_FIELD_NUMBER: _ClassVar[int]
+    FORMAT_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_FIELD_NUMBER: _ClassVar[int]
+    SECRETS_FIELD_NUMBER: _ClassVar[int]
+    BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    url: str
+    format: str
+    version: str
+    size_bytes: int
+    local: bool
+    secrets: TransferSecrets
+    bytes_per_second: int
+    def __init__(self, url: _Optional[str] = ..., format: _Optional[str] = ..., version: _Optional[str] = ..., size_bytes: _Optional[int] = ..., local: _Optional[bool] = ..., secrets: _Optional[_Union[TransferSecrets, _Mapping]] = ..., bytes_per_second: _Optional[int] = ...) -> None: ...
+
+class Transfer(_message.Message):
+    __slots__ = ("id", "kind", "state", "name", "volume_id", "url", "schedule", "started_at_ms", "ended_at_ms", "size_bytes", "done_bytes", "stored_bytes", "worker", "error", "error_kind", "remedy", "base")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    URL_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    STARTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    ENDED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DONE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    STORED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    WORKER_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    ERROR_KIND_FIELD_NUMBER: _ClassVar[int]
+    REMEDY_FIELD_NUMBER: _ClassVar[int]
+    BASE_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    kind: str
+    state: str
+    name: str
+    volume_id: int
+    url: str
+    schedule: str
+    started_at_ms: int
+    ended_at_ms: int
+    size_bytes: int
+    done_bytes: int
+    stored_bytes: int
+    worker: str
+    error: str
+    error_kind: str
+    remedy: str
+    base: str
+    def __init__(self, id: _Optional[int] = ..., kind: _Optional[str] = ..., state: _Optional[str] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., url: _Optional[str] = ..., schedule: _Optional[str] = ..., started_at_ms: _Optional[int] = ..., ended_at_ms: _Optional[int] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ..., worker: _Optional[str] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., base: _Optional[str] = ...) -> None: ...
+
+class CreateBackupRequest(_message.Message):
+    __slots__ = ("header", "name", "snapshot_id", "target", "full")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
+    TARGET_FIELD_NUMBER: _ClassVar[int]
+    FULL_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    name: str
+    snapshot_id: int
+    target: BackupTarget
+    full: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., snapshot_id: _Optional[int] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., full: _Optional[bool] = ...) -> None: ...
+
+class ListTransfersRequest(_message.Message):
+    __slots__ = ("header", "transfer_id", "volume_id")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    transfer_id: int
+    volume_id: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., transfer_id: _Optional[int] = ..., volume_id: _Optional[int] = ...) -> None: ...
+
+class TransferList(_message.Message):
+    __slots__ = ("transfers", "metadata_schedule")
+    TRANSFERS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    transfers: _containers.RepeatedCompositeFieldContainer[Transfer]
+    metadata_schedule: MetadataSchedule
+    def __init__(self, transfers: _Optional[_Iterable[_Union[Transfer, _Mapping]]] = ..., metadata_schedule: _Optional[_Union[MetadataSchedule, _Mapping]] = ...) -> None: ...
+
+class ChangeTransferRequest(_message.Message):
+    __slots__ = ("header", "transfer_id", "secrets")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
+    SECRETS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    transfer_id: int
+    secrets: TransferSecrets
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., transfer_id: _Optional[int] = ..., secrets: _Optional[_Union[TransferSecrets, _Mapping]] = ...) -> None: ...
+
+class MetadataSchedule(_message.Message):
+    __slots__ = ("every_seconds", "target", "next_at_ms", "backed_up_at_ms")
+    EVERY_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    TARGET_FIELD_NUMBER: _ClassVar[int]
+    NEXT_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    BACKED_UP_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    every_seconds: int
+    target: BackupTarget
+    next_at_ms: int
+    backed_up_at_ms: int
+    def __init__(self, every_seconds: _Optional[int] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., next_at_ms: _Optional[int] = ..., backed_up_at_ms: _Optional[int] = ...) -> None: ...
+
+class ScheduleMetadataRequest(_message.Message):
+    __slots__ = ("header", "schedule")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    schedule: MetadataSchedule
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., schedule: _Optional[_Union[MetadataSchedule, _Mapping]] = ...) -> None: ...
+
+class ReadMetadataRequest(_message.Message):
+    __slots__ = ("header", "capture_id", "offset_bytes")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    CAPTURE_ID_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_BYTES_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    capture_id: int
+    offset_bytes: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., capture_id: _Optional[int] = ..., offset_bytes: _Optional[int] = ...) -> None: ...
+
+class MetadataPiece(_message.Message):
+    __slots__ = ("capture_id", "data", "more")
+    CAPTURE_ID_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    capture_id: int
+    data: bytes
+    more: bool
+    def __init__(self, capture_id: _Optional[int] = ..., data: _Optional[bytes] = ..., more: _Optional[bool] = ...) -> None: ...
+
+class OverdueBackup(_message.Message):
+    __slots__ = ("volume_name", "schedule", "backed_up_at_ms")
+    VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    BACKED_UP_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    volume_name: str
+    schedule: str
+    backed_up_at_ms: int
+    def __init__(self, volume_name: _Optional[str] = ..., schedule: _Optional[str] = ..., backed_up_at_ms: _Optional[int] = ...) -> None: ...
+
+class TransferSummary(_message.Message):
+    __slots__ = ("troubled", "overdue")
+    TROUBLED_FIELD_NUMBER: _ClassVar[int]
+    OVERDUE_FIELD_NUMBER: _ClassVar[int]
+    troubled: _containers.RepeatedCompositeFieldContainer[Transfer]
+    overdue: _containers.RepeatedCompositeFieldContainer[OverdueBackup]
+    def __init__(self, troubled: _Optional[_Iterable[_Union[Transfer, _Mapping]]] = ..., overdue: _Optional[_Iterable[_Union[OverdueBackup, _Mapping]]] = ...) -> None: ...
+
+class Miss(_message.Message):
+    __slots__ = ("base_id", "chunk", "offset_bytes", "size_bytes")
+    BASE_ID_FIELD_NUMBER: _ClassVar[int]
+    CHUNK_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    base_id: int
+    chunk: int
+    offset_bytes: int
+    size_bytes: int
+    def __init__(self, base_id: _Optional[int] = ..., chunk: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
+
+class ReportMissesRequest(_message.Message):
+    __slots__ = ("header", "misses")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    MISSES_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    misses: _containers.RepeatedCompositeFieldContainer[Miss]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., misses: _Optional[_Iterable[_Union[Miss, _Mapping]]] = ...) -> None: ...
+
+class ReportMissesResponse(_message.Message):
+    __slots__ = ("failed_base_ids",)
+    FAILED_BASE_IDS_FIELD_NUMBER: _ClassVar[int]
+    failed_base_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, failed_base_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class TransferReport(_message.Message):
+    __slots__ = ("transfer_id", "run", "size_bytes", "done_bytes", "stored_bytes", "loaded_bytes", "ended", "error", "error_kind", "remedy", "base")
+    TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
+    RUN_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    DONE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    STORED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LOADED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    ENDED_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    ERROR_KIND_FIELD_NUMBER: _ClassVar[int]
+    REMEDY_FIELD_NUMBER: _ClassVar[int]
+    BASE_FIELD_NUMBER: _ClassVar[int]
+    transfer_id: int
+    run: int
+    size_bytes: int
+    done_bytes: int
+    stored_bytes: int
+    loaded_bytes: int
+    ended: bool
+    error: str
+    error_kind: str
+    remedy: str
+    base: str
+    def __init__(self, transfer_id: _Optional[int] = ..., run: _Optional[int] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ..., loaded_bytes: _Optional[int] = ..., ended: _Optional[bool] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., base: _Optional[str] = ...) -> None: ...
+
+class WorkerHeartbeatRequest(_message.Message):
+    __slots__ = ("header", "worker", "reports", "backups_max", "local_transfer_id", "leaving")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    WORKER_FIELD_NUMBER: _ClassVar[int]
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
+    BACKUPS_MAX_FIELD_NUMBER: _ClassVar[int]
+    LOCAL_TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
+    LEAVING_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    worker: str
+    reports: _containers.RepeatedCompositeFieldContainer[TransferReport]
+    backups_max: int
+    local_transfer_id: int
+    leaving: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., worker: _Optional[str] = ..., reports: _Optional[_Iterable[_Union[TransferReport, _Mapping]]] = ..., backups_max: _Optional[int] = ..., local_transfer_id: _Optional[int] = ..., leaving: _Optional[bool] = ...) -> None: ...
+
+class TransferAssignment(_message.Message):
+    __slots__ = ("transfer", "run", "holder", "target", "full", "source", "base_name", "loaded_bytes")
+    TRANSFER_FIELD_NUMBER: _ClassVar[int]
+    RUN_FIELD_NUMBER: _ClassVar[int]
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    TARGET_FIELD_NUMBER: _ClassVar[int]
+    FULL_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    BASE_NAME_FIELD_NUMBER: _ClassVar[int]
+    LOADED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    transfer: Transfer
+    run: int
+    holder: str
+    target: BackupTarget
+    full: bool
+    source: LoadSource
+    base_name: str
+    loaded_bytes: int
+    def __init__(self, transfer: _Optional[_Union[Transfer, _Mapping]] = ..., run: _Optional[int] = ..., holder: _Optional[str] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., full: _Optional[bool] = ..., source: _Optional[_Union[LoadSource, _Mapping]] = ..., base_name: _Optional[str] = ..., loaded_bytes: _Optional[int] = ...) -> None: ...
+
+class WantedRange(_message.Message):
+    __slots__ = ("transfer_id", "offset_bytes", "size_bytes")
+    TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    transfer_id: int
+    offset_bytes: int
+    size_bytes: int
+    def __init__(self, transfer_id: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
+
+class WorkerHeartbeatResponse(_message.Message):
+    __slots__ = ("start", "stop_ids", "cancelled_ids", "wanted")
+    START_FIELD_NUMBER: _ClassVar[int]
+    STOP_IDS_FIELD_NUMBER: _ClassVar[int]
+    CANCELLED_IDS_FIELD_NUMBER: _ClassVar[int]
+    WANTED_FIELD_NUMBER: _ClassVar[int]
+    start: _containers.RepeatedCompositeFieldContainer[TransferAssignment]
+    stop_ids: _containers.RepeatedScalarFieldContainer[int]
+    cancelled_ids: _containers.RepeatedScalarFieldContainer[int]
+    wanted: _containers.RepeatedCompositeFieldContainer[WantedRange]
+    def __init__(self, start: _Optional[_Iterable[_Union[TransferAssignment, _Mapping]]] = ..., stop_ids: _Optional[_Iterable[int]] = ..., cancelled_ids: _Optional[_Iterable[int]] = ..., wanted: _Optional[_Iterable[_Union[WantedRange, _Mapping]]] = ...) -> None: ...

@@ -1,0 +1,1 @@
+"""The sources from which volumes are loaded: disk images, backups and snapshots."""

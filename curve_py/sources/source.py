@@ -1,0 +1,30 @@
+"""What the loader needs of the content that it loads into a volume."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Protocol
+
+Range = tuple[int, int]  # offset and length, in bytes
+WINDOW_BYTES = 1024**2  # the loader reads whole, aligned windows
+
+
+class Source(Protocol):
+    """One fixed version of some content. Several threads may use it at once, and calls block.
+
+    A call raises UnavailableError or UnauthenticatedError if the source is away or refuses; the
+    loader then tries again. Any other CurveError fails the load. A source that has changed raises
+    ConflictError, and never returns a byte of the other version.
+    """
+
+    size_bytes: int
+
+    def data_ranges(self, offset: int) -> Iterator[Range]:
+        """Yields, in order, ranges from `offset` on outside of which there are only zeros."""
+        ...
+
+    def read(self, offset: int, size: int) -> bytes | bytearray:
+        """Returns exactly these bytes, at most 8 MiB. The range lies within `size_bytes`."""
+        ...
+
+    def close(self) -> None: ...
