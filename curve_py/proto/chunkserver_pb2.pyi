@@ -21,6 +21,7 @@ class LayerStep(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     LAYER_STEP_CUT: _ClassVar[LayerStep]
     LAYER_STEP_BRANCH: _ClassVar[LayerStep]
     LAYER_STEP_FLATTEN: _ClassVar[LayerStep]
+    LAYER_STEP_LOAD: _ClassVar[LayerStep]
 WRITE_OFF_STEP_HOLD: WriteOffStep
 WRITE_OFF_STEP_LEAD: WriteOffStep
 WRITE_OFF_STEP_ADMIT: WriteOffStep
@@ -29,6 +30,7 @@ LAYER_STEP_HOLD: LayerStep
 LAYER_STEP_CUT: LayerStep
 LAYER_STEP_BRANCH: LayerStep
 LAYER_STEP_FLATTEN: LayerStep
+LAYER_STEP_LOAD: LayerStep
 
 class Peer(_message.Message):
     __slots__ = ("store_id", "address")
@@ -415,16 +417,18 @@ class EnableFeaturesRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., features: _Optional[int] = ...) -> None: ...
 
 class LayerItem(_message.Message):
-    __slots__ = ("copyset_id", "volume_id", "snapshot_id", "serial")
+    __slots__ = ("copyset_id", "volume_id", "snapshot_id", "serial", "base_chunks")
     COPYSET_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_ID_FIELD_NUMBER: _ClassVar[int]
     SERIAL_FIELD_NUMBER: _ClassVar[int]
+    BASE_CHUNKS_FIELD_NUMBER: _ClassVar[int]
     copyset_id: int
     volume_id: int
     snapshot_id: int
     serial: int
-    def __init__(self, copyset_id: _Optional[int] = ..., volume_id: _Optional[int] = ..., snapshot_id: _Optional[int] = ..., serial: _Optional[int] = ...) -> None: ...
+    base_chunks: int
+    def __init__(self, copyset_id: _Optional[int] = ..., volume_id: _Optional[int] = ..., snapshot_id: _Optional[int] = ..., serial: _Optional[int] = ..., base_chunks: _Optional[int] = ...) -> None: ...
 
 class ChangeLayersRequest(_message.Message):
     __slots__ = ("header", "store_id", "step", "items", "hold_id", "hold_ms")
@@ -487,3 +491,81 @@ class SnapshotSpace(_message.Message):
     outcome: CopysetOutcome
     freed_bytes: _containers.RepeatedScalarFieldContainer[int]
     def __init__(self, outcome: _Optional[_Union[CopysetOutcome, _Mapping]] = ..., freed_bytes: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class DescribeCopysetRequest(_message.Message):
+    __slots__ = ("header", "store_id", "copyset_id", "from_id")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    COPYSET_ID_FIELD_NUMBER: _ClassVar[int]
+    FROM_ID_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    store_id: bytes
+    copyset_id: int
+    from_id: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., copyset_id: _Optional[int] = ..., from_id: _Optional[int] = ...) -> None: ...
+
+class DescribedFence(_message.Message):
+    __slots__ = ("volume_id", "floor_epoch", "ceiling_epoch", "revoked_epochs")
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    FLOOR_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    CEILING_EPOCH_FIELD_NUMBER: _ClassVar[int]
+    REVOKED_EPOCHS_FIELD_NUMBER: _ClassVar[int]
+    volume_id: int
+    floor_epoch: int
+    ceiling_epoch: int
+    revoked_epochs: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, volume_id: _Optional[int] = ..., floor_epoch: _Optional[int] = ..., ceiling_epoch: _Optional[int] = ..., revoked_epochs: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class DeletedIds(_message.Message):
+    __slots__ = ("first_id", "last_id")
+    FIRST_ID_FIELD_NUMBER: _ClassVar[int]
+    LAST_ID_FIELD_NUMBER: _ClassVar[int]
+    first_id: int
+    last_id: int
+    def __init__(self, first_id: _Optional[int] = ..., last_id: _Optional[int] = ...) -> None: ...
+
+class DescribedLayer(_message.Message):
+    __slots__ = ("id", "parent_id", "owner_id", "name_id", "serial", "loading", "base_chunks")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    PARENT_ID_FIELD_NUMBER: _ClassVar[int]
+    OWNER_ID_FIELD_NUMBER: _ClassVar[int]
+    NAME_ID_FIELD_NUMBER: _ClassVar[int]
+    SERIAL_FIELD_NUMBER: _ClassVar[int]
+    LOADING_FIELD_NUMBER: _ClassVar[int]
+    BASE_CHUNKS_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    parent_id: int
+    owner_id: int
+    name_id: int
+    serial: int
+    loading: bool
+    base_chunks: int
+    def __init__(self, id: _Optional[int] = ..., parent_id: _Optional[int] = ..., owner_id: _Optional[int] = ..., name_id: _Optional[int] = ..., serial: _Optional[int] = ..., loading: _Optional[bool] = ..., base_chunks: _Optional[int] = ...) -> None: ...
+
+class LayerChunks(_message.Message):
+    __slots__ = ("layer_id", "lowest_chunk", "highest_chunk", "chunk_count")
+    LAYER_ID_FIELD_NUMBER: _ClassVar[int]
+    LOWEST_CHUNK_FIELD_NUMBER: _ClassVar[int]
+    HIGHEST_CHUNK_FIELD_NUMBER: _ClassVar[int]
+    CHUNK_COUNT_FIELD_NUMBER: _ClassVar[int]
+    layer_id: int
+    lowest_chunk: int
+    highest_chunk: int
+    chunk_count: int
+    def __init__(self, layer_id: _Optional[int] = ..., lowest_chunk: _Optional[int] = ..., highest_chunk: _Optional[int] = ..., chunk_count: _Optional[int] = ...) -> None: ...
+
+class CopysetDescription(_message.Message):
+    __slots__ = ("led_here", "fences", "deleted", "layers", "data", "next_id")
+    LED_HERE_FIELD_NUMBER: _ClassVar[int]
+    FENCES_FIELD_NUMBER: _ClassVar[int]
+    DELETED_FIELD_NUMBER: _ClassVar[int]
+    LAYERS_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    NEXT_ID_FIELD_NUMBER: _ClassVar[int]
+    led_here: bool
+    fences: _containers.RepeatedCompositeFieldContainer[DescribedFence]
+    deleted: _containers.RepeatedCompositeFieldContainer[DeletedIds]
+    layers: _containers.RepeatedCompositeFieldContainer[DescribedLayer]
+    data: _containers.RepeatedCompositeFieldContainer[LayerChunks]
+    next_id: int
+    def __init__(self, led_here: _Optional[bool] = ..., fences: _Optional[_Iterable[_Union[DescribedFence, _Mapping]]] = ..., deleted: _Optional[_Iterable[_Union[DeletedIds, _Mapping]]] = ..., layers: _Optional[_Iterable[_Union[DescribedLayer, _Mapping]]] = ..., data: _Optional[_Iterable[_Union[LayerChunks, _Mapping]]] = ..., next_id: _Optional[int] = ...) -> None: ...

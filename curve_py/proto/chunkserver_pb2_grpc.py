@@ -135,6 +135,11 @@ class ChunkserverAdminStub:
                 request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.GetSnapshotSpaceRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.SnapshotSpace.FromString,
                 _registered_method=True)
+        self.DescribeCopyset = channel.unary_unary(
+                '/curve.v1.ChunkserverAdmin/DescribeCopyset',
+                request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.DescribeCopysetRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.CopysetDescription.FromString,
+                _registered_method=True)
 
 
 class ChunkserverAdminServicer:
@@ -260,7 +265,7 @@ class ChunkserverAdminServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ChangeLayers(self, request, context):
-        """One step of a snapshot, clone, rollback or flattening, on the copysets that this store leads.
+        """One step of a snapshot, clone, rollback, flattening or load, on the copysets that this store leads.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -275,6 +280,13 @@ class ChunkserverAdminServicer:
 
     def GetSnapshotSpace(self, request, context):
         """Asked of the leaders: the space that deleting each snapshot would free.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DescribeCopyset(self, request, context):
+        """Asked of the leader: all that a copyset knows about volumes, for the recovery of lost metadata.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -382,6 +394,11 @@ def add_ChunkserverAdminServicer_to_server(servicer, server):
                     servicer.GetSnapshotSpace,
                     request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.GetSnapshotSpaceRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.SnapshotSpace.SerializeToString,
+            ),
+            'DescribeCopyset': grpc.unary_unary_rpc_method_handler(
+                    servicer.DescribeCopyset,
+                    request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.DescribeCopysetRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.CopysetDescription.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -924,6 +941,33 @@ class ChunkserverAdmin:
             '/curve.v1.ChunkserverAdmin/GetSnapshotSpace',
             curve__py_dot_proto_dot_chunkserver__pb2.GetSnapshotSpaceRequest.SerializeToString,
             curve__py_dot_proto_dot_chunkserver__pb2.SnapshotSpace.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DescribeCopyset(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.ChunkserverAdmin/DescribeCopyset',
+            curve__py_dot_proto_dot_chunkserver__pb2.DescribeCopysetRequest.SerializeToString,
+            curve__py_dot_proto_dot_chunkserver__pb2.CopysetDescription.FromString,
             options,
             channel_credentials,
             insecure,
