@@ -41,6 +41,11 @@ EVERY_SECONDS_MIN = 10
 EVERY_SECONDS_MAX = 366 * 86400
 KEEP_MAX = 250  # by all schedules of a volume, so that a chain has room for the next snapshot
 
+# The limits of backups and loads.
+URL_CHARACTERS_MAX = 4096
+BACKUPS_KEPT_MAX = 10_000  # by one schedule
+TRANSFER_RATE_MIN = 64 * 1024  # bytes per second, of a rate limit
+
 
 def uuid_text(value: bytes) -> str:
     """Canonical 8-4-4-4-12 text of 16 bytes; "" for none."""

@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 import os
+import sys
+from pathlib import Path
 
+import pytest
 from hypothesis import HealthCheck, settings
+
+sys.path.append(str(Path(__file__).parent))
 
 settings.register_profile(
     "curve", deadline=None, suppress_health_check=[HealthCheck.too_slow], database=None
@@ -18,3 +23,21 @@ os.environ.update(
     AWS_CONFIG_FILE=os.devnull,
     AWS_SHARED_CREDENTIALS_FILE=os.devnull,
 )
+
+
+@pytest.fixture(scope="module")
+def minio_server(tmp_path_factory):
+    from minio_server import Minio
+
+    server = Minio(tmp_path_factory.mktemp("minio"))
+    yield server
+    server.kill()
+
+
+@pytest.fixture
+def minio(minio_server, monkeypatch):
+    """A running S3 server, whose credentials are in the environment. A test may kill it."""
+    minio_server.start()
+    for variable, value in minio_server.environment.items():
+        monkeypatch.setenv(variable, value)
+    return minio_server

@@ -221,6 +221,15 @@ install_helm() {
   fi
 }
 
+# The S3 server of the tests. Without micromamba it is compiled, like Helm.
+install_minio() {
+  if command -v micromamba >/dev/null; then
+    install_conda_program minio minio-server=2025.01.20
+  else
+    install_go_program github.com/minio/minio@RELEASE.2025-01-20T14-49-07Z
+  fi
+}
+
 # _private_apt DIRECTORY: empties the directory, and fetches package lists into it for `_apt`. The
 # machine's package lists may be missing or stale, and only root can update them.
 _private_apt() {

@@ -1,0 +1,1 @@
+"""Backup repositories in S3 or in a directory (docs/formats/backups.md). They need no cluster."""

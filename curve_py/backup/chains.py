@@ -1,0 +1,149 @@
+"""Begins, resumes and completes a backup, and chooses the earlier backup on which it builds.
+
+The order of the steps here keeps the invariants of repository.py. writer.py copies the data in
+between. Calls block and raise CurveError.
+"""
+
+from __future__ import annotations
+
+import hmac
+import secrets
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from curve_py.backup.documents import Description, Encryption, Manifest
+from curve_py.backup.keys import Key, new_key
+from curve_py.backup.parallel import in_order
+from curve_py.backup.repository import BEGUN, COMPLETE, DELETING, PROGRESS, Backup, Repository
+from curve_py.errors import BusyError, ConflictError, CorruptError, ExistsError, NotFoundError
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """What is to be backed up, and how."""
+
+    snapshot: Description
+    bases: Mapping[str, str]  # by name, the UUIDs of the snapshots that it can be compared with
+    cluster_secret: bytes
+    recipient: str = ""
+    schedule: str = ""
+
+    def can_extend(self, manifest: Manifest) -> bool:
+        """Whether the backup is encrypted as ordered. The tag keeps an intruder in the bucket from
+        planting a data key for which later backups would be encrypted.
+        """
+        if (found := manifest.encryption) is None:
+            return not self.recipient
+        return found.tag == self._tag(found.recipient, found.wrapped_key)
+
+    def new_encryption(self) -> Encryption | None:
+        if not self.recipient:
+            return None
+        data_key = new_key()
+        wrapped = Key(self.recipient).encrypt(data_key.identities[0].encode())
+        tag = self._tag(data_key.recipient, wrapped)
+        return Encryption(recipient=data_key.recipient, wrapped_key=wrapped, tag=tag)
+
+    def _tag(self, data_recipient: str, wrapped_key: bytes) -> str:
+        text = f"curve backup key {self.recipient} {data_recipient} {wrapped_key.hex()}"
+        return hmac.digest(self.cluster_secret, text.encode(), "sha256").hex()
+
+
+def begin(repository: Repository, order: Order) -> tuple[Backup, Manifest]:
+    """Returns a new backup, an interrupted one, or one of this snapshot that is complete."""
+    volume, _, short_name = order.snapshot.name.partition("@")
+    known = repository.backups(volume)
+    if earlier := _earlier_attempt(repository, order, known):
+        return earlier
+    manifest = Manifest(snapshot=order.snapshot, schedule=order.schedule, next_window=0)
+    base, inherited = _choose_base(repository, order, known) or (None, None)
+    manifest.encryption = inherited.encryption if inherited else order.new_encryption()
+    if inherited is not None:
+        manifest.base, manifest.base_uuid = inherited.snapshot.name, inherited.snapshot.uuid
+        manifest.segments = inherited.segments
+    number = 1 + max((int(each.backup_id.partition("-")[0]) for each in known), default=0)
+    backup = Backup(volume, f"{number:06}-{secrets.token_hex(4)}", short_name)
+    save(repository, backup, manifest, BEGUN)
+    # A sweep that has missed BEGUN can have taken the base's objects only if the base is deleted.
+    if base is not None and not _is_complete_now(repository, base):
+        repository.delete([backup])
+        raise BusyError(f"Backup '{base.name}' was deleted, so this one starts again.")
+    save(repository, backup, manifest)
+    return backup, manifest
+
+
+def save(repository: Repository, backup: Backup, manifest: Manifest, file: str = PROGRESS) -> None:
+    manifest.written_at_ms = time.time_ns() // 1_000_000
+    repository.objects.put(backup.key(file), manifest.encode(), replace=file != COMPLETE)
+
+
+def complete(repository: Repository, backup: Backup, manifest: Manifest) -> None:
+    """All objects of the manifest are stored."""
+    manifest.next_window = None
+    save(repository, backup, manifest, COMPLETE)
+    repository.objects.delete(backup.key(PROGRESS))
+    attempts = [
+        each
+        for each in repository.backups(backup.name)
+        if (found := repository.readable_manifest(each))
+        and found.snapshot.uuid == manifest.snapshot.uuid
+    ]
+    # A later attempt is left alone, because two that end together must not delete each other.
+    repository.delete(
+        [a for a in attempts if not a.is_complete and a.backup_id <= backup.backup_id]
+    )
+    if not any(each.is_complete for each in attempts):
+        raise ConflictError(
+            f"Backup '{backup.name}' was deleted before it was complete.", "Create it again."
+        )
+
+
+def _is_complete_now(repository: Repository, backup: Backup) -> bool:
+    return any(each.is_complete for each in repository.backups(backup.unique_name))
+
+
+def _earlier_attempt(
+    repository: Repository, order: Order, known: list[Backup]
+) -> tuple[Backup, Manifest] | None:
+    named = [b for b in known if b.name == order.snapshot.name and DELETING not in b.files]
+    for backup in sorted(named, key=lambda each: (each.is_complete, each), reverse=True):
+        manifest = repository.readable_manifest(backup)
+        is_same = manifest is not None and manifest.snapshot.uuid == order.snapshot.uuid
+        if manifest is not None and is_same and order.can_extend(manifest):
+            has_base = order.bases.get(manifest.base, "") == manifest.base_uuid
+            if backup.is_complete or (has_base and backup.files >= {BEGUN, PROGRESS}):
+                return backup, manifest
+        elif backup.is_complete:
+            how = "is encrypted differently" if is_same else "is of another snapshot, or corrupt"
+            raise ExistsError(
+                f"{repository.url} has a backup '{backup.name}' already, which {how}.",
+                "Delete that backup, or use another snapshot name or another prefix.",
+            )
+    return None
+
+
+def _choose_base(
+    repository: Repository, order: Order, known: list[Backup]
+) -> tuple[Backup, Manifest] | None:
+    """The newest backup that fits. One with a damaged index cannot be extended."""
+    for backup in reversed(known):
+        if not backup.is_complete or backup.name not in order.bases:
+            continue
+        manifest = repository.readable_manifest(backup)
+        if (
+            manifest is not None
+            and manifest.snapshot.uuid == order.bases[backup.name]
+            and manifest.snapshot.size_bytes <= order.snapshot.size_bytes
+            and order.can_extend(manifest)
+            and _has_indexes(repository, backup, manifest)
+        ):
+            return backup, manifest
+    return None
+
+
+def _has_indexes(repository: Repository, backup: Backup, manifest: Manifest) -> bool:
+    try:
+        return all(in_order(lambda s: repository.index(backup, s), manifest.segments.values()))
+    except (NotFoundError, CorruptError):
+        return False

@@ -1,0 +1,152 @@
+"""The manifests and indexes of a repository (docs/formats/backups.md), and their encoding.
+
+A repository is outside the cluster's control, so every document is validated when it is read. Pure,
+any thread.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from typing import Annotated, Literal, NamedTuple, Self
+
+import zstandard
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
+
+from curve_py.backup.objects import OBJECT_BYTES_MAX
+from curve_py.errors import CorruptError, UnsupportedError
+from curve_py.sources.source import WINDOW_BYTES
+from curve_py.types import BLOCK_BYTES, VOLUME_BYTES_MAX
+
+VERSION = 1
+WINDOW_BLOCKS = WINDOW_BYTES // BLOCK_BYTES
+SEGMENT_WINDOWS = 1024
+SEGMENT_BYTES = SEGMENT_WINDOWS * WINDOW_BYTES
+ID_PATTERN = r"[0-9]{6,12}-[0-9a-f]{8}"
+DATA_PATTERN = rf"{ID_PATTERN}/[0-9a-f]{{16}}\.(pack|index)"
+DAMAGE_REMEDY = (
+    "Bring the object back from a copy or an earlier version in the bucket. Otherwise take a new "
+    "backup with --full; `curve backup restore --output FILE --skip-damaged` saves the rest."
+)
+
+_DataName = Annotated[str, Field(pattern=f"^{DATA_PATTERN}$")]
+_Count = Annotated[int, Field(ge=0, le=VOLUME_BYTES_MAX)]
+_Mask = Annotated[int, Field(gt=0, lt=1 << WINDOW_BLOCKS)]  # one bit per block of a window
+
+
+def checksum(data: bytes) -> str:
+    return hashlib.sha256(data).hexdigest()
+
+
+def compress(data: bytes | memoryview) -> bytes:
+    return zstandard.ZstdCompressor(level=1, write_checksum=True).compress(data)
+
+
+def decompress(data: bytes, name: str, bytes_max: int = OBJECT_BYTES_MAX) -> bytes:
+    try:
+        if 0 < zstandard.frame_content_size(data) <= bytes_max:
+            return zstandard.ZstdDecompressor().decompress(data)
+    except zstandard.ZstdError:
+        pass
+    raise corrupt(name)
+
+
+def corrupt(name: str) -> CorruptError:
+    return CorruptError(f"The object {name} is corrupt.", DAMAGE_REMEDY)
+
+
+def newer_format(name: str) -> UnsupportedError:
+    return UnsupportedError(f"{name} has a newer format than version {VERSION}.", "Upgrade Curve.")
+
+
+def blocks_of(mask: int) -> list[int]:
+    return [block for block in range(WINDOW_BLOCKS) if mask >> block & 1]
+
+
+class Document(BaseModel):
+    model_config = ConfigDict(defer_build=True, ser_json_bytes="hex", val_json_bytes="hex")
+
+    version: Literal[1] = 1
+
+    def encode(self) -> bytes:
+        return compress(self.model_dump_json(exclude_none=True).encode())
+
+    @classmethod
+    def decode(cls, data: bytes, name: str) -> Self:
+        """Raises CorruptError or UnsupportedError."""
+        try:
+            return cls.model_validate_json(decompress(data, name))
+        except ValidationError as error:
+            is_newer = error.errors()[0]["loc"] == ("version",)
+            raise newer_format(name) if is_newer else corrupt(name) from None
+
+
+class Frame(NamedTuple):
+    """Some blocks of one window, which are compressed and encrypted together."""
+
+    window: Annotated[int, Field(ge=0, lt=SEGMENT_WINDOWS)]  # in the segment
+    stored: _Mask  # the blocks in the frame
+    live: _Mask  # those of them that this backup uses
+    pack: _DataName
+    offset: _Count
+    length: Annotated[int, Field(gt=0, le=2 * WINDOW_BYTES)]
+    sha256: str
+
+
+class Index(Document):
+    """Where the blocks of one segment are. A block that is live in no frame reads as zeros."""
+
+    frames: list[Frame] = []
+    pack_blocks: dict[_DataName, int] = {}  # how many blocks each of the frames' packs stores
+
+    @model_validator(mode="after")
+    def _is_consistent(self) -> Self:
+        if any(f.live & ~f.stored or f.pack not in self.pack_blocks for f in self.frames):
+            raise ValueError("a frame contradicts itself or the list of packs")
+        return self
+
+
+class Segment(NamedTuple):
+    name: _DataName  # of its index
+    sha256: str
+    blocks: _Count  # that are live
+
+
+class Encryption(BaseModel):
+    model_config = Document.model_config
+
+    recipient: str  # the public half of the data key
+    wrapped_key: bytes  # the data key, encrypted for the user's key
+    tag: str  # lets the cluster that created the data key recognize it
+
+
+class Description(BaseModel):
+    """What a backup records of its snapshot."""
+
+    model_config = Document.model_config
+
+    name: str  # VOLUME@NAME
+    uuid: str
+    volume_uuid: str
+    size_bytes: _Count
+    taken_at_ms: _Count
+    stripe_unit_bytes: Annotated[int, Field(ge=0, lt=2**32)]
+    stripe_count: Annotated[int, Field(ge=0, lt=2**32)]
+    content: str = ""  # "new", "raw", "ext4" or "xfs", if the cluster knew it
+    share: bool = False
+    group: str = ""
+    labels: dict[str, str] = {}
+
+
+class Manifest(Document):
+    snapshot: Description
+    schedule: str = ""  # that created the backup and will delete it
+    base: str = ""  # the name of the backup whose objects it began with
+    base_uuid: str = ""  # of that backup's snapshot
+    encryption: Encryption | None = None
+    written_at_ms: _Count = 0
+    read_bytes: _Count = 0  # from the snapshot
+    stored_bytes: _Count = 0  # added to the repository
+    segments: dict[_Count, Segment] = {}  # by number; the others read as zeros
+    # Only while it is incomplete: it has the base's content from this window of the volume on.
+    next_window: _Count | None = None
+    open_index: Index | None = None  # of the segment that is finished only in part

@@ -1,0 +1,60 @@
+"""Runs the blocking steps of a copy on several threads, in bounded memory and at a limited rate."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Generator, Iterable
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import TypeVar
+
+from curve_py.errors import ClosedError
+from curve_py.sources.source import WINDOW_BYTES
+
+Item = TypeVar("Item")
+Result = TypeVar("Result")
+STEP_BYTES_MAX = 8 * WINDOW_BYTES
+
+
+def in_order(
+    work: Callable[[Item], Result], items: Iterable[Item], thread_count: int = 8
+) -> Generator[Result]:
+    """Like `map`, on threads. Unlike `Executor.map`, it takes only a few items ahead."""
+    running: deque[Future[Result]] = deque()
+    threads = ThreadPoolExecutor(thread_count)
+    try:
+        for item in items:
+            running.append(threads.submit(work, item))
+            if len(running) >= 2 * thread_count:
+                yield running.popleft().result()
+        while running:
+            yield running.popleft().result()
+    finally:
+        threads.shutdown(cancel_futures=True)
+
+
+class Throttle:
+    """The rate limit of one copy, and the signal that stops it. Any thread."""
+
+    def __init__(self, bytes_per_second: int = 0) -> None:
+        self._bytes_per_second = bytes_per_second  # 0: no limit
+        self._free_at = 0.0
+        self._lock = threading.Lock()
+        self.stopped = threading.Event()
+        # A step takes about a second at most, so that a low rate does not come in long bursts.
+        self.step_bytes = min(
+            STEP_BYTES_MAX,
+            max(1, (bytes_per_second or STEP_BYTES_MAX) // WINDOW_BYTES) * WINDOW_BYTES,
+        )
+
+    def admit(self, size_bytes: int = 0) -> None:
+        """Waits until so many more bytes may be moved. Raises ClosedError once it is stopped."""
+        seconds = 0.0
+        if self._bytes_per_second and size_bytes:
+            with self._lock:
+                now = time.monotonic()
+                self._free_at = max(self._free_at, now) + size_bytes / self._bytes_per_second
+                seconds = self._free_at - now
+        if self.stopped.wait(seconds):
+            raise ClosedError("The transfer was stopped.")

@@ -1,0 +1,21 @@
+"""Tells data from zeros, so that volumes, backups and files stay sparse. Pure, any thread."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import groupby
+
+from curve_py.types import BLOCK_BYTES
+
+ZERO_BLOCK = bytes(BLOCK_BYTES)
+
+
+def block_runs(data: bytes | bytearray) -> Iterator[tuple[int, memoryview, bool]]:
+    """Cuts the data into runs of blocks, and yields each as (offset, content, is_zero)."""
+
+    def is_zero(offset: int) -> bool:
+        return data.startswith(ZERO_BLOCK[: len(data) - offset], offset)
+
+    for zero, run in groupby(range(0, len(data), BLOCK_BYTES), is_zero):
+        offsets = list(run)
+        yield offsets[0], memoryview(data)[offsets[0] : offsets[-1] + BLOCK_BYTES], zero
