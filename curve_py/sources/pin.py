@@ -1,0 +1,43 @@
+"""The version of an image file, as `LoadSource.version` records it.
+
+The metaservers store the text and a later release may read it, so fields may only be added.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass, fields
+
+from curve_py.errors import ConflictError, InvalidError
+
+
+@dataclass(frozen=True, slots=True)
+class Pin:
+    size_bytes: int  # of the file, which for qcow2 is not the size of the disk
+    tag: str = ""  # a strong ETag, or a file's inode and times
+    modified: str = ""  # HTTP's Last-Modified
+    host: str = ""  # the HTTP server that gave the ETag, after redirects
+    version_id: str = ""  # in a bucket that keeps versions
+
+    def text(self) -> str:
+        known = {name: value for name, value in asdict(self).items() if value != ""}
+        return json.dumps(known, separators=(",", ":"))
+
+    @classmethod
+    def parse(cls, text: str) -> Pin:
+        try:
+            found = json.loads(text)
+            return cls(
+                **{each.name: found[each.name] for each in fields(cls) if each.name in found}
+            )
+        except (ValueError, TypeError):
+            raise InvalidError(
+                f"{text!r} is not the version of an image.", "Import the image again."
+            ) from None
+
+
+def changed_error(name: str) -> ConflictError:
+    return ConflictError(
+        f"The image {name} has changed since the import began.",
+        "Import it into a new volume, and leave the image unchanged until that volume is loaded.",
+    )

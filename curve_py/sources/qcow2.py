@@ -1,0 +1,231 @@
+"""The disk in a qcow2 file as a source. A qemu-nbd process decodes the file.
+
+    reader -> libnbd -> qemu-nbd -> QemuFeed -> the Source of the file
+
+qemu-nbd gets two sockets, and no path, URL or credentials. It starts with the first call, starts
+again if it has died, and cannot outlive this process. Any thread; may block.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import queue
+import shutil
+import socket
+import subprocess
+import tempfile
+import threading
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextlib import ExitStack, contextmanager, suppress
+
+from curve_py.errors import ClosedError, CorruptError, UnavailableError, UnsupportedError
+from curve_py.host_errors import explain
+from curve_py.sources import libnbd
+from curve_py.sources.formats import HEAD_BYTES, check_qcow2
+from curve_py.sources.pin import changed_error
+from curve_py.sources.qemu_feed import QemuFeed
+from curve_py.sources.source import Range, Source
+
+_CONNECTIONS = 16
+_MAP_BYTES = 1024**3  # of the disk, for one question about holes
+_TAIL_SEARCH_BYTES = 1024**4
+_IMAGE = {
+    "driver": "qcow2",
+    "backing": None,
+    "l2-cache-size": 4 * 1024**2,
+    "file": {"driver": "nbd", "server": {"type": "fd", "str": "4"}},
+}
+# qemu-nbd takes a listening socket only as systemd passes one: as descriptor 3, with its own PID.
+_ACTIVATE = 'export LISTEN_FDS=1 LISTEN_PID=$$; exec "$@" 3<&0 4<&1 </dev/null >&2'
+_COMMAND = (
+    *("setpriv", "--pdeathsig", "KILL", "--", "/bin/sh", "-c", _ACTIVATE, "sh"),
+    *("qemu-nbd", "--read-only", f"--shared={_CONNECTIONS}", f"json:{json.dumps(_IMAGE)}"),
+)
+
+
+def check_tools() -> None:
+    """Raises UnsupportedError if this host cannot read qcow2."""
+    missing = [program for program in ("qemu-nbd", "setpriv") if not shutil.which(program)]
+    try:
+        libnbd.load()
+    except OSError:
+        missing.append("libnbd")
+    if missing:
+        raise UnsupportedError(
+            f"Host {os.uname().nodename} cannot read qcow2 without {' and '.join(missing)}.",
+            "Install the packages qemu-utils, libnbd0 and util-linux, or import a raw image.",
+        )
+
+
+class Qcow2Source:
+    """Owns `file`. Errors call it `name`."""
+
+    def __init__(self, file: Source, name: str, size_bytes: int) -> None:
+        self._file, self._name = file, name
+        self.size_bytes = size_bytes
+        self._lock = threading.Lock()
+        self._qemu: _Qemu | None = None
+        self._closed = False
+
+    def data_ranges(self, offset: int) -> Iterator[Range]:
+        return self._ranges(offset, self.size_bytes)
+
+    def read(self, offset: int, size: int) -> bytearray:
+        with self._running().connection() as connection:
+            return connection.read(offset, size)
+
+    def check_tail(self) -> None:
+        """Finds most truncations early, because the disk's last data is usually the file's last.
+
+        Any other truncation fails the read that reaches it.
+        """
+        for end in range(
+            self.size_bytes, max(0, self.size_bytes - _TAIL_SEARCH_BYTES), -_MAP_BYTES
+        ):
+            if last := max(self._ranges(max(0, end - _MAP_BYTES), end), default=None):
+                self.read(sum(last) - 1, 1)
+                return
+
+    def close(self) -> None:
+        self._closed = True
+        self._file.close()
+        with self._lock:
+            if self._qemu is not None:
+                self._qemu.close()
+
+    def _ranges(self, offset: int, end: int) -> Iterator[Range]:
+        while offset < end:
+            with self._running().connection() as connection:
+                extents = connection.extents(offset, min(_MAP_BYTES, end - offset))
+            for size, has_data in extents:
+                if has_data:
+                    yield offset, min(size, end - offset)
+                offset += size
+
+    def _running(self) -> _Qemu:
+        with self._lock:
+            if self._closed:
+                raise ClosedError(f"The image {self._name} was closed.")
+            if self._qemu is not None and self._qemu.dead:
+                self._qemu.close()
+                self._qemu = None
+            if self._qemu is None:
+                head = bytes(self._file.read(0, min(HEAD_BYTES, self._file.size_bytes)))
+                if check_qcow2(self._name, head) != self.size_bytes:
+                    raise changed_error(self._name)
+                try:
+                    self._qemu = _Qemu(self._file, self._name, head)
+                except OSError as error:
+                    raise explain(error) from None
+            return self._qemu
+
+
+class _Qemu:
+    """One qemu-nbd process and the connections to it."""
+
+    def __init__(self, file: Source, name: str, head: bytes) -> None:
+        self._name = name
+        self.dead = False
+        self._idle: queue.SimpleQueue[libnbd.Connection | None] = queue.SimpleQueue()
+        self._connection_count = 0
+        with ExitStack() as stack:
+            listener, clients = _private_sockets(stack)
+            log = stack.enter_context(tempfile.TemporaryFile())
+            ours, theirs = socket.socketpair()
+            self._feed = QemuFeed(file, name, head, ours)
+            started: Future[subprocess.Popen[bytes]] = Future()
+            with listener, theirs:
+                arguments = (started, listener.fileno(), theirs.fileno(), log.fileno())
+                threading.Thread(target=self._run, args=arguments, name="qemu", daemon=True).start()
+                self._process = started.result()
+            try:
+                for client in clients:
+                    self._idle.put(connection := libnbd.Connection())
+                    self._connection_count += 1
+                    connection.connect(client)
+            except libnbd.NbdError as error:
+                self.close()
+                said = os.pread(log.fileno(), 2000, 0).decode(errors="replace")
+                reason = " ".join(said.rpartition("}': ")[2].split()) or str(error)
+                raise self._error(None, reason, killed=not said) from None
+            except BaseException:
+                self.close()
+                raise
+
+    @contextmanager
+    def connection(self) -> Iterator[libnbd.Connection]:
+        connection = self._idle.get()
+        earlier = self._feed.failure
+        try:
+            if connection is None:
+                raise libnbd.NbdError
+            yield connection
+        except libnbd.NbdError as error:
+            if connection is None or not connection.is_alive():
+                self.dead = True
+            raise self._error(earlier, str(error), killed=self.dead) from None
+        finally:
+            self._idle.put(connection)
+
+    def close(self) -> None:
+        self._process.kill()
+        self._process.wait()
+        while self._connection_count:  # calls in flight fail now, and return their connections
+            if connection := self._idle.get():
+                connection.close()
+                self._connection_count -= 1
+        self._idle.put(None)
+
+    def _run(
+        self, started: Future[subprocess.Popen[bytes]], listener: int, feed: int, log: int
+    ) -> None:
+        """The kernel kills the child when the thread that started it exits, so this one stays."""
+        try:
+            # With these arguments Python uses vfork, which runs none of gRPC's fork handlers.
+            process = subprocess.Popen(
+                _COMMAND,
+                stdin=listener,
+                stdout=feed,
+                stderr=log,
+                env={"PATH": os.environ.get("PATH", os.defpath)},
+                start_new_session=True,  # Ctrl-C is for the parent
+            )
+        except Exception as error:
+            started.set_exception(error)
+            return
+        started.set_result(process)
+        self._feed.serve()
+        self.dead = True
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(5)  # QEMU disconnects first, and then says why
+
+    def _error(self, earlier: object, reason: str, *, killed: bool) -> Exception:
+        if (failure := self._feed.failure) and failure is not earlier:
+            return failure[0]
+        if killed:
+            return UnavailableError(
+                f"The qemu-nbd process that reads {self._name} has exited.",
+                "If this repeats, check the host's memory and run `qemu-img check IMAGE`.",
+            )
+        return CorruptError(
+            f"QEMU cannot read the qcow2 image {self._name}: {reason}.",
+            "Check it with `qemu-img check IMAGE`, or copy it again.",
+        )
+
+
+def _private_sockets(stack: ExitStack) -> tuple[socket.socket, list[socket.socket]]:
+    """A listening socket that no longer has a name, and the clients that wait in its backlog."""
+    listener, *clients = (
+        stack.enter_context(socket.socket(socket.AF_UNIX)) for _ in range(_CONNECTIONS + 1)
+    )
+    with tempfile.TemporaryDirectory(prefix="curve-qcow2-") as directory:
+        descriptor = os.open(directory, os.O_PATH)
+        stack.callback(os.close, descriptor)
+        path = f"/proc/self/fd/{descriptor}/socket"  # $TMPDIR may be too long for an address
+        listener.bind(path)
+        listener.listen(_CONNECTIONS)
+        for client in clients:
+            client.connect(path)
+    return listener, clients
