@@ -31,6 +31,7 @@ _LAYER_STEPS = {
     pb.LAYER_STEP_CUT: "cut",
     pb.LAYER_STEP_BRANCH: "branch",
     pb.LAYER_STEP_FLATTEN: "flatten",
+    pb.LAYER_STEP_LOAD: "load",
 }
 _SPACE_ITEMS_MAX = 4096
 
@@ -122,7 +123,10 @@ class AdminServicer(ChunkserverAdminServicer):
         self._check(request.header, request.store_id)
         if request.step not in _LAYER_STEPS:
             raise InvalidError(f"There is no step {request.step} of changing layers.")
-        items = [(i.copyset_id, i.volume_id, i.snapshot_id, i.serial) for i in request.items]
+        items = [
+            (i.copyset_id, i.volume_id, i.snapshot_id, i.serial, i.base_chunks)
+            for i in request.items
+        ]
         done = await self._store.change_layers(
             _LAYER_STEPS[request.step], items, request.hold_id, request.hold_ms
         )
@@ -135,6 +139,13 @@ class AdminServicer(ChunkserverAdminServicer):
         for volume_id, is_snapshot, serial in names or ():
             answer.names.add(volume_id=volume_id, is_snapshot=is_snapshot, serial=serial)
         return answer
+
+    async def DescribeCopyset(
+        self, request: pb.DescribeCopysetRequest, _: Any
+    ) -> pb.CopysetDescription:
+        self._check(request.header, request.store_id)
+        page = self._store.native.describe(request.copyset_id, request.from_id)
+        return pb.CopysetDescription(led_here=page is not None, **(page or {}))
 
     async def GetSnapshotSpace(
         self, request: pb.GetSnapshotSpaceRequest, _: Any

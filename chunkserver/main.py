@@ -19,6 +19,7 @@ from chunkserver.admin_servicer import AdminServicer
 from chunkserver.heartbeat import Heartbeats
 from chunkserver.lost import remember, report_lost
 from chunkserver.metrics import make_registry
+from chunkserver.misses import MissReports
 from chunkserver.ports import NativeStore
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import Store, format_store, open_store, was_complete
@@ -126,6 +127,9 @@ async def serve(
     server = make_server(secret, registry)
     client = AsyncMetaClient(settings.metaservers, secret)
     beating: asyncio.Task[FencedError | ExistsError] | None = None
+    misses = MissReports(native, client)
+    store.on_misses = misses.add
+    reporting = asyncio.create_task(misses.run())
     try:
         http_address = await http.start(settings.http_listen)
         servicer = AdminServicer(store, data_address, http_address)
@@ -174,9 +178,9 @@ async def serve(
         remember(settings, native, removed=True)
         raise
     finally:
-        if beating is not None:
-            beating.cancel()
-            await asyncio.gather(beating, return_exceptions=True)
+        for task in filter(None, (beating, reporting)):
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
         with contextlib.suppress(grpc.RpcError):
             await server.stop(GRACE_SECONDS)
         await http.close()  # first: it asks the store, which must not stop meanwhile

@@ -52,6 +52,7 @@ _GAUGES = declare(
     fence_bytes_max="Limit of `fence_bytes`. At the limit the store refuses new volumes.",
     layers="Layers of snapshots and clones in the replicas on this store.",
     layers_to_merge="Layers of deleted snapshots whose space has yet to come back.",
+    load_waits="Requests that wait for data which their volume has not loaded yet.",
 )
 _COUNTERS = declare(
     _PREFIX,
@@ -80,6 +81,7 @@ _COUNTERS = declare(
     blocks_restored="Blocks that this store, as a leader, wrote again because replicas differed.",
     layer_moved_bytes="Bytes that this store, as a leader, copied to merge or flatten layers.",
     layer_jobs="Merges and flattenings that this store finished as a leader.",
+    load_misses="Times that a request needed data which its volume had not loaded yet.",
     scrub_passes="Complete scrubs.",
     scrub_damaged_blocks="Corrupt blocks that scrub found.",
     scrub_damaged_pages="Corrupt metadata pages that scrub found.",

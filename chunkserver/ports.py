@@ -11,6 +11,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
+LayerItem = tuple[int, int, int, int, int]  # copyset, volume, snapshot, serial, chunks of a base
+Miss = tuple[int, int, int, int]  # base, chunk, offset in the chunk, size
+
 
 @dataclass(frozen=True, slots=True)
 class CopysetsDone:
@@ -127,6 +130,13 @@ class TraceDone:
 
 
 @dataclass(frozen=True, slots=True)
+class Missed:
+    """Requests wait for these parts of loading bases (R17). Repeated twice a second."""
+
+    misses: list[Miss]
+
+
+@dataclass(frozen=True, slots=True)
 class Stopped:
     """With `error`, a sentence: the store is out of service, its thread goes on and says so.
 
@@ -147,7 +157,7 @@ StoreAnswer = (
     | CheckDone
     | TraceDone
 )
-StoreEvent = StoreAnswer | Stopped
+StoreEvent = StoreAnswer | Missed | Stopped
 
 
 class NativeStatus(Protocol):
@@ -220,13 +230,8 @@ class NativeStore(Protocol):
         """Ticket, then FeaturesDone once a checkpoint names them."""
         ...
 
-    def change_layers(
-        self, step: str, items: list[tuple[int, int, int, int]], hold_id: int, hold_ms: int
-    ) -> int:
-        """`step`: hold, cut, branch, flatten. `items`: (copyset, volume, snapshot, serial).
-
-        Ticket, then LayersDone (R15).
-        """
+    def change_layers(self, step: str, items: list[LayerItem], hold_id: int, hold_ms: int) -> int:
+        """`step`: hold, cut, branch, flatten, load. Ticket, then LayersDone (R15)."""
         ...
 
     def layer_names(self, copyset: int) -> list[tuple[int, bool, int]] | None:
@@ -235,6 +240,14 @@ class NativeStore(Protocol):
 
     def freed_bytes(self, copyset: int, snapshot_id: int) -> int | None:
         """What deleting the snapshot frees. None: the copyset is not led here. Blocks briefly."""
+        ...
+
+    def describe(self, copyset: int, from_id: int) -> dict[str, Any] | None:
+        """The fields of a CopysetDescription. None: the copyset is not led here. Blocks briefly."""
+        ...
+
+    def fail_load_waits(self, base_id: int) -> None:
+        """The requests that wait for this base now end with an I/O error."""
         ...
 
     def join_copysets(self, copysets: list[int], again: bool) -> int:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +20,10 @@ from chunkserver.ports import (
     CopysetsDone,
     FeaturesDone,
     FormDone,
+    LayerItem,
     MembersDone,
+    Miss,
+    Missed,
     NativeStore,
     RemoveDone,
     StoreAnswer,
@@ -182,6 +186,7 @@ class Store:
         self._events = NativeEvents(native.fileno)
         self.is_started = False
         self.failure = ""  # why it is out of service, in one sentence
+        self.on_misses: Callable[[list[Miss]], None] = lambda _: None
 
     async def form_copysets(
         self, copysets: list[tuple[int, list[tuple[bytes, str]], bytes, bool]]
@@ -213,7 +218,7 @@ class Store:
             raise UnavailableError("The store could not write a checkpoint.", "See its log.")
 
     async def change_layers(
-        self, step: str, items: list[tuple[int, int, int, int]], hold_id: int, hold_ms: int
+        self, step: str, items: list[LayerItem], hold_id: int, hold_ms: int
     ) -> CopysetsDone:
         """R15. Answered once applied where this store leads. Raises CurveError."""
         done: CopysetsDone = await self._ticket(
@@ -348,6 +353,8 @@ class Store:
                 self._answer(CheckDone(*fields))
             case "TraceDone":
                 self._answer(TraceDone(*fields))
+            case "Missed":
+                self.on_misses(Missed(*fields).misses)
             case "Failed":
                 ticket, reason = fields
                 future = self._waiting.get(ticket)

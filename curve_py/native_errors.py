@@ -28,6 +28,7 @@ _BY_CODE: dict[int, type[errors.CurveError]] = {
     20: errors.ReadOnlyError,
     21: errors.ClosedError,
     22: errors.UnavailableError,
+    23: errors.CurveIoError,
 }
 
 _SENTENCES: dict[int, str] = {
@@ -38,7 +39,9 @@ _SENTENCES: dict[int, str] = {
     7: "Data was damaged on its way to the chunkservers, by this machine's memory or network.",
     10: "The volume is closed.",
     20: "The volume is open for reading only.",
+    23: "This part of the volume is not loaded yet, and the load has failed.",
 }
+_REMEDIES = {23: "`curve task list` shows why. Remove the cause, and retry the task."}
 _EVENT_LOOP = "cannot create the event loop"
 
 
@@ -50,7 +53,7 @@ def native_error(code: int, message: str = "") -> errors.CurveError:
     sentence = message or _SENTENCES.get(code, f"The storage core answered with code {code}.")
     if sentence.partition(" ")[0].isalpha():  # else it begins with a path or an address
         sentence = sentence[:1].upper() + sentence[1:]
-    return kind(sentence)
+    return kind(sentence, _REMEDIES.get(code, ""))
 
 
 def _host_error(message: str) -> errors.HostError | None:

@@ -53,11 +53,34 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
     const uint64_t kFeaturesSupported
     cdef cppclass LayerItem:
         uint64_t copyset, volume, snapshot, serial
+        uint32_t base_chunks
     cdef cppclass LayerOrder:
         pass
     cdef cppclass LayerName:
         uint64_t volume, serial
         cbool is_snapshot
+    cdef cppclass Miss:
+        uint64_t base
+        uint32_t chunk, offset_bytes, bytes
+    # Cython turns these structs into dicts.
+    cdef struct DescribedFence:
+        uint64_t volume_id, floor_epoch, ceiling_epoch
+        vector[uint64_t] revoked_epochs
+    cdef struct DeletedIds:
+        uint64_t first_id, last_id
+    cdef struct DescribedLayer:
+        uint64_t id, parent_id, owner_id, name_id, serial
+        cbool loading
+        uint32_t base_chunks
+    cdef struct LayerChunks:
+        uint64_t layer_id
+        uint32_t lowest_chunk, highest_chunk, chunk_count
+    cdef struct CopysetDescription:
+        vector[DescribedFence] fences
+        vector[DeletedIds] deleted
+        vector[DescribedLayer] layers
+        vector[LayerChunks] data
+        uint64_t next_id
     cdef cppclass StoreEvent:
         uint64_t ticket
         vector[uint64_t] done
@@ -72,6 +95,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         StoreId leader
         uint64_t config_index
         WriteOffOutcome write_off
+        vector[Miss] misses
     cdef cppclass SyncLimits:
         SyncLimits()
         uint64_t bytes_per_second
@@ -109,7 +133,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
     cdef cppclass ServerCounters:
         uint64_t reads, writes, zeroes, read_bytes, written_bytes, refused, parked
         uint64_t wal_appends, checkpoints, background_blocks, syncs_started, syncs_finished, sync_bytes
-        uint64_t waited, corrupt_reads, merges, layer_bytes_moved, layer_jobs
+        uint64_t waited, corrupt_reads, merges, layer_bytes_moved, layer_jobs, load_misses
         uint64_t damaged_sectors, repaired_sectors, repairs_failed, repairs_answered, repairs_dropped, blocks_restored
     cdef cppclass ServerLatency:
         Latency read, write, replicate, wal_append
@@ -125,7 +149,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t blocks_used, blocks_headroom
         cbool full
         uint64_t wal_capacity_bytes, wal_used_bytes, wal_undrained_bytes, overlay_blocks
-        uint64_t fence_bytes, fence_bytes_max, features, layers, layers_to_merge
+        uint64_t fence_bytes, fence_bytes_max, features, layers, layers_to_merge, load_waits
         cbool direct_io, wal_torn_tail, wal_damaged
         uint32_t sessions, pages_lost
         ScrubStatus scrub
@@ -154,6 +178,8 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t change_layers(const LayerOrder& order)
         optional[vector[LayerName]] layer_names(uint64_t copyset)
         optional[uint64_t] freed_blocks(uint64_t copyset, uint64_t snapshot)
+        optional[CopysetDescription] describe(uint64_t copyset, uint64_t from_id)
+        void fail_load_waits(uint64_t base)
         uint64_t transfer(uint64_t copyset, const StoreId& to)
         uint64_t join(vector[uint64_t] copysets, bint again)
         uint64_t change_members(const MemberOrder& order)
@@ -205,7 +231,7 @@ cdef extern from "curve_py/_native/store_glue.h" namespace "curve::glue" nogil:
 
 _ROLES = ("follower", "candidate", "candidate", "leader")
 _CHANGES = {"add_learner": 0, "promote": 1, "remove": 2, "prefer": 3}
-_LAYER_STEPS = {"hold": 1, "cut": 2, "branch": 3, "flatten": 4}  # LayerStep
+_LAYER_STEPS = {"hold": 1, "cut": 2, "branch": 3, "flatten": 4, "load": 5}  # LayerStep
 _WRITE_OFF_STEPS = ("hold", "lead", "admit")
 _TRACE_STAGES = ("client", "network", "queue", "log", "follower", "commit", "answer", "total")  # TraceStage
 _IO_PATHS = ("file", "block", "nvme-passthrough")  # io::IoPath
@@ -231,6 +257,11 @@ cdef list _member_ids(const StoreEvent& event, int role):
     cdef vector[StoreId] ids = members_of(event, role)
     cdef size_t i
     return [_from_id(ids[i]) for i in range(ids.size())]
+
+
+cdef list _misses(const vector[Miss]& misses):
+    cdef size_t i
+    return [(misses[i].base, misses[i].chunk, misses[i].offset_bytes, misses[i].bytes) for i in range(misses.size())]
 
 
 cdef dict _report(const CheckReport& report):
@@ -370,6 +401,7 @@ cdef class StoreStatus:
                 "scrub_chunks_differ": status.scrub.chunks_differ,
                 "waited_for_log": k2.waited,
                 "layer_moved_bytes": k2.layer_bytes_moved, "layer_jobs": k2.layer_jobs,
+                "load_misses": k2.load_misses,
             },
             "gauges": {
                 "sessions": status.sessions, "blocks_reserved": status.blocks_reserved,
@@ -384,6 +416,7 @@ cdef class StoreStatus:
                 "fence_bytes": status.fence_bytes,
                 "fence_bytes_max": status.fence_bytes_max,
                 "layers": status.layers, "layers_to_merge": status.layers_to_merge,
+                "load_waits": status.load_waits,
             },
             "latency": {
                 "read": _latency(status.latency.read), "write": _latency(status.latency.write),
@@ -516,6 +549,8 @@ cdef class StoreServer:
                             list(events[i].no_space), list(events[i].refused), list(events[i].working)))
             elif kind == 11:
                 out.append(("FeaturesDone", events[i].ticket, bool(events[i].applied)))
+            elif kind == 12:
+                out.append(("Missed", _misses(events[i].misses)))
             else:
                 out.append(("Stopped", events[i].error.decode() or None))
         return out
@@ -567,7 +602,7 @@ cdef class StoreServer:
         cdef vector[LayerItem] records
         cdef LayerItem item
         cdef int number = _LAYER_STEPS[step]
-        for item.copyset, item.volume, item.snapshot, item.serial in items:
+        for item.copyset, item.volume, item.snapshot, item.serial, item.base_chunks in items:
             records.push_back(item)
         return self._open().change_layers(layer_order(number, records, hold_id, <uint64_t>hold_ms * 1000000))
 
@@ -589,6 +624,20 @@ cdef class StoreServer:
         with nogil:
             blocks = node.freed_blocks(copyset, snapshot_id)
         return blocks.value() * _BLOCK_BYTES if blocks.has_value() else None
+
+    def describe(self, uint64_t copyset, uint64_t from_id):
+        cdef StoreNode* node = self._open()
+        cdef optional[CopysetDescription] found
+        cdef CopysetDescription page
+        with nogil:
+            found = node.describe(copyset, from_id)
+        if not found.has_value():
+            return None
+        page = found.value()
+        return page
+
+    def fail_load_waits(self, uint64_t base_id):
+        self._open().fail_load_waits(base_id)
 
     def transfer(self, uint64_t copyset, bytes store_id):
         return self._open().transfer(copyset, _to_id(store_id))

@@ -51,6 +51,8 @@ std::string_view code_name(Code code) {
       return "cancelled";
     case Code::kDropped:
       return "dropped";
+    case Code::kNotLoaded:
+      return "not_loaded";
   }
   return "unknown";  // a number from the wire that this version does not know
 }

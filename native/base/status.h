@@ -35,7 +35,8 @@ enum class Code : uint16_t {
   kLocked = 19,  // another process holds the store
   kReadOnly = 20,
   kCancelled = 21,
-  kDropped = 22,  // a proposal was lost with leadership: it may or may not have happened
+  kDropped = 22,    // a proposal was lost with leadership: it may or may not have happened
+  kNotLoaded = 23,  // R17: the request needs data of a load that has failed
 };
 std::string_view code_name(Code code);
 

@@ -344,6 +344,7 @@ void VolumeClientState::on_refusal(Piece* piece, Link* link, const wire::ReplyBo
     case Code::kNoSpace:
     case Code::kInvalid:
     case Code::kReadOnly:
+    case Code::kNotLoaded:
       return give_up(piece, code);
     case Code::kBadChecksum:
       if (give_up_damaged(piece)) return give_up(piece, code);

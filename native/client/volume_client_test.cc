@@ -289,7 +289,7 @@ TEST_F(VolumeClientTest, RefusalsAreRepeatedOrPassedUp) {
     EXPECT_EQ(run(IoType::kWrite, 0, 4096, 1), Code::kOk) << code_name(code);
     EXPECT_LE(refusals, 0);
   }
-  for (Code code : {Code::kNoSpace, Code::kReadOnly, Code::kInvalid}) {
+  for (Code code : {Code::kNoSpace, Code::kReadOnly, Code::kInvalid, Code::kNotLoaded}) {
     for (auto& s : stores) {
       s->decide = [&](const FakeStore::Request& r) {
         if (r.type != wire::FrameType::kWrite) return FakeStore::Decision{};

@@ -6,8 +6,8 @@ curve_library(copyset UNITY
           space/fence_space.cc space/follower_space.cc space/headroom.cc space/reservations.cc space/wait_queue.cc
           flush/backpressure.cc flush/block_writer.cc flush/checkpoint_records.cc flush/flusher.cc flush/log_window.cc flush/plan.cc flush/unmapper.cc
           backfill/plan.cc backfill/source.cc backfill/target.cc
-          layers/jobs.cc layers/mover.cc layers/usage.cc layers/write_holds.cc
-          frontend/frontend.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
+          layers/description.cc layers/jobs.cc layers/mover.cc layers/usage.cc layers/write_holds.cc
+          frontend/frontend.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
           scrub/comparisons.cc scrub/restorer.cc scrub/scrubber.cc scrub/volume_checks.cc
           control/fencing.cc control/layer_orders.cc control/membership.cc
           server/device_watchdog.cc server/listener.cc server/parts.cc server/recovery.cc server/server.cc server/status.cc
@@ -20,7 +20,7 @@ curve_test(store_format_test SOURCES server/format_test.cc DEPS copyset io_sim)
 curve_test(external_test SOURCES sectors/external_test.cc DEPS copyset client io_uring)
 curve_test(membership_test SOURCES control/membership_test.cc DEPS copyset client io_uring)
 curve_test(fences_test SOURCES state/fences_test.cc DEPS base)
-curve_test(layers_test SOURCES layers/layers_test.cc state/layers_table_test.cc DEPS copyset client io_sim)
+curve_test(layers_test SOURCES layers/layers_test.cc layers/loading_test.cc state/layers_table_test.cc DEPS copyset client io_sim)
 curve_test(fill_test SOURCES backfill/fill_test.cc DEPS copyset client io_sim)
 curve_test(background_test SOURCES flush/background_test.cc DEPS copyset client io_sim)
 curve_test(links_test SOURCES server/links_test.cc DEPS copyset client io_sim)

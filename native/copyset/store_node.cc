@@ -52,6 +52,9 @@ Result<std::unique_ptr<StoreNode>> StoreNode::open(const StorePaths& paths,
   state->server->on_failure([raw](Code, std::string sentence) {
     raw->events.push({.type = StoreEventType::kStopped, .error = std::move(sentence)});
   });
+  state->server->on_misses([raw](std::vector<Miss> misses) {
+    raw->events.push({.type = StoreEventType::kMissed, .misses = std::move(misses)});
+  });
   return std::unique_ptr<StoreNode>(new StoreNode(std::move(state)));
 }
 
@@ -192,6 +195,17 @@ std::optional<uint64_t> StoreNode::freed_blocks(CopysetId copyset, VolumeId snap
   if (state_->stopped || !state_->thread->running()) return out;
   state_->thread->call_and_wait([&] { out = state_->server->freed_blocks(copyset, snapshot); });
   return out;
+}
+
+std::optional<CopysetDescription> StoreNode::describe(CopysetId copyset, uint64_t from_id) {
+  std::optional<CopysetDescription> out;
+  if (state_->stopped || !state_->thread->running()) return out;
+  state_->thread->call_and_wait([&] { out = state_->server->describe(copyset, from_id); });
+  return out;
+}
+
+void StoreNode::fail_load_waits(VolumeId base) {
+  state_->thread->call([=, this] { state_->server->fail_load_waits(base); });
 }
 
 uint64_t StoreNode::transfer(CopysetId copyset, const StoreId& to) {

@@ -24,6 +24,7 @@ enum class StoreEventType : uint8_t {
   kWriteOffDone,
   kLayersDone,
   kFeaturesDone,  // `applied`: enabled
+  kMissed,        // has no ticket
 };
 struct StoreEvent {
   StoreEventType type = StoreEventType::kStopped;
@@ -40,6 +41,7 @@ struct StoreEvent {
   CheckReport report = {};  // kCheckDone
   TraceReport trace = {};   // kTraceDone
   WriteOffOutcome write_off = {};
+  std::vector<Miss> misses = {};
 };
 
 class StoreNode {
@@ -68,6 +70,8 @@ class StoreNode {
   uint64_t change_layers(const LayerOrder& order);
   std::optional<std::vector<LayerName>> layer_names(CopysetId copyset);        // blocks briefly
   std::optional<uint64_t> freed_blocks(CopysetId copyset, VolumeId snapshot);  // likewise
+  std::optional<CopysetDescription> describe(CopysetId copyset, uint64_t from_id);  // likewise
+  void fail_load_waits(VolumeId base);
   uint64_t transfer(CopysetId copyset, const StoreId& to);
   uint64_t join(std::vector<CopysetId> copysets, bool again);
   uint64_t change_members(const MemberOrder& order);

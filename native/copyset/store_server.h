@@ -60,11 +60,16 @@ class StoreServer {
                      std::function<void(FenceResult)> done);
   // `done(kOk)` when a checkpoint names the features, so that older programs refuse the store.
   void enable_features(uint64_t features, std::function<void(Code)> done);
-  // R15. Like fence(). It answers `not_leader` until it has enabled kFeatureLayers.
+  // R15. Like fence(). It answers `not_leader` until it has enabled the step's features.
   void change_layers(const LayerOrder& order, std::function<void(FenceResult)> done);
-  // Both return nothing unless this store leads the copyset and has its lease.
+  // These return nothing unless this store leads the copyset and has its lease.
   std::optional<std::vector<LayerName>> layer_names(CopysetId copyset) const;
   std::optional<uint64_t> freed_blocks(CopysetId copyset, VolumeId snapshot) const;  // if deleted
+  std::optional<CopysetDescription> describe(CopysetId copyset, uint64_t from_id) const;
+  // R17. `report` gets each miss at once, and twice a second while its request waits.
+  void on_misses(std::function<void(std::vector<Miss>)> report);
+  // The requests that wait for this base now end with kNotLoaded.
+  void fail_load_waits(VolumeId base);
   // `for_long`: as raft::Group::transfer_to.
   [[nodiscard]] Code transfer(CopysetId copyset, const StoreId& to, bool for_long = false);
   StoreId leader_of(CopysetId copyset) const;  // as far as this store knows; else none

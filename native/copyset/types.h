@@ -17,8 +17,11 @@
 namespace curve::copyset {
 
 // Formats that a store uses only after all servers have agreed (docs/formats/store.md).
-inline constexpr uint64_t kFeatureLayers = 1;
-inline constexpr uint64_t kFeaturesSupported = kFeatureLayers;
+inline constexpr uint64_t kFeatureLayers = 1, kFeatureLoading = 2;
+inline constexpr uint64_t kFeaturesSupported = kFeatureLayers | kFeatureLoading;
+inline uint64_t layer_features(bool loading) {
+  return kFeatureLayers | (loading ? kFeatureLoading : 0);
+}
 
 // The two files or block devices of a store.
 struct StorePaths {
@@ -52,6 +55,7 @@ struct ServerOptions {
   // Back-pressure: per client connection, and of all together, of which each then has its share.
   uint64_t session_bytes_max = 64u << 20, sessions_bytes_max = 1u << 30;
   // Writes that find the log full wait for room, up to so many and so many bytes of payload.
+  // frontend/load_waits.cc derives its own limits from these.
   uint64_t waiting_bytes_max = 64u << 20;
   uint32_t waiting_requests_max = 4096;
   uint32_t unauthenticated_max = 256;
@@ -97,6 +101,7 @@ struct ServerCounters {
   uint64_t damaged_sectors = 0, repaired_sectors = 0, repairs_failed = 0, repairs_answered = 0,
            repairs_dropped = 0, blocks_restored = 0;
   uint64_t layer_bytes_moved = 0, layer_jobs = 0;  // by merges and flattening; finished ones
+  uint64_t load_misses = 0;
 };
 
 // The reading of a whole store in the background (scrub/scrubber.h).
@@ -186,6 +191,7 @@ struct ServerStatus {
   uint64_t wal_start_position = 0, wal_head_position = 0;  // docs/formats/wal.md
   uint64_t features = 0;                                   // enabled
   uint64_t layers = 0, layers_to_merge = 0;                // of all replicas
+  uint64_t load_waits = 0;                                 // requests
   bool direct_io = true;
   io::IoPath io_path = io::IoPath::kFile;  // of the data
   bool wal_torn_tail = false, wal_damaged = false;
@@ -206,9 +212,9 @@ struct FenceResult {
   std::vector<CopysetId> refused = {}, working = {};  // only of a LayerOrder
 };
 
-// One step of a snapshot, a clone or a rollback (R15). curve_py/proto/chunkserver.proto says what
-// each step does, and when it is refused.
-enum class LayerStep : uint8_t { kHold = 1, kCut = 2, kBranch = 3, kFlatten = 4 };
+// One step of a snapshot, a clone, a rollback (R15) or a load (R17).
+// curve_py/proto/chunkserver.proto says what each step does, and when it is refused.
+enum class LayerStep : uint8_t { kHold = 1, kCut = 2, kBranch = 3, kFlatten = 4, kLoad = 5 };
 inline constexpr size_t kGroupVolumesMax = 256;  // in one copyset
 inline constexpr size_t kLayerDepthMax = 512;    // a cut or a branch beyond it finds no space
 inline constexpr uint64_t kHoldNsMax = 2'000'000'000;
@@ -216,6 +222,7 @@ struct LayerItem {
   CopysetId copyset = 0;
   VolumeId volume = 0, snapshot = 0;
   uint64_t serial = 0;
+  uint32_t base_chunks = 0;
 };
 struct LayerOrder {
   LayerStep step = LayerStep::kHold;
@@ -227,6 +234,45 @@ struct LayerName {
   VolumeId volume = 0;
   bool is_snapshot = false;
   uint64_t serial = 0;
+};
+
+// A request waits for this part of a loading base (R17).
+struct Miss {
+  VolumeId base = 0;
+  uint32_t chunk = 0, offset_bytes = 0, bytes = 0;
+
+  uint32_t end_bytes() const { return offset_bytes + bytes; }
+  bool contains(const Miss& other) const {
+    return base == other.base && chunk == other.chunk && offset_bytes <= other.offset_bytes &&
+           end_bytes() >= other.end_bytes();
+  }
+  bool operator==(const Miss&) const = default;
+};
+
+// These have the fields of the messages with the same names in curve_py/proto/chunkserver.proto.
+struct DescribedFence {
+  uint64_t volume_id = 0, floor_epoch = 0, ceiling_epoch = 0;
+  std::vector<Epoch> revoked_epochs;
+};
+struct DeletedIds {
+  uint64_t first_id = 0, last_id = 0;
+};
+struct DescribedLayer {
+  uint64_t id = 0, parent_id = 0, owner_id = 0, name_id = 0, serial = 0;
+  bool loading = false;
+  uint32_t base_chunks = 0;
+};
+struct LayerChunks {
+  uint64_t layer_id = 0;
+  uint32_t lowest_chunk = 0, highest_chunk = 0, chunk_count = 0;
+  bool operator==(const LayerChunks&) const = default;
+};
+struct CopysetDescription {
+  std::vector<DescribedFence> fences;
+  std::vector<DeletedIds> deleted;
+  std::vector<DescribedLayer> layers;
+  std::vector<LayerChunks> data;
+  uint64_t next_id = 0;
 };
 
 // One change of a copyset's members, or of its preferred leader.

@@ -29,6 +29,7 @@ TEST_F(NbdServerTest, ErrorsAreThoseOfTheSpecification) {
   for (auto [code, error] : {std::pair{Code::kNoSpace, nbd::kEnospc},
                              {Code::kFenced, nbd::kEshutdown},
                              {Code::kIo, nbd::kEio},
+                             {Code::kNotLoaded, nbd::kEio},
                              {Code::kReadOnly, nbd::kEperm},
                              {Code::kShuttingDown, nbd::kEshutdown}}) {
     device->fail = code;

@@ -270,7 +270,8 @@ bool BackfillTarget::on_begin(const SyncReplyBody& reply, std::span<const std::b
   if (!reader.ok() || !config || !decode_fences_and_layers(fences, check, layers)) return false;
   // The replica may know more than when it asked.
   const bool older = reply.index < copyset_.raft().commit() && !CURVE_MUTANT("r10_fill_with_less");
-  if (older || (!layers.all().empty() && !uses_.flusher.require_features(kFeatureLayers))) {
+  if (older || (!layers.all().empty() &&
+                !uses_.flusher.require_features(layer_features(layers.is_loading())))) {
     lost();
     begin_after_ns_ = store_.now_ns() + kRetryNs;
     return true;

@@ -22,7 +22,8 @@ void LayerOrders::carry_out(const LayerOrder& order, std::function<void(FenceRes
   std::map<CopysetId, std::vector<LayerItem>> by_copyset;
   for (const LayerItem& item : order.items) by_copyset[item.copyset].push_back(item);
   const auto call = std::make_shared<OrderCall>(std::move(done));
-  const bool ready = store_.service.serving() && flusher_.require_features(kFeatureLayers);
+  const bool ready = store_.service.serving() &&
+                     flusher_.require_features(layer_features(order.step == LayerStep::kLoad));
   for (const auto& [id, items] : by_copyset) {
     Answer answer = call->expect(id);
     Copyset* copyset = ready ? copysets_.find_led(id) : nullptr;
@@ -50,6 +51,8 @@ void LayerOrders::carry_out_in(Copyset& copyset, const LayerOrder& order, Items 
       return cut(copyset, order.hold_id, items, std::move(answer));
     case LayerStep::kBranch:
       return propose(copyset, CommandType::kBranch, items, std::move(answer));
+    case LayerStep::kLoad:
+      return propose(copyset, CommandType::kLoad, items, std::move(answer));
     case LayerStep::kFlatten:
       if (!find_current(copyset.id)) return answer(Code::kNotLeader);
       return answer(jobs_.flatten(copyset, items[0].volume) ? Code::kOk : Code::kTimeout);
@@ -76,8 +79,11 @@ void LayerOrders::propose(Copyset& copyset, CommandType type, Items items, Answe
   base::Writer writer(head);
   uint64_t more_bytes = 0;
   for (const LayerItem& item : items) {
-    writer.put(NameCommand{
-        .type = type, .volume = item.volume, .snapshot = item.snapshot, .serial = item.serial});
+    writer.put(NameCommand{.type = type,
+                           .base_chunks = type == CommandType::kLoad ? item.base_chunks : 0,
+                           .volume = item.volume,
+                           .snapshot = item.snapshot,
+                           .serial = item.serial});
     const Layer* present = copyset.layers.named(item.volume);
     if (present && present->serial >= item.serial) continue;  // the entry will add nothing
     const Layer* below = type == CommandType::kCut ? present : copyset.layers.named(item.snapshot);

@@ -1,5 +1,5 @@
-// LayerOrders carries out the metaserver's orders for snapshots, clones and rollbacks, in each of
-// the named copysets that this store leads (R15). LayerStep in types.h describes them.
+// LayerOrders carries out the metaserver's orders for snapshots, clones, rollbacks and loads, in
+// each of the named copysets that this store leads (R15). LayerStep in types.h describes them.
 #pragma once
 
 #include <functional>

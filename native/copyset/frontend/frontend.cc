@@ -34,8 +34,9 @@ Frontend::Frontend(const Store& store, const Copysets& copysets, SectorReader& r
       queue_(queue),
       budget_(budget),
       sessions_(store),
-      reads_(store, *this, sessions_, reader, repair),
-      merges_(store, *this, sessions_, reads_, reader, repair),
+      load_waits_(store, *this, sessions_),
+      reads_(store, *this, sessions_, load_waits_, reader, repair),
+      merges_(store, *this, sessions_, load_waits_, reads_, reader, repair),
       writes_(store, {*this, sessions_, reads_, merges_, trace_, queue, admission, holds, jobs}) {}
 
 // The client's old session is closed before the new one is admitted (R13).
@@ -64,6 +65,9 @@ void Frontend::closed(wire::Connection* connection) {
     if (request->session) continue;  // released meanwhile, and in use again
     if (request->parked) {
       reads_.remove_parked(request);
+      sessions_.release(request);
+    } else if (request->load_wait != 0) {
+      load_waits_.remove(request);
       sessions_.release(request);
     } else if (request->waiting) {
       queue_.remove(*request->copyset, *request);

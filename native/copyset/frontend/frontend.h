@@ -25,14 +25,24 @@ class Frontend final : private RequestRouter {
   void sent(wire::Connection* connection);
   void closed(wire::Connection* connection);
 
-  void unpark() { reads_.unpark(); }
-  void role_changed(Copyset& copyset) { reads_.role_changed(copyset); }
-  void replica_removed(Copyset& copyset) { reads_.replica_removed(copyset); }
+  void unpark() {
+    reads_.unpark();
+    load_waits_.poll();
+  }
+  void role_changed(Copyset& copyset) {
+    reads_.role_changed(copyset);
+    load_waits_.wake_all(copyset);
+  }
+  void replica_removed(Copyset& copyset) {
+    reads_.replica_removed(copyset);
+    load_waits_.wake_all(copyset);
+  }
 
   void start_trace(const TraceRequest& request, std::function<void(TraceReport)> done);
   Trace* trace() { return trace_.get(); }  // null while none runs
 
   const Sessions& sessions() const { return sessions_; }
+  LoadWaits& load_waits() { return load_waits_; }
   const Merges& merges() const { return merges_; }
   const ServerLatency& latency() const { return latency_; }
 
@@ -50,6 +60,7 @@ class Frontend final : private RequestRouter {
   BackfillBudget& budget_;
   Sessions sessions_;
   std::unique_ptr<Trace> trace_;
+  LoadWaits load_waits_;
   Reads reads_;
   Merges merges_;
   Writes writes_;

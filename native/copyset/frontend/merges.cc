@@ -19,6 +19,10 @@ std::array<bool, 2> partial_edges(const Request& request) {
   return {head || (single && tail), tail && !single};
 }
 
+uint32_t edge_sector(const Request& request, uint32_t edge) {
+  return request.first_sector() + edge * (request.sector_count() - 1);
+}
+
 }  // namespace
 
 void Merges::start(Request* request) {
@@ -26,6 +30,11 @@ void Merges::start(Request* request) {
   // Entries of earlier terms may have their payload only in the WAL. They are all applied once the
   // lease holds.
   if (!copyset.raft().lease_valid(store_.now_ns())) return reads_.park(request);
+  // The write waits for a load before it locks the chunk, so that other writes go on (R17).
+  for (uint32_t edge = 0; edge < 2 && !CURVE_MUTANT("r17_merge_does_not_wait"); ++edge) {
+    if (partial_edges(*request)[edge] && load_waits_.takes(request, edge_sector(*request, edge), 1))
+      return;
+  }
   ++store_.counters.merges;
   request->merging = true;
   if (!CURVE_MUTANT("r14_merge_without_lock")) locks_[copyset][request->chunk()];
@@ -40,7 +49,7 @@ void Merges::start(Request* request) {
   };
   reader_.begin(read, 2);
   for (uint32_t edge = 0; edge < 2; ++edge) {
-    const uint32_t sector = request->first_sector() + edge * (request->sector_count() - 1);
+    const uint32_t sector = edge_sector(*request, edge);
     if (!partial_edges(*request)[edge] ||
         read_appended(copyset, read.chunk, sector, read.slot(edge)))
       continue;

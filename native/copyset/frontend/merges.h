@@ -14,11 +14,12 @@ namespace curve::copyset {
 
 class Merges {
  public:
-  Merges(const Store& store, RequestRouter& router, Sessions& sessions, Reads& reads,
-         SectorReader& reader, PieceRepairer& repairer)
+  Merges(const Store& store, RequestRouter& router, Sessions& sessions, LoadWaits& load_waits,
+         Reads& reads, SectorReader& reader, PieceRepairer& repairer)
       : store_(store),
         router_(router),
         sessions_(sessions),
+        load_waits_(load_waits),
         reads_(reads),
         reader_(reader),
         repairer_(repairer) {}
@@ -41,6 +42,7 @@ class Merges {
   const Store store_;
   RequestRouter& router_;
   Sessions& sessions_;
+  LoadWaits& load_waits_;
   Reads& reads_;
   SectorReader& reader_;
   PieceRepairer& repairer_;

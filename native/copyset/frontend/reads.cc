@@ -19,6 +19,9 @@ void Reads::start(Request* request) {
   if (!may_read(*request->copyset)) return park(request);
   if (request->asks_for_bits()) return block_status(request);
   if (sessions_.too_many_orphans()) return router_.answer(request, Code::kBusy);
+  if (!CURVE_MUTANT("r17_read_does_not_wait") &&
+      load_waits_.takes(request, request->first_sector(), request->sector_count()))
+    return;
   ++store_.counters.reads;
   store_.counters.read_bytes += request->body.bytes;
   SectorRead& read = request->read;
@@ -61,8 +64,8 @@ void Reads::let_another_replica_answer(Request* request) {
   router_.answer(request, Code::kBusy);
 }
 
-// The reply has one bit per sector, which is set if the sector is written, or if it may differ from
-// the other snapshot's.
+// The reply has one bit per sector, which is set if the sector is written or not loaded yet, or if
+// it may differ from the other snapshot's.
 void Reads::block_status(Request* request) {
   const Copyset& copyset = *request->copyset;
   const bool changes = request->type == wire::FrameType::kChanged;
@@ -71,13 +74,19 @@ void Reads::block_status(Request* request) {
   const std::vector<LayerId> between =
       changes ? layers_between(copyset, request->body.volume, request->since)
               : std::vector<LayerId>{};
+  const bool all_may_differ = std::ranges::any_of(between, [&](LayerId id) {
+    const Layer* layer = copyset.layers.find(id);
+    return layer && layer->expects(request->body.chunk);
+  });
   const uint32_t first = request->first_sector(), sectors = request->sector_count();
   request->payload = store_.pool.take((sectors + 7) / 8);
   std::memset(request->payload.data(), 0, request->payload.size());
   for (uint32_t block = first / kSectorsPerBlock; block * kSectorsPerBlock < first + sectors;
        ++block) {
     const uint16_t wanted = mask_in_block(first, sectors, block);
-    uint32_t bits = changes ? 0 : view_of(store_, copyset, request->chunk(), block, wanted).data;
+    uint32_t bits =
+        changes ? 0 : view_of(store_, copyset, request->chunk(), block, wanted).allocated();
+    if (all_may_differ) bits = wanted;
     for (const LayerId layer : between)
       bits |= coverage_of(store_, copyset, {layer, request->body.chunk}, block).all() & wanted;
     for (; bits != 0; bits &= bits - 1) {

@@ -7,15 +7,20 @@
 
 #include <vector>
 
-#include "native/copyset/frontend/sessions.h"
+#include "native/copyset/frontend/load_waits.h"
 
 namespace curve::copyset {
 
 class Reads {
  public:
-  Reads(const Store& store, RequestRouter& router, const Sessions& sessions, SectorReader& reader,
-        PieceRepairer& repairer)
-      : store_(store), router_(router), sessions_(sessions), reader_(reader), repairer_(repairer) {}
+  Reads(const Store& store, RequestRouter& router, const Sessions& sessions, LoadWaits& load_waits,
+        SectorReader& reader, PieceRepairer& repairer)
+      : store_(store),
+        router_(router),
+        sessions_(sessions),
+        load_waits_(load_waits),
+        reader_(reader),
+        repairer_(repairer) {}
 
   void start(Request* request);
   // Without the lease, another leader may have acknowledged newer writes. What is read now would be
@@ -45,6 +50,7 @@ class Reads {
   const Store store_;
   RequestRouter& router_;
   const Sessions& sessions_;
+  LoadWaits& load_waits_;
   SectorReader& reader_;
   PieceRepairer& repairer_;
   PerCopyset<Waits> waits_;

@@ -79,9 +79,11 @@ struct Request : base::ListHook, Proposal, WaitingWrite {
   RequestRead read{this};      // of a read, or of the old content for a merge
   uint64_t held_bytes = 0;     // its part of the session's
   uint64_t received_ns = 0, proposed_ns = 0;
-  bool parked = false;    // it waits for the lease
-  bool verified = false;  // the payload matches its checksums
-  bool merging = false;   // it holds the lock of its chunk (R14)
+  Miss miss;               // its latest one
+  uint64_t load_wait = 0;  // not 0: it is in LoadWaits, under this number
+  bool parked = false;     // it waits for the lease
+  bool verified = false;   // the payload matches its checksums
+  bool merging = false;    // it holds the lock of its chunk (R14)
   bool proposed = false;
   bool traced = false;
   Index index = 0;  // of a traced write's entry

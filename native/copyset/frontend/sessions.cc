@@ -55,6 +55,7 @@ void Sessions::release(Request* request) {
   request->payload = {};
   request->read.buffer = {};
   request->crcs.clear();
+  request->miss = {};
   request->parked = request->verified = request->merging = request->proposed = false;
   free_requests_.push_back(request);
   store_.service.request_ended();
@@ -74,13 +75,17 @@ void Sessions::stop_holding(Request* request) {
   apply_backpressure(*request->session);
 }
 
-void Sessions::apply_backpressure(Session& session) {
+uint64_t Sessions::share_bytes() const {
   const ServerOptions& options = store_.options;
+  if (bytes_ <= options.sessions_bytes_max) return options.session_bytes_max;
+  return std::min(options.session_bytes_max,
+                  options.sessions_bytes_max / std::max(size(), size_t{1}));
+}
+
+void Sessions::apply_backpressure(Session& session) {
   const uint64_t bytes = session.held_bytes + session.connection->queued_bytes();
   bytes_ += bytes - std::exchange(session.counted_bytes, bytes);
-  uint64_t most = options.session_bytes_max;
-  if (bytes_ > options.sessions_bytes_max)
-    most = std::min(most, options.sessions_bytes_max / std::max(size(), size_t{1}));
+  const uint64_t most = share_bytes();
   if (!session.paused && bytes > most) {
     session.paused = true;
     session.connection->pause();

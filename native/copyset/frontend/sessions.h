@@ -1,7 +1,8 @@
 // Sessions owns the client sessions and the pool of requests, and bounds the memory that they take.
 // A client whose requests and unread replies exceed its share is not read from until they shrink.
 // Writes in the wait queue or in the log do not count: they have their own bounds, and a stalled
-// copyset must not block the client's requests to other copysets.
+// copyset must not block the client's requests to other copysets. The same holds for requests that
+// wait for a load.
 #pragma once
 
 #include <map>
@@ -30,11 +31,14 @@ class Sessions {
   void hold(Request* request, uint64_t bytes);
   void stop_holding(Request* request);
   void apply_backpressure(Session& session);
+  bool exceeds_share(const Session& session) const { return session.counted_bytes > share_bytes(); }
   // A stalled device keeps the buffers of closed sessions, while their clients reconnect and send
   // the same requests again.
   bool too_many_orphans() const { return orphaned_bytes_ > store_.options.sessions_bytes_max; }
 
  private:
+  uint64_t share_bytes() const;
+
   const Store store_;
   std::map<StoreId, Session*> by_client_;
   std::vector<std::unique_ptr<Request>> requests_;

@@ -49,19 +49,21 @@ bool Writes::discards_nothing(const Request& request) const {
   // The layers below a head may have what the head lacks.
   const bool head_only = CURVE_MUTANT("r15_discard_looks_at_the_head");
   const Layer* head = copyset.layers.named(request.body.volume);
+  if (head && head->expects(request.body.chunk)) return false;
   const RangeCommand range = command_for(request, nullptr);
   for (uint32_t block = range.first_block(); block <= range.last_block(); ++block) {
     const uint16_t mask = range.mask_in(block);
     const uint16_t data = head && head_only
                               ? coverage_of(store_, copyset, {head->id, range.chunk}, block).data
-                              : view_of(store_, copyset, request.chunk(), block, mask).data;
+                              : view_of(store_, copyset, request.chunk(), block, mask).allocated();
     if (data & mask) return false;
   }
   return true;
 }
 
 // `layer` is null for a volume that has no snapshots. A discard needs holes only where it has to
-// hide something, because holes take pages of the map.
+// hide something, because holes take pages of the map. A loader's hole says that the source has
+// zeros there (R17).
 RangeCommand Writes::command_for(const Request& request, const Layer* layer) const {
   const bool write = request.type == wire::FrameType::kWrite;
   RangeCommand command{.type = write ? CommandType::kWrite : CommandType::kZero,
@@ -71,7 +73,9 @@ RangeCommand Writes::command_for(const Request& request, const Layer* layer) con
                        .first_sector = request.first_sector(),
                        .sectors = request.sector_count(),
                        .layer = layer ? layer->id : 0};
-  if (!write && layer && chain_has_data(store_, *request.copyset, layer->parent, command))
+  if (!write && layer &&
+      (layer->expects(command.chunk) ||
+       chain_has_data(store_, *request.copyset, layer->parent, command)))
     command.type = CommandType::kHole;
   return command;
 }
@@ -82,7 +86,7 @@ void Writes::propose(Request* request) {
   if (uses_.holds.is_held(copyset, request->body.volume)) return wait(request, true);
   if (uses_.holds.table_is_changing(copyset)) return wait(request);
   const Layer* head = copyset.layers.named(request->body.volume);
-  if (head && !head->is_head()) return uses_.router.answer(request, Code::kReadOnly);
+  if (head && head->is_snapshot()) return uses_.router.answer(request, Code::kReadOnly);
   if (!write && discards_nothing(*request)) return uses_.router.answer(request, Code::kOk);
   const bool to_parent = head && uses_.jobs.empties(copyset, *head);
   RangeCommand command = command_for(*request, to_parent ? head->parent : head);

@@ -24,6 +24,12 @@ const Layer* inheriting_layer(const Copyset& copyset, VolumeId volume) {
   return layer && layer->parent ? layer : nullptr;
 }
 
+// Flattening would take the sectors that are not loaded yet for zeros (R17).
+bool reads_a_loading_base(const Copyset& copyset, VolumeId volume) {
+  const Layer* layer = copyset.layers.named(volume);
+  return layer && layer->root().is_loading() && !CURVE_MUTANT("r17_flatten_during_the_load");
+}
+
 // The element after `last`, or else the first. Precondition: there is one.
 template <class Ordered>
 auto next_in_turn(const Ordered& all, uint64_t last) {
@@ -54,6 +60,7 @@ void LayerJobs::stop() {
 // ---- events
 
 bool LayerJobs::flatten(Copyset& copyset, VolumeId volume) {
+  if (reads_a_loading_base(copyset, volume)) return false;
   if (!inheriting_layer(copyset, volume)) return true;
   states_[copyset].flatten_until_ns[volume] = store_.now_ns() + kFlattenWishNs;
   table_changed(copyset);
@@ -143,7 +150,8 @@ void LayerJobs::start_jobs() {
 bool LayerJobs::choose_flatten(Copyset& copyset, Job& job) {
   State& state = states_[copyset];
   std::erase_if(state.flatten_until_ns, [&](const auto& wish) {
-    return wish.second <= store_.now_ns() || !inheriting_layer(copyset, wish.first);
+    return wish.second <= store_.now_ns() || !inheriting_layer(copyset, wish.first) ||
+           reads_a_loading_base(copyset, wish.first);
   });
   if (state.flatten_until_ns.empty()) return false;
   job.flattened = next_in_turn(state.flatten_until_ns, state.last_flattened)->first;
@@ -161,6 +169,7 @@ bool LayerJobs::choose_merge(Copyset& copyset, Job& job) {
   const bool up = store_.chunks.mapped_blocks(copyset.id, parent) <
                   store_.chunks.mapped_blocks(copyset.id, child);
   job.task = {up ? LayerTask::Kind::kUp : LayerTask::Kind::kDown, child, parent};
+  if (copyset.layers.find(parent)->base_chunks != 0) job.task.kind = LayerTask::Kind::kSweep;
   return true;
 }
 
@@ -232,8 +241,10 @@ bool LayerJobs::next_block(Job& job) {
 }
 
 void LayerJobs::end_pass(Job& job) {
-  if (!job.pass.found) return finish(job);
-  if (job.pass.appended) {
+  const bool swept = !job.pass.found && job.task.kind == LayerTask::Kind::kSweep;
+  if (!job.pass.found && !swept) return finish(job);
+  if (swept) job.task.kind = LayerTask::Kind::kDown;
+  if (swept || job.pass.appended) {
     job.pass = {};
     job.pass.after = job.copyset->raft().last_index();
     return;

@@ -5,6 +5,9 @@
 // fills a clone's lowest layer with what it inherits, and then detaches it. A job works in passes,
 // and ends with a pass that finds nothing to move.
 //
+// The base of a finished load first forgets its holes, and then always takes in its child. That
+// frees the map pages of the loader's zeros and of the discards during the load.
+//
 // Invariants (R15):
 //  - A copyset has one job at a time, within one term. A new leader begins afresh, and may choose
 //    the other direction, because every single move leaves all views as they are.

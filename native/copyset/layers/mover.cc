@@ -24,6 +24,8 @@ std::optional<uint32_t> BlockMover::start(Copyset& copyset, const LayerTask& tas
     source.layers.fill(task.parent);
     zeros = parent.parent ? below.holes & uncovered : 0;  // the holes of a root hide nothing
     unwanted = below.all() & ~source.data & ~zeros;
+  } else if (task.kind == LayerTask::Kind::kSweep) {
+    unwanted = coverage_of(store_, copyset, {task.parent, chunk}, block).holes;
   } else {
     source = view_through(store_, copyset, &parent, chunk, block, uncovered);
   }
@@ -110,7 +112,7 @@ void BlockMover::go_on(Move& move) {
   appended = appended && append_runs(move, move.zeros, range);
   range.type = CommandType::kZero;
   range.layer = range.volume = task.parent;
-  if (task.kind == LayerTask::Kind::kUp)
+  if (task.kind == LayerTask::Kind::kUp || task.kind == LayerTask::Kind::kSweep)
     appended = appended && append_runs(move, move.unwanted, range);
   if (appended || !queue_.add(copyset, move, kBlockBytes)) end(move);
 }

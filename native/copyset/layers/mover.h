@@ -18,6 +18,7 @@ struct LayerTask {
     kDown,     // the child's sectors go to the parent
     kUp,       // the child gets the sectors that it lacks, and the parent forgets all
     kFlatten,  // the child gets the sectors that it reads from below, where they stay for others
+    kSweep,    // the parent, which is a root, forgets its holes
   };
   Kind kind = Kind::kDown;
   LayerId child = 0, parent = 0;
@@ -49,7 +50,7 @@ class BlockMover {
     LayerTask task;
     uint32_t block = 0;
     uint16_t data = 0, zeros = 0;
-    uint16_t unwanted = 0;  // kUp: the parent has them, and the child no longer reads them there
+    uint16_t unwanted = 0;  // kUp, kSweep: the parent has them, and no reader needs them there
     uint16_t changed = 0;   // by clients
     CommandType zero_type = CommandType::kHole;
     bool appended = false, cancelled = false;

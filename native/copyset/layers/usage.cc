@@ -71,4 +71,18 @@ uint64_t blocks_freed_by_deleting(const Store& store, const Copyset& copyset, Vo
   return freed;
 }
 
+LayerChunks chunks_with_data(const Store& store, const Copyset& copyset, LayerId layer) {
+  LayerChunks found{.layer_id = layer};
+  ChunkCursor cursor(store, copyset, layer);
+  while (const auto chunk = cursor.next()) {
+    for (uint8_t page = 0; page < chunkstore::kPagesPerChunk; ++page) {
+      if (blocks_with_data(store, copyset, {copyset.id, {layer, *chunk}, page}) == 0) continue;
+      if (found.chunk_count++ == 0) found.lowest_chunk = *chunk;
+      found.highest_chunk = *chunk;
+      break;
+    }
+  }
+  return found;
+}
+
 }  // namespace curve::copyset

@@ -15,4 +15,6 @@ uint64_t blocks_of(const Store& store, const Copyset& copyset, VolumeId name);
 // bound: the deletion may also make layers below it mergeable.
 uint64_t blocks_freed_by_deleting(const Store& store, const Copyset& copyset, VolumeId snapshot);
 
+LayerChunks chunks_with_data(const Store& store, const Copyset& copyset, LayerId layer);
+
 }  // namespace curve::copyset

@@ -23,6 +23,7 @@ BlockView view_through(const Store& store, const Copyset& copyset, const Layer* 
   for (const Layer* layer = top; layer && wanted != 0; layer = layer->parent) {
     const auto has = coverage_of(store, copyset, {layer->id, chunk}, block);
     wanted = take_from_layer(view, layer->id, has, wanted);
+    if (layer != top && layer->expects(chunk)) view.missing = wanted;  // the loader never waits
   }
   return view;
 }
@@ -39,6 +40,7 @@ BlockView view_of(const Store& store, const Copyset& copyset, const ChunkKey& na
 bool chain_has_data(const Store& store, const Copyset& copyset, const Layer* top,
                     const RangeCommand& range) {
   for (const Layer* layer = top; layer; layer = layer->parent) {
+    if (layer->expects(range.chunk) && !CURVE_MUTANT("r17_discard_leaves_no_hole")) return true;
     for (uint32_t block = range.first_block(); block <= range.last_block(); ++block) {
       if (coverage_of(store, copyset, {layer->id, range.chunk}, block).data & range.mask_in(block))
         return true;

@@ -10,8 +10,11 @@
 namespace curve::copyset {
 
 struct BlockView {
-  uint16_t data = 0;                               // the other sectors read as zeros
+  uint16_t data = 0;
+  uint16_t missing = 0;                            // a loading base has yet to get them (R17)
   std::array<LayerId, kSectorsPerBlock> layers{};  // that have the sectors of `data`; otherwise 0
+
+  uint16_t allocated() const { return data | missing; }  // the other sectors read as zeros
 };
 
 // The sectors `wanted` of a block, as they are read through `top` and the layers below it.
@@ -21,7 +24,8 @@ BlockView view_through(const Store& store, const Copyset& copyset, const Layer* 
 BlockView view_of(const Store& store, const Copyset& copyset, const ChunkKey& name, uint32_t block,
                   uint16_t wanted);
 
-// Whether `top` or a layer below it has data in the range, even if that data is hidden.
+// Whether `top` or a layer below it has data in the range, even if that data is hidden, or may
+// get some from a loader.
 bool chain_has_data(const Store& store, const Copyset& copyset, const Layer* top,
                     const RangeCommand& range);
 

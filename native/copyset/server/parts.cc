@@ -61,8 +61,9 @@ StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
                backfill_budget),
       scrubber(store, copysets, repair, space, flusher, frontend.merges(),
                [this] {
-                 return frontend.sessions().open_requests() + backfill_source.open_reads() +
-                        repair.open_reads() + repair_responder.open_reads();
+                 return frontend.sessions().open_requests() - frontend.load_waits().size() +
+                        backfill_source.open_reads() + repair.open_reads() +
+                        repair_responder.open_reads();
                }),
       fencing(copysets, space.fences, space.queue),
       layer_orders(store, copysets, space.fences, flusher, holds, layer_jobs),
@@ -188,6 +189,7 @@ void StoreServer::Parts::apply(replica::ReplicaGroup& group,
         break;
     }
     copyset.applied = entry->index;
+    frontend.load_waits().applied(copyset, *entry);
     if (auto* proposal = static_cast<Proposal*>(std::exchange(entry->context, nullptr)))
       proposal->finished(proposal, applied.code);
   }
@@ -201,7 +203,8 @@ void StoreServer::Parts::apply(replica::ReplicaGroup& group,
 // store if they could not (R6).
 bool StoreServer::Parts::may_acknowledge(const Copyset& copyset, std::span<const std::byte> head) {
   if (const auto type = command_type(head))
-    return !needs_layers(*type) || flusher.require_features(kFeatureLayers);
+    return !needs_layers(*type) ||
+           flusher.require_features(layer_features(type == CommandType::kLoad));
   if (unknown_logged_ns_ == 0 || store.now_ns() >= unknown_logged_ns_ + kUnknownLogNs) {
     unknown_logged_ns_ = store.now_ns();
     base::log(base::LogLevel::kError, "unknown_entry",

@@ -151,6 +151,12 @@ void StoreServer::change_layers(const LayerOrder& order, std::function<void(Fenc
   parts_->layer_orders.carry_out(order, std::move(done));
 }
 
+void StoreServer::on_misses(std::function<void(std::vector<Miss>)> report) {
+  parts_->frontend.load_waits().on_misses(std::move(report));
+}
+
+void StoreServer::fail_load_waits(VolumeId base) { parts_->frontend.load_waits().fail(base); }
+
 Code StoreServer::transfer(CopysetId copyset, const StoreId& to, bool for_long) {
   replica::ReplicaGroup* group = parts_->replica.find(copyset);
   return group ? group->raft().transfer_to(to, parts_->store.now_ns(), for_long) : Code::kNoCopyset;

@@ -3,6 +3,7 @@
 #include <bit>
 #include <set>
 
+#include "native/copyset/layers/description.h"
 #include "native/copyset/layers/usage.h"
 #include "native/copyset/sectors/lookup.h"
 #include "native/copyset/server/parts.h"
@@ -47,7 +48,7 @@ std::optional<std::vector<LayerName>> StoreServer::layer_names(CopysetId id) con
   if (!copyset) return std::nullopt;
   std::vector<LayerName> names;
   for (const auto& [layer_id, layer] : copyset->layers.all())
-    if (layer.name != 0) names.push_back({layer.name, !layer.is_head(), layer.serial});
+    if (layer.name != 0) names.push_back({layer.name, layer.is_snapshot(), layer.serial});
   return names;
 }
 
@@ -55,6 +56,12 @@ std::optional<uint64_t> StoreServer::freed_blocks(CopysetId id, VolumeId snapsho
   const Copyset* copyset = parts_->layer_orders.find_current(id);
   if (!copyset) return std::nullopt;
   return blocks_freed_by_deleting(parts_->store, *copyset, snapshot);
+}
+
+std::optional<CopysetDescription> StoreServer::describe(CopysetId id, uint64_t from_id) const {
+  const Copyset* copyset = parts_->layer_orders.find_current(id);
+  if (!copyset) return std::nullopt;
+  return describe_copyset(parts_->store, *copyset, from_id);
 }
 
 ServerStatus StoreServer::status(bool with_copysets) const {
@@ -89,6 +96,7 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   out.fence_bytes = parts.space.fences.used_bytes();
   out.fence_bytes_max = parts.space.fences.bytes_max();
   out.features = parts.flusher.features();
+  out.load_waits = parts_->frontend.load_waits().size();
   for (const auto& [id, copyset] : parts.copysets) {
     out.layers += copyset->layers.all().size();
     out.layers_to_merge += copyset->layers.mergeable().size();

@@ -72,7 +72,10 @@ Code change_names(Copyset& copyset, std::span<const std::byte> head) {
   std::vector<NameCommand> commands(head.size() / sizeof(NameCommand));
   std::memcpy(commands.data(), head.data(), head.size());
   if (commands[0].type == CommandType::kCut) return copyset.layers.cut(commands, copyset.fences);
-  return commands.size() == 1 ? copyset.layers.branch(commands[0], copyset.fences) : Code::kInvalid;
+  if (commands.size() != 1) return Code::kInvalid;
+  return commands[0].type == CommandType::kLoad
+             ? copyset.layers.load(commands[0], copyset.fences)
+             : copyset.layers.branch(commands[0], copyset.fences);
 }
 
 Applied apply_fence(Copyset& copyset, const replica::Entry& entry) {
@@ -98,6 +101,7 @@ Applied apply_entry(Copyset& copyset, const replica::Entry& entry) {
       return apply_range(copyset, entry);
     case CommandType::kCut:
     case CommandType::kBranch:
+    case CommandType::kLoad:
       return drop_layers(copyset, change_names(copyset, entry.head));
     case CommandType::kJoinDown:
     case CommandType::kJoinUp:

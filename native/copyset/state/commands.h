@@ -29,6 +29,7 @@ enum class CommandType : uint8_t {
   kJoinDown = 11,
   kJoinUp = 12,
   kDetach = 13,
+  kLoad = 14,  // needs kFeatureLoading too
 };
 
 // A layer is what ChunkKey::volume names. Its id is the id of the volume that began with it, or a
@@ -99,10 +100,12 @@ struct DigestCommand {
 };
 static_assert(sizeof(DigestCommand) == 40);
 
-// kCut: one or more of these. kBranch: one, where `snapshot` may be 0.
+// kCut: one or more of these. kBranch: one, where `snapshot` may be 0. kLoad: one, where
+// `snapshot` is the hidden volume that writes the base.
 struct NameCommand {
   CommandType type = CommandType::kCut;
-  uint8_t reserved[7] = {};
+  uint8_t reserved[3] = {};
+  uint32_t base_chunks = 0;  // of kLoad
   VolumeId volume = 0;
   VolumeId snapshot = 0;
   uint64_t serial = 0;  // of the volume's new head
@@ -129,7 +132,7 @@ std::optional<T> decode_command(std::span<const std::byte> head) {
 inline std::optional<CommandType> command_type(std::span<const std::byte> head) {
   if (head.empty()) return std::nullopt;
   const auto type = static_cast<CommandType>(head[0]);
-  if (type < CommandType::kWrite || type > CommandType::kDetach) return std::nullopt;
+  if (type < CommandType::kWrite || type > CommandType::kLoad) return std::nullopt;
   return type;
 }
 

@@ -11,7 +11,7 @@ namespace {
 struct LayerRecord {
   LayerId id = 0, parent = 0;
   VolumeId owner = 0, name = 0;
-  uint64_t serial = 0;
+  uint64_t serial = 0;  // a base has none, and keeps its `base_chunks` here
 };
 static_assert(sizeof(LayerRecord) == Layers::kEncodedBytes);
 
@@ -24,6 +24,12 @@ size_t Layer::depth() const {
   size_t layers = 0;
   for (const Layer* layer = this; layer; layer = layer->parent) ++layers;
   return layers;
+}
+
+const Layer& Layer::root() const {
+  const Layer* layer = this;
+  while (layer->parent) layer = layer->parent;
+  return *layer;
 }
 
 const Layer* Layers::find(LayerId id) const {
@@ -42,7 +48,7 @@ Code Layers::admits(const RangeCommand& range) const {
   const Layer* head = named(range.volume);
   const LayerId target = range.chunk_key().volume;
   if (!head) return target == range.volume && range.upper == 0 ? Code::kOk : Code::kBusy;
-  if (!head->is_head()) return Code::kReadOnly;
+  if (head->is_snapshot()) return Code::kReadOnly;
   if (CURVE_MUTANT("r15_write_to_a_former_head")) return Code::kOk;
   const Layer* parent = head->parent;
   const bool good = range.upper == 0 ? target == head->id
@@ -91,10 +97,27 @@ Code Layers::branch(const NameCommand& command, const Fences& fences) {
   if (head && !head->is_head()) return Code::kNoVolume;
   if (head && head->serial >= command.serial && !CURVE_MUTANT("r15_late_branch")) return Code::kOk;
   const Layer* base = named(command.snapshot);
-  if (command.snapshot != 0 && (!base || base->is_head())) return Code::kNoVolume;
+  if (command.snapshot != 0 && (!base || !base->is_snapshot())) return Code::kNoVolume;
   if (find(command.serial | kNewLayerBit)) return Code::kInvalid;
   remove_name(command.volume);
   add_head(command, base ? by_name_.at(command.snapshot) : nullptr);
+  return Code::kOk;
+}
+
+Code Layers::load(const NameCommand& command, const Fences& fences) {
+  const VolumeId loader = command.snapshot;
+  if (!is_volume_id(command.volume) || !is_volume_id(loader) || loader == command.volume ||
+      !is_serial(command.serial))
+    return Code::kInvalid;
+  if (fences.deleted(command.volume) || fences.deleted(loader)) return Code::kNoVolume;
+  if (const Layer* head = named(command.volume))
+    return head->is_head() && head->serial >= command.serial ? Code::kOk : Code::kNoVolume;
+  if (named(loader) || find(loader) || find(command.serial | kNewLayerBit)) return Code::kInvalid;
+  remove_name(command.volume);
+  Layer& base = add(loader, command.volume);
+  base.base_chunks = command.base_chunks;
+  set_name(base, loader, 0);
+  add_head(command, &base);
   return Code::kOk;
 }
 
@@ -114,6 +137,7 @@ Code Layers::change_chain(const ChainCommand& command) {
   const uint64_t serial = child.serial;
   set_name(child, 0, 0);
   parent.owner = child.owner;
+  parent.base_chunks = 0;
   set_name(parent, name, serial);
   while (!child.children.empty()) set_parent(by_id_.at(*child.children.begin()), &parent);
   drop_unused(&child);
@@ -148,7 +172,9 @@ void Layers::add_head(const NameCommand& command, Layer* parent) {
 
 void Layers::set_name(Layer& layer, VolumeId name, uint64_t serial) {
   by_name_.erase(layer.name);
+  loading_ -= layer.is_loading();
   layer.name = name;
+  loading_ += layer.is_loading();
   layer.serial = serial;
   if (name != 0) by_name_[name] = &layer;
   note_mergeable(layer);
@@ -187,7 +213,7 @@ void Layers::drop_unused(Layer* layer) {
 void Layers::encode(base::Writer& writer) const {
   for (const auto& [id, layer] : by_id_) {
     writer.put(LayerRecord{id, layer.parent ? layer.parent->id : 0, layer.owner, layer.name,
-                           layer.serial});
+                           layer.base_chunks != 0 ? layer.base_chunks : layer.serial});
   }
 }
 
@@ -198,7 +224,11 @@ bool Layers::decode(base::Reader& reader) {
   while (good && reader.left() != 0) {
     const LayerRecord& record = records.emplace_back(reader.get<LayerRecord>());
     good = record.id != 0 && record.owner != 0 && !find(record.id) && !named(record.name);
-    if (good) set_name(add(record.id, record.owner), record.name, record.serial);
+    if (!good) break;
+    Layer& layer = add(record.id, record.owner);
+    set_name(layer, record.name, record.serial);
+    if ((layer.is_loading() || layer.name == 0) && !CURVE_MUTANT("r17_restart_ends_the_load"))
+      layer.base_chunks = static_cast<uint32_t>(std::exchange(layer.serial, 0));
   }
   for (const LayerRecord& record : records) {
     good = good && (record.parent == 0 || find(record.parent));
@@ -214,6 +244,7 @@ bool Layers::is_sound() const {
   std::vector<const Layer*> reached;
   for (const auto& [id, layer] : by_id_) {
     if (layer.children.empty() ? layer.name == 0 : layer.is_head()) return false;
+    if (layer.parent && layer.base_chunks != 0) return false;
     if (!layer.parent) reached.push_back(&layer);
   }
   for (size_t next = 0; next < reached.size(); ++next)
@@ -227,6 +258,7 @@ void Layers::clear() {
   by_id_.clear();
   by_name_.clear();
   mergeable_.clear();
+  loading_ = 0;
 }
 
 void Layers::mark_for_checkpoint() {

@@ -8,6 +8,8 @@
 //    used again.
 //  - The layer that a volume names, its head, has no child.
 //  - A volume's serial only rises, so a late cut or branch changes nothing.
+//  - A loading base is a root that the loader's hidden volume names. It has at most one child
+//  (R17).
 // Thread: the loop's.
 #pragma once
 
@@ -25,15 +27,21 @@ namespace curve::copyset {
 struct Layer {
   LayerId id = 0;
   Layer* parent = nullptr;
-  VolumeId owner = 0;   // the volume that wrote it
-  VolumeId name = 0;    // its owner, a snapshot of its owner, or 0
-  uint64_t serial = 0;  // of the cut or branch that last changed the name
+  VolumeId owner = 0;        // the volume that wrote it, or for which it is loaded
+  VolumeId name = 0;         // its owner, a snapshot of its owner, its loader, or 0
+  uint64_t serial = 0;       // of the cut or branch that last changed the name
+  uint32_t base_chunks = 0;  // of a base's source, until the finished base is merged
   std::set<LayerId> children;
 
   bool is_head() const { return name == owner; }
+  bool is_loading() const { return name == id && name != owner; }
+  bool is_snapshot() const { return name != 0 && !is_head() && !is_loading(); }
+  // Whether the loader may still bring the sectors of this chunk that the layer does not cover.
+  bool expects(uint32_t chunk) const { return chunk < base_chunks && is_loading(); }
   // Nothing reads the layer except through its only child, so the two can become one.
   bool is_mergeable() const { return name == 0 && children.size() == 1; }
   size_t depth() const;
+  const Layer& root() const;
 };
 
 class Layers {
@@ -54,6 +62,7 @@ class Layers {
   }
   const std::map<LayerId, Layer>& all() const { return by_id_; }
   const std::set<LayerId>& mergeable() const { return mergeable_; }
+  bool is_loading() const { return loading_ != 0; }  // any of its layers
   // Whether nothing refers to the layer. Its pages may stay until the next flush cycle.
   bool is_dropped(LayerId id, const Fences& fences) const;
   // Whether a client's change goes to a layer that its volume may change now.
@@ -62,6 +71,7 @@ class Layers {
   // Each returns the entry's answer. kOk also means that the change was made before.
   Code cut(std::span<const NameCommand> cuts, const Fences& fences);
   Code branch(const NameCommand& command, const Fences& fences);
+  Code load(const NameCommand& command, const Fences& fences);
   Code change_chain(const ChainCommand& command);
   void remove_name(VolumeId name);
   // The layers that these calls have dropped since the last time.
@@ -91,6 +101,7 @@ class Layers {
   std::map<LayerId, Layer> by_id_;
   std::unordered_map<VolumeId, Layer*> by_name_;
   std::set<LayerId> mergeable_;
+  size_t loading_ = 0;  // layers
   std::vector<LayerId> dropped_;
   uint64_t* bytes_total_;
   bool marked_ = false;                              // and not yet encoded

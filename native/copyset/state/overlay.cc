@@ -166,6 +166,13 @@ chunkstore::Coverage Overlay::cover(const ChunkKey& key, uint32_t number,
   return stored;
 }
 
+std::vector<VolumeId> Overlay::volumes() const {
+  std::vector<VolumeId> found;
+  for (const auto& [volume, chunks] : volumes_) found.push_back(volume);
+  std::sort(found.begin(), found.end());
+  return found;
+}
+
 std::vector<uint32_t> Overlay::chunks_of(VolumeId volume) const {
   std::vector<uint32_t> found;
   if (!volumes_.contains(volume)) return found;

@@ -106,6 +106,7 @@ class Overlay {
                              chunkstore::Coverage stored) const;
   bool has_chunk(const ChunkKey& chunk) const { return find_chunk(chunk) != nullptr; }
   std::vector<uint32_t> chunks_of(VolumeId volume) const;  // in order
+  std::vector<VolumeId> volumes() const;                   // likewise
   // Forgets active sectors of a deleted volume; frozen ones stay until the background step is
   // through.
   void drop_volume(VolumeId volume);
