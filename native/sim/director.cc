@@ -209,11 +209,16 @@ void Director::attach_soon(Volume& volume) {
   world_.after(100 * kMillisecond, [this, &volume] { attach_soon(volume); });
 }
 
-void Director::make_volume() {
+Director::Volume& Director::add_volume_with_windows() {
   add_volume(0, shape_.volume_bytes);
   const uint64_t count = random_.between(plan_.load.windows_min, plan_.load.windows_max);
   for (uint64_t i = 0; i < count; ++i) add_window(*volumes_.back(), 0, shape_.volume_bytes);
-  attach(*volumes_.back(), random_.chance(0.5));
+  return *volumes_.back();
+}
+
+void Director::make_volume() {
+  Volume& volume = add_volume_with_windows();
+  attach(volume, random_.chance(0.5));
 }
 
 void Director::add_window(Volume& volume, uint64_t from_bytes, uint64_t to_bytes) {
@@ -349,6 +354,7 @@ void Director::start_client(Volume& volume, Epoch epoch) {
   options.halves_percent = volume.shared && !plan_.load.stay_ns && random_.chance(0.5) ? 60 : 0;
   options.parity = static_cast<uint32_t>(epoch % 2);
   options.small_stores = plan_.load.small_stores;
+  options.loads = plan_.snapshots.loads;
   options.zeroes_percent = plan_.load.zeroes_percent;
   options.large_percent =
       plan_.load.heavy ? plan_.load.large_percent_heavy : plan_.load.large_percent;

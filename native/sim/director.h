@@ -23,6 +23,7 @@ struct ClusterShape {
   std::vector<uint32_t> stores;               // nodes
   std::vector<uint32_t> clients;              // nodes
   std::vector<uint32_t> readers;              // nodes, for snapshots
+  uint32_t loader = 0;                        // a node, in runs with loads
   std::vector<std::vector<size_t>> copysets;  // which stores hold each
   std::vector<std::byte> secret = std::vector<std::byte>(32, std::byte{7});
   uint32_t pool = 1;
@@ -85,6 +86,7 @@ class Director {
   VolumeId new_id() { return next_volume_++; }
   // It has no window and no attachment yet. `placement_id` 0 is the volume's own id.
   Volume& add_volume(VolumeId placement_id, uint64_t size_bytes);
+  Volume& add_volume_with_windows();
   void resize(Volume& volume);
   void attach_soon(Volume& volume);  // as soon as a client's node is free
   // Fences all attachments, and gives the volume a new history. The volume stays busy.

@@ -24,6 +24,7 @@ class FencingChecker {
       : verdict_(verdict), registers_(registers), name_(std::move(name)) {}
 
   void expect_fence() { fence_expected_ = true; }
+  void expect_failed_loads() { failed_loads_expected_ = true; }
   void expect_full_stores() { full_expected_ = true; }
   void expect_end() { end_expected_ = true; }
   void fenced(uint64_t now_ns);
@@ -41,7 +42,8 @@ class FencingChecker {
   Verdict& verdict_;
   RegisterChecker& registers_;
   const std::string name_;
-  bool fence_expected_ = false, full_expected_ = false, end_expected_ = false, refused_ = false;
+  bool fence_expected_ = false, full_expected_ = false, failed_loads_expected_ = false,
+       end_expected_ = false, refused_ = false;
   uint64_t fence_ns_ = kForever;
   std::set<uint64_t> open_writes_;
 };

@@ -317,13 +317,15 @@ void choose_replicas(Plan& plan, Random& random) {
 
 // Snapshots go with every theme. Merges are slow enough to meet faults, and quick enough to end
 // within a step of the liveness phase.
-void add_snapshots(Plan& plan, Random random, std::optional<bool> wanted) {
-  if (!wanted.value_or(random.chance(0.5))) return;
+void add_snapshots(Plan& plan, Random random, const PlanChanges& changes) {
+  if (!changes.snapshots.value_or(random.chance(0.5) || changes.loads == true)) return;
   const bool little_data = plan.load.hot_units != 0;
   plan.snapshots.interval_ns_max = random.between(100, little_data ? 400 : 800) * kMillisecond;
   plan.snapshots.snapshots_max = static_cast<uint32_t>(random.between(1, 6));
-  // A lost branch would leave a volume with content that no checker expects.
+  // A lost branch or load would leave a volume with content that no checker expects.
   plan.snapshots.branches = !plan.members.loses_history && random.chance(0.8);
+  plan.snapshots.loads =
+      !plan.members.loses_history && changes.loads.value_or(random.split("loads").chance(0.4));
   const uint64_t slowest = plan.load.hot_units == 0 ? 16 << 20 : plan.load.hot_units << 13;
   plan.server.layer_bytes_per_second = slowest << random.below(4);
   if (!plan.load.small_stores) plan.data_bytes = 256ull << 20;
@@ -423,7 +425,7 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
   plan.theme = theme.name;
   theme.apply(plan, random);
   if (whole) choose_replicas(plan, random);
-  if (whole) add_snapshots(plan, random.split("snapshots"), changes.snapshots);
+  if (whole) add_snapshots(plan, random.split("snapshots"), changes);
   if (!whole) {  // a small log, too (a segment counts half, and 8 MiB are reserved)
     if (plan.wal_segment_bytes && plan.payload_bytes_max <= 64 * 1024) {
       plan.wal_segment_bytes = 1ull << 20;
@@ -449,6 +451,7 @@ std::string describe(const Plan& plan) {
          " ms, a command every " +
          std::to_string(plan.director.interval_ns_max / 2 / kMillisecond) + " ms";
   if (plan.snapshots.interval_ns_max) out += ", with snapshots";
+  if (plan.snapshots.loads) out += " and loads";
   return out;
 }
 

@@ -82,6 +82,7 @@ struct SnapshotPlan {
   uint64_t interval_ns_max = 0;  // between two orders; 0: the run has no snapshots
   uint32_t snapshots_max = 0;
   bool branches = true;  // clones and rollbacks
+  bool loads = false;
 };
 
 struct LoadPlan {
@@ -130,9 +131,9 @@ struct PlanChanges {
   uint64_t safety_ns = 0;  // 0: as planned
   uint32_t clients = 0, volumes = 0, depth = 0;
   bool no_transfers = false, no_fences = false;
-  std::optional<bool> snapshots;  // instead of the seed's choice
-  std::string theme;              // instead of the seed's
-  bool longer = false;            // at least 5,000 client operations and 10 faults
+  std::optional<bool> snapshots, loads;  // instead of the seed's choice
+  std::string theme;                     // instead of the seed's
+  bool longer = false;                   // at least 5,000 client operations and 10 faults
 };
 // The options of curve_sim that make these changes, and back. False: no such option, or no such
 // value.

@@ -31,7 +31,8 @@ SnapshotDirector::SnapshotDirector(World& world, Verdict& verdict, const Plan& p
       stores_(stores),
       director_(director),
       random_(random),
-      checker_(verdict) {
+      checker_(verdict),
+      loads_(world, verdict, shape, stores, director, random.split("loads")) {
   for (const uint32_t node : shape.readers) visits_.push_back({node});
 }
 
@@ -44,6 +45,7 @@ void SnapshotDirector::start() {
 // Full stores may never have the space for a flattened clone.
 void SnapshotDirector::stop() {
   running_ = false;
+  loads_.hurry([this](VolumeId placement_id) { return give_up_family(placement_id); });
   if (!plan_.load.small_stores || flattenings_.empty()) return;
   for (const uint64_t job : flattenings_) director_.cancel_job(job);
   flattening_until_ns_ = world_.now_ns() + kFlattenEndsNs;
@@ -96,6 +98,7 @@ void SnapshotDirector::act() {
   if (!running_) return;
   const SnapshotPlan& plan = plan_.snapshots;
   world_.after(random_.below(plan.interval_ns_max), [this] { act(); });
+  if (plan.loads && loads_.idle() && random_.chance(0.5) && has_space()) return load();
   std::vector<Volume*> volumes = director_.live_volumes();
   const std::vector<Snapshot*> snapshots = snapshots_in(State::kTaken, State::kAttached);
   Snapshot* snapshot = pick(snapshots);
@@ -255,6 +258,30 @@ void SnapshotDirector::flatten(const Volume& volume) {
                                 ++verdict_.counts["flattenings"];
                               }});
   flattenings_.insert(*job);
+}
+
+// ---- loads
+
+// The new volume takes the place of another one, so that it finds a free client.
+void SnapshotDirector::load() {
+  const std::vector<Volume*> volumes = director_.live_volumes();
+  if (volumes.size() > plan_.director.volumes) {
+    Volume& old = *pick(volumes);
+    if (old.busy) return;
+    director_.remove(old, false);
+  }
+  Volume& volume = director_.add_volume_with_windows();
+  loads_.begin(volume, reached(volume.placement_id, volume.size_bytes), ++serial_);
+}
+
+// Returns true once the family's volumes and snapshots are all deleted.
+bool SnapshotDirector::give_up_family(VolumeId placement_id) {
+  if (attempts_ != 0 || !director_.idle()) return false;
+  for (Volume* volume : director_.live_volumes())
+    if (volume->placement_id == placement_id) director_.remove(*volume, false);
+  for (Snapshot* snapshot : snapshots_in(State::kTaken, State::kAttached))
+    if (snapshot->placement_id == placement_id) remove(*snapshot);
+  return director_.idle();
 }
 
 // ---- readers

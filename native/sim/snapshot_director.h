@@ -1,7 +1,7 @@
 // SnapshotDirector is the part of the simulated metaserver that takes snapshots, clones, rolls
 // back, flattens, and deletes volumes, snapshots and clones in any order (R15). It also keeps
 // readers at work on the snapshots. Its orders go through the Director, and are as late and as
-// often repeated.
+// often repeated. It decides when the LoadDirector begins a load.
 //
 // A snapshot is cloned or rolled back to only after a reader has read all of it. The new volume's
 // register checker then begins with that content. Thread: the world's.
@@ -9,7 +9,7 @@
 
 #include <set>
 
-#include "native/sim/director.h"
+#include "native/sim/load_director.h"
 #include "native/sim/snapshot_reader.h"
 
 namespace curve::sim {
@@ -21,7 +21,9 @@ class SnapshotDirector {
   void start();
   // Nothing new begins. What is under way goes on until idle().
   void stop();
-  bool idle() const { return attempts_ == 0 && world_.now_ns() >= flattening_until_ns_; }
+  bool idle() const {
+    return attempts_ == 0 && loads_.idle() && world_.now_ns() >= flattening_until_ns_;
+  }
 
   // Has every snapshot read once more from end to end.
   void read_all();
@@ -47,6 +49,8 @@ class SnapshotDirector {
   void branch(Volume& volume, Snapshot& snapshot);
   void flatten(const Volume& volume);
   void remove(Snapshot& snapshot);
+  void load();
+  bool give_up_family(VolumeId placement_id);
   void look_after(Visit& visit);
   Snapshot* next_to_read();
 
@@ -69,6 +73,7 @@ class SnapshotDirector {
   Director& director_;
   Random random_;
   SnapshotChecker checker_;
+  LoadDirector loads_;
   bool running_ = false;
   uint64_t serial_ = 0;
   uint32_t attempts_ = 0;

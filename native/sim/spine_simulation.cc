@@ -21,6 +21,7 @@ ClusterShape make_shape(World& world, const Plan& plan, Random random) {
     shape.clients.push_back(world.add_node("client" + std::to_string(number)).id);
   for (size_t number = 0; number < 2 && plan.snapshots.interval_ns_max; ++number)
     shape.readers.push_back(world.add_node("reader" + std::to_string(number)).id);
+  if (plan.snapshots.loads) shape.loader = world.add_node("loader").id;
   for (size_t index = 0; index < plan.copysets; ++index) {
     std::vector<size_t> all;
     for (size_t number = 0; number < plan.stores; ++number) all.push_back(number);

@@ -136,6 +136,9 @@ std::unique_ptr<Process> StoreNodes::boot(size_t number, io::Loop& loop) {
     if (at.disk->gave_errors()) return ended_(at);
     verdict_.fail("out of service", at.name + ": " + std::string(code_name(code)) + " " + why);
   });
+  store->server_->on_misses([this, number](const std::vector<copyset::Miss>& misses) {
+    for (const copyset::Miss& miss : misses) missed_(number, miss);
+  });
   store_checker_.recovered(at, *store->server_);
   for (size_t peer = 0; peer < nodes_.size(); ++peer) {
     if (peer != number) store->server_->set_peer(store_id(peer), peer_address(peer));
@@ -354,6 +357,7 @@ void StoreNodes::count(size_t number, const copyset::ServerCounters& now) {
   add("merges", &copyset::ServerCounters::merges);
   add("layer_jobs", &copyset::ServerCounters::layer_jobs);
   add("layer_bytes_moved", &copyset::ServerCounters::layer_bytes_moved);
+  add("load_misses", &copyset::ServerCounters::load_misses);
   add("direct_bytes", &copyset::ServerCounters::direct_bytes);
   add("waited_for_log", &copyset::ServerCounters::waited);
   before = now;

@@ -49,6 +49,9 @@ class StoreNodes {
   void start_all();
   // A process that had to end because its disk failed.
   void on_ended(std::function<void(Node&)> ended) { ended_ = std::move(ended); }
+  void on_miss(std::function<void(size_t number, const copyset::Miss&)> missed) {
+    missed_ = std::move(missed);
+  }
   // The node that leads one of the copysets, chosen by `random`; any node when nobody leads.
   uint32_t leader(uint64_t random);
   // Those that have a copyset with it that it leads; and a transfer of one of these.
@@ -132,6 +135,7 @@ class StoreNodes {
   std::set<std::pair<size_t, size_t>> formed_;  // copysets, and the stores that have said so
   std::function<void(Node&)> ended_;
   std::function<void()> moved_;
+  std::function<void(size_t, const copyset::Miss&)> missed_;
 };
 
 }  // namespace curve::sim

@@ -36,6 +36,7 @@ Workload::Workload(World& world, Verdict& verdict, io::Loop& loop, VolumeHistory
       random_(loop.random_u64()),
       client_(client::VolumeClient::open(loop, pool_, std::move(map), secret, options.client)) {
   if (options.small_stores) fencing_.expect_full_stores();
+  if (options.loads) fencing_.expect_failed_loads();
   timer_.owner = this;
   timer_.fire = [](io::Timer* timer) { static_cast<Workload*>(timer->owner)->tick(); };
   loop_.arm(&timer_, loop_.now_ns() + 1 + random_.below(kMillisecond));
@@ -230,6 +231,7 @@ void Workload::finished(Request& request) {
   if (world_.is_told()) tell(request);
   ++verdict_.counts[code == Code::kOk ? "ops" : "ops_refused"];
   verdict_.counts["no_space"] += code == Code::kNoSpace;
+  verdict_.counts["not_loaded"] += code == Code::kNotLoaded;
   if (code != Code::kOk) {
     if (request.sweep) verdict_.fail("final read", name_ + ": " + std::string(code_name(code)));
     fencing_.failed(request.write, code, world_.now_ns());

@@ -43,6 +43,7 @@ struct WorkloadOptions {
   uint32_t zeroes_percent = 12;                    // discards and write-zeroes
   uint64_t stay_ns = 0;                            // LoadPlan
   bool small_stores = false;                       // they may become full
+  bool loads = false;                              // they may fail
   client::ClientOptions client;
 };
 

@@ -12,11 +12,11 @@ struct Loading : LayeredSpine {
   static constexpr VolumeId kBase = 4, kSnapshot = 6, kCopy = 7;
   static constexpr uint32_t kMega = 1u << 20, kDataBytes = 4 * kMega;  // then the source has zeros
 
-  void begin_load() {
+  void begin_load(uint32_t chunks = 1) {
     form();
     listen();
     load_order = order_of(LayerStep::kLoad, kVolume, kBase);
-    load_order.items[0].base_chunks = 1;
+    load_order.items[0].base_chunks = chunks;
     ASSERT_EQ(change(load_order).applied.size(), 1u);
     source.resize(kBytes);
     images[kVolume] = source;
@@ -206,6 +206,22 @@ TEST_F(Loading, DiscardsHideLaterDataThroughMergesAndTheirHolesGoInTheEnd) {
   expect_content();
   expect_blocks((kDataBytes - kMega) / kBlockBytes + 1);
   EXPECT_EQ(leader().encode_layers(copyset()).size(), 40u) << "one layer, and no hole";
+}
+
+// The copyset has an eighth of the volume, which is still fifty times the size of a store.
+TEST_F(Loading, AHugeDiscardFitsAndItsPagesComeBack) {
+  volume_bytes = 100ull << 30;
+  begin_load(static_cast<uint32_t>(volume_bytes / kChunkBytes));
+  ASSERT_EQ(io(IoType::kDiscard, 0, {}, volume_bytes), Code::kOk);
+  images[kVolume].assign(kBytes, std::byte{0});
+  settle();
+  EXPECT_GT(leader().status(false).blocks_of_map, 0u);
+  finish_load();
+  expect_content();
+  wait(30 * kSecond);
+  settle();
+  expect_blocks(0);
+  EXPECT_EQ(leader().status(false).blocks_of_map, 0u);
 }
 
 TEST_F(Loading, SnapshotsAndClonesWaitTooAndFlatteningWaitsForTheEnd) {
