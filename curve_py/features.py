@@ -18,7 +18,8 @@ class Feature:
 
 
 LAYERS = Feature("layers", 1, 5, "snapshots and clones")
-FEATURES = (LAYERS,)
+LOADING = Feature("loading", 2, 6, "backups and imports")
+FEATURES = (LAYERS, LOADING)
 
 
 def feature_names(mask: int) -> tuple[str, ...]:

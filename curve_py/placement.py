@@ -5,6 +5,8 @@ Pure, any thread.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 CHUNK_BYTES = 16 * 1024**2
 _MASK = (1 << 64) - 1
 
@@ -22,6 +24,18 @@ def chunk_of(offset_bytes: int, stripe_unit_bytes: int, stripe_count: int) -> in
     unit = offset_bytes // stripe_unit_bytes
     row, column = divmod(unit, stripe_count)
     return row // (CHUNK_BYTES // stripe_unit_bytes) * stripe_count + column
+
+
+def volume_ranges(
+    chunk: int, offset_bytes: int, size_bytes: int, stripe_unit_bytes: int, stripe_count: int
+) -> Iterator[tuple[int, int]]:
+    """The offsets and lengths in the volume of a range of one chunk."""
+    end = min(offset_bytes + size_bytes, CHUNK_BYTES)
+    while offset_bytes < end:
+        row, within = divmod(chunk // stripe_count * CHUNK_BYTES + offset_bytes, stripe_unit_bytes)
+        length = min(end - offset_bytes, stripe_unit_bytes - within)
+        yield (row * stripe_count + chunk % stripe_count) * stripe_unit_bytes + within, length
+        offset_bytes += length
 
 
 def region_of(chunk: int, stripe_count: int, region_chunks: int) -> int:

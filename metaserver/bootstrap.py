@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from metaserver.adapters import log_version
+from metaserver.adapters.child_worker import ChildWorker
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
 from metaserver.adapters.image_copier import ClientImageCopier
 from metaserver.adapters.layer_gateway import GrpcLayerGateway
@@ -34,6 +35,7 @@ from metaserver.service.schedules import Schedules
 from metaserver.service.shares import Shares
 from metaserver.service.silences import Silences
 from metaserver.service.volume_snapshots import VolumeSnapshots
+from metaserver.service.workers import Workers
 from metaserver.service.write_offs import WriteOffs
 
 
@@ -66,6 +68,8 @@ class Parts:
     nvme_gateways: Gateways
     gateway: GrpcChunkserverGateway
     snapshots: SnapshotParts
+    workers: Workers
+    child_worker: ChildWorker
 
 
 def open_node(
@@ -106,6 +110,7 @@ def assemble(
     share_failover_seconds: float,
     gateway_failover_seconds: float,
     grow_pools_after_seconds: float,
+    start_worker: bool,
 ) -> Parts:
     """Everything above the node, not yet running."""
     replicator = Replicator(node, {member.node_id: member.grpc_address for member in members})
@@ -132,6 +137,8 @@ def assemble(
     taker = VolumeSnapshots(metaserver, orders)
     snapshots = SnapshotParts(orders, taker, Clones(metaserver, orders, taker))
     copier = ClientImageCopier([member.grpc_address for member in members], secret)
+    child_worker = ChildWorker(staying, secret)
+    workers = Workers(replicator, health, child_worker.start if start_worker else None)
     replicator.duties = [
         metaserver.found_cluster,
         *features.all(),
@@ -146,6 +153,7 @@ def assemble(
         *snapshots.clones.all(),
         Schedules(replicator, taker).run,
         ImageCopies(metaserver, taker, copier).run,
+        workers.supervise,
     ]
     inspections = Inspections(replicator, gateway, health)
     headroom = Headroom(replicator, gateway, health)
@@ -162,4 +170,6 @@ def assemble(
         nvme_gateways,
         gateway,
         snapshots,
+        workers,
+        child_worker,
     )

@@ -24,7 +24,7 @@ class Order:
     """What is to be backed up, and how."""
 
     snapshot: Description
-    bases: Mapping[str, str]  # by name, the UUIDs of the snapshots that it can be compared with
+    bases: Mapping[str, str]  # by name, the identities of snapshots that it can be compared with
     cluster_secret: bytes
     recipient: str = ""
     schedule: str = ""
@@ -60,7 +60,7 @@ def begin(repository: Repository, order: Order) -> tuple[Backup, Manifest]:
     base, inherited = _choose_base(repository, order, known) or (None, None)
     manifest.encryption = inherited.encryption if inherited else order.new_encryption()
     if inherited is not None:
-        manifest.base, manifest.base_uuid = inherited.snapshot.name, inherited.snapshot.uuid
+        manifest.base, manifest.base_identity = inherited.snapshot.name, inherited.snapshot.identity
         manifest.segments = inherited.segments
     number = 1 + max((int(each.backup_id.partition("-")[0]) for each in known), default=0)
     backup = Backup(volume, f"{number:06}-{secrets.token_hex(4)}", short_name)
@@ -87,7 +87,7 @@ def complete(repository: Repository, backup: Backup, manifest: Manifest) -> None
         each
         for each in repository.backups(backup.name)
         if (found := repository.readable_manifest(each))
-        and found.snapshot.uuid == manifest.snapshot.uuid
+        and found.snapshot.identity == manifest.snapshot.identity
     ]
     # A later attempt is left alone, because two that end together must not delete each other.
     repository.delete(
@@ -109,9 +109,9 @@ def _earlier_attempt(
     named = [b for b in known if b.name == order.snapshot.name and DELETING not in b.files]
     for backup in sorted(named, key=lambda each: (each.is_complete, each), reverse=True):
         manifest = repository.readable_manifest(backup)
-        is_same = manifest is not None and manifest.snapshot.uuid == order.snapshot.uuid
+        is_same = manifest is not None and manifest.snapshot.identity == order.snapshot.identity
         if manifest is not None and is_same and order.can_extend(manifest):
-            has_base = order.bases.get(manifest.base, "") == manifest.base_uuid
+            has_base = order.bases.get(manifest.base, "") == manifest.base_identity
             if backup.is_complete or (has_base and backup.files >= {BEGUN, PROGRESS}):
                 return backup, manifest
         elif backup.is_complete:
@@ -133,7 +133,7 @@ def _choose_base(
         manifest = repository.readable_manifest(backup)
         if (
             manifest is not None
-            and manifest.snapshot.uuid == order.bases[backup.name]
+            and manifest.snapshot.identity == order.bases[backup.name]
             and manifest.snapshot.size_bytes <= order.snapshot.size_bytes
             and order.can_extend(manifest)
             and _has_indexes(repository, backup, manifest)

@@ -127,6 +127,9 @@ class Description(BaseModel):
     name: str  # VOLUME@NAME
     uuid: str
     volume_uuid: str
+    snapshot_id: int = 0
+    volume_id: int = 0
+    volume_created_at_ms: int = 0  # 0: the volume was deleted before the backup
     size_bytes: _Count
     taken_at_ms: _Count
     stripe_unit_bytes: Annotated[int, Field(ge=0, lt=2**32)]
@@ -136,12 +139,21 @@ class Description(BaseModel):
     group: str = ""
     labels: dict[str, str] = {}
 
+    @property
+    def identity(self) -> str:
+        return identity_of(self.uuid, self.taken_at_ms)
+
+
+def identity_of(uuid: str, taken_at_ms: int) -> str:
+    """A cluster that is founded again with its old id repeats UUIDs, but not their times."""
+    return f"{uuid}/{taken_at_ms}"
+
 
 class Manifest(Document):
     snapshot: Description
     schedule: str = ""  # that created the backup and will delete it
     base: str = ""  # the name of the backup whose objects it began with
-    base_uuid: str = ""  # of that backup's snapshot
+    base_identity: str = ""  # of that backup's snapshot
     encryption: Encryption | None = None
     written_at_ms: _Count = 0
     read_bytes: _Count = 0  # from the snapshot

@@ -129,7 +129,7 @@ class Repository:
                 f"There is no backup '{name}' in {self.url}.", "See: curve backup list"
             )
         complete = [backup for backup in found if backup.is_complete]
-        if len(complete) > 1 and len({self.manifest(b).snapshot.uuid for b in complete}) > 1:
+        if len(complete) > 1 and len({self.manifest(b).snapshot.identity for b in complete}) > 1:
             raise ConflictError(
                 f"Several different backups are named '{name}'.",
                 f"Choose one by its id: {', '.join(b.unique_name for b in complete)}",

@@ -94,14 +94,15 @@ class Bucket:
             yield
         except exceptions.ClientError as error:
             raise self._refusal(error, key) from None
-        except _AWAY as error:
-            is_tls = isinstance(error, exceptions.SSLError)
+        except exceptions.SSLError as error:
             raise UnavailableError(
-                f"The S3 server of {self.location} "
-                + (f"fails TLS: {error.kwargs['error']}." if is_tls else "does not answer."),  # type: ignore[union-attr]
-                "Check the endpoint's scheme, and name a private CA in AWS_CA_BUNDLE."
-                if is_tls
-                else "Check the endpoint, the network and the server.",
+                f"TLS with the S3 server of {self.location} fails: {error.kwargs['error']}.",
+                "Check the endpoint's scheme, and name a private CA in AWS_CA_BUNDLE.",
+            ) from None
+        except _AWAY:
+            raise UnavailableError(
+                f"The S3 server of {self.location} does not answer.",
+                "Check the endpoint, the network and the server.",
             ) from None
         except (exceptions.NoCredentialsError, exceptions.PartialCredentialsError):
             raise UnauthenticatedError(

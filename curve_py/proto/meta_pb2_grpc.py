@@ -670,7 +670,7 @@ class MetaServiceServicer:
 
     def LoadVolume(self, request, context):
         """Creates a volume that loads its content in the background. The answer comes when it can be attached. Asked again for
-        a volume that still loads the same content, it takes the new secrets, and starts again if it has failed.
+        a volume whose load of the same content is local or has failed, it resumes that load. Otherwise: EXISTS.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -43,7 +43,7 @@ _PAUSE_SECONDS_MAX = 0.5
 # Calls that take as long as disks take, or as somebody wants: as long as the connection lives.
 # Keepalive ends it when the server is stopped.
 _LONG_TRY_SECONDS = 24 * 3600.0
-_LONG_METHODS = frozenset({"CheckCopyset", "TraceVolume"})
+_LONG_METHODS = frozenset({"CheckCopyset", "ReadMetadata", "RestoreMetadata", "TraceVolume"})
 # Also those that wait for chunkservers, share servers or gateways, which may be stopped.
 _SLOW_METHODS = frozenset(
     {
@@ -57,6 +57,7 @@ _SLOW_METHODS = frozenset(
         "GetVolumeUsage",
         "GrowPool",
         "ListSnapshots",
+        "LoadVolume",
         "ResizeVolume",
         "RollbackVolume",
         "ScrubStores",

@@ -18,6 +18,7 @@ _STEPS = {
     LayerStep.CUT: pb.LAYER_STEP_CUT,
     LayerStep.BRANCH: pb.LAYER_STEP_BRANCH,
     LayerStep.FLATTEN: pb.LAYER_STEP_FLATTEN,
+    LayerStep.LOAD: pb.LAYER_STEP_LOAD,
 }
 _CALL_SECONDS = 2.0
 _SPACE_ITEMS_MAX = 4096  # of one GetSnapshotSpace
@@ -68,10 +69,7 @@ class GrpcLayerGateway(GrpcChunkserverGateway):
 
 
 def _item_messages(items: Sequence[LayerItem]) -> list[pb.LayerItem]:
-    return [
-        pb.LayerItem(copyset_id=copyset, volume_id=volume, snapshot_id=snapshot, serial=serial)
-        for copyset, volume, snapshot, serial in items
-    ]
+    return [pb.LayerItem(**item._asdict()) for item in items]
 
 
 def _outcome(answer: pb.CopysetOutcome) -> CopysetOutcome:

@@ -17,7 +17,8 @@ LONG_NODE_NAMES = 2
 SHARES = 3
 GATEWAYS = 4
 SNAPSHOTS = 5  # and the agreement on features, and pools that grow
-LOG_VERSION = SNAPSHOTS  # the newest that this program reads
+TRANSFERS = 6
+LOG_VERSION = TRANSFERS  # the newest that this program reads
 
 
 async def ask_all(

@@ -11,8 +11,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from metaserver.domain import image_copies, schedules
+from curve_py.types import CHUNK_BYTES
+from metaserver.domain import image_copies, loads, schedules
 from metaserver.domain import snapshot_commands as cmd
+from metaserver.domain.commands import CreateVolume
 from metaserver.domain.entities import (
     Branch,
     Done,
@@ -33,6 +35,7 @@ from metaserver.domain.publications import without_attachments
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.shares import free_port
 from metaserver.domain.state import MetaState
+from metaserver.domain.transfer_records import Content, Remote
 from metaserver.domain.volume_snapshots import facts_of, mark_damaged, need_snapshot
 from metaserver.domain.volumes import new_relative, remove_volume
 
@@ -56,6 +59,8 @@ def clone_volume(state: MetaState, command: cmd.CloneVolume) -> Result:
                 "Leave the size out, or give a larger one.",
             )
     snapshot = source if source.snapshot else _base_of(state, source, command.base_id)
+    if command.pool_name:
+        return _copy_to_pool(state, command, source, snapshot)
     share = facts_of(snapshot).share
     port = free_port(state) if share else 0  # the last step that can refuse
     parent = image_copies.least_used(state, snapshot)
@@ -75,6 +80,28 @@ def clone_volume(state: MetaState, command: cmd.CloneVolume) -> Result:
     if share:
         state.put_share(replace(share, volume_id=clone.volume_id, port=port))
     return clone
+
+
+def _copy_to_pool(
+    state: MetaState, command: cmd.CloneVolume, source: Volume, snapshot: Volume
+) -> Volume:
+    """Layers cannot span pools, so this clone is loaded from its snapshot."""
+    wanted = CreateVolume(
+        request_id=b"",
+        at_ms=command.at_ms,
+        name=command.name,
+        pool_name=command.pool_name,
+        size_bytes=command.size_bytes,
+        stripe_unit_bytes=snapshot.stripe_unit_bytes,
+        stripe_count=snapshot.stripe_count,
+        labels=command.labels,
+        content=snapshot.content,
+        region_chunks=snapshot.region_chunks,
+        schedules=command.schedules,
+    )
+    content = Content("snapshot", str(snapshot.volume_id), snapshot.size_bytes)
+    share = facts_of(snapshot).share
+    return loads.begin_load(state, wanted, Remote(source.name), content, share, snapshot.volume_id)
 
 
 def _base_of(state: MetaState, volume: Volume, base_id: int) -> Volume:
@@ -187,9 +214,15 @@ def branch_items(state: MetaState, volume: Volume) -> list[LayerItem]:
         return [copyset.copyset_id for copyset in copysets]
 
     with_snapshot = set(reached(branch.snapshot_bytes))
+    rows = -(-branch.snapshot_bytes // (volume.stripe_count * CHUNK_BYTES))
+    base_chunks = rows * volume.stripe_count if branch.loads else 0
     return [
         LayerItem(
-            i, volume.volume_id, branch.snapshot_id if i in with_snapshot else 0, branch.serial
+            i,
+            volume.volume_id,
+            branch.snapshot_id if i in with_snapshot else 0,
+            branch.serial,
+            base_chunks,
         )
         for i in reached(branch.size_bytes)
     ]
@@ -205,7 +238,10 @@ def confirm_branched(state: MetaState, command: cmd.ConfirmBranched) -> Result:
     state.next_version()
     if command.lost:
         mark_damaged(state, cmd.MarkSnapshotDamaged(branch.snapshot_id))
-        if facts_of(state.volumes[branch.snapshot_id]).volume_id != volume.volume_id:
+        if (
+            branch.loads
+            or facts_of(state.volumes[branch.snapshot_id]).volume_id != volume.volume_id
+        ):
             remove_volume(state, state.volumes[volume.volume_id])
     return Done(changed=True)
 

@@ -15,7 +15,13 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Any, Union, get_args, get_origin, get_type_hints
 
-from metaserver.domain import commands, entities, snapshot_commands
+from metaserver.domain import (
+    commands,
+    entities,
+    snapshot_commands,
+    transfer_commands,
+    transfer_records,
+)
 
 VERSION = 1
 _Convert = Callable[[Any], Any]
@@ -142,7 +148,7 @@ def _tuple_conversion(item_to: _Convert, item_from: _Convert) -> tuple[_Convert,
 
 _CLASSES: dict[str, type[Any]] = {
     cls.__name__: cls
-    for module in (commands, entities, snapshot_commands)
+    for module in (commands, entities, snapshot_commands, transfer_commands, transfer_records)
     for cls in vars(module).values()
     if dataclasses.is_dataclass(cls) and isinstance(cls, type)
 }

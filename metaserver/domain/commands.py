@@ -23,6 +23,8 @@ from metaserver.domain.entities import (
 )
 from metaserver.domain.fencing import REVOKED_MAX_FORMERLY
 from metaserver.domain.snapshot_commands import SnapshotCommand
+from metaserver.domain.transfer_commands import TransferCommand
+from metaserver.domain.transfer_records import Content, Remote
 
 # In logs from before the leader said to how many nodes a volume may be published.
 PUBLICATIONS_MAX_FORMERLY = 64
@@ -143,6 +145,15 @@ class CreateVolume:
     content: VolumeContent = VolumeContent.UNKNOWN  # of a log from before it was kept
     region_chunks: int = 1  # of a log from before there were any
     schedules: tuple[Schedule, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class LoadVolume:
+    request_id: bytes
+    volume: CreateVolume  # size_bytes 0: that of the content
+    remote: Remote
+    content: Content
+    share: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -596,4 +607,6 @@ Command = (
     | AddExportPaths
     | ActivateGateway
     | SnapshotCommand
+    | LoadVolume
+    | TransferCommand
 )

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER
+from metaserver.domain.transfer_records import Remote, TransferChanged
 
 
 class AttachMode(StrEnum):
@@ -280,7 +281,7 @@ class Snapshot:
 
 @dataclass(frozen=True, slots=True)
 class Branch:
-    """A volume's last clone or rollback. It is kept, so that a lost one can be repeated."""
+    """A volume's last clone, rollback or load. It is kept, so that a lost one can be repeated."""
 
     serial: int
     snapshot_id: int
@@ -288,6 +289,7 @@ class Branch:
     size_bytes: int  # the copysets that this size reaches get the branch
     confirmed: bool = False
     lost: bool = False  # some copyset did not have the snapshot
+    loads: bool = False  # `snapshot_id` is the base of a load (loads.py)
 
 
 @dataclass(frozen=True, slots=True)
@@ -297,6 +299,10 @@ class Schedule:
     keep: int
     next_at_ms: int = 0
     failure: str = ""  # why the last run failed
+    backup: Remote | None = None  # where its snapshots are backed up
+    backups_since_ms: int = 0
+    backed_up_at_ms: int = 0
+    backed_up_id: int = 0  # this snapshot stays, so that the next backup is incremental
 
 
 @dataclass(frozen=True, slots=True)
@@ -675,4 +681,5 @@ Result = (
     | Move
     | ShareChanged
     | ShareDirectory
+    | TransferChanged
 )

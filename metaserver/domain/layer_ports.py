@@ -20,6 +20,7 @@ class LayerStep(StrEnum):
     CUT = "cut"
     BRANCH = "branch"
     FLATTEN = "flatten"
+    LOAD = "load"
 
 
 class LayerItem(NamedTuple):
@@ -27,6 +28,7 @@ class LayerItem(NamedTuple):
     volume_id: int
     snapshot_id: int = 0
     serial: int = 0
+    base_chunks: int = 0  # not 0: the item is for LOAD
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,14 +8,18 @@ from __future__ import annotations
 import re
 
 from curve_py.types import (
+    BACKUPS_KEPT_MAX,
     BLOCK_BYTES,
     CHUNK_BYTES,
     NAME_CHARACTERS_MAX,
     REGION_CHUNKS_MAX,
     SECTOR_BYTES,
     STRIPE_COUNT_MAX,
+    TRANSFER_RATE_MIN,
+    URL_CHARACTERS_MAX,
     VOLUME_BYTES_MAX,
 )
+from metaserver.domain.transfer_records import Remote
 
 LABELS_MAX = 64
 LABELS_CHARACTERS_MAX = 16 * 1024
@@ -69,4 +73,16 @@ def check_layout(stripe_unit_bytes: int, stripe_count: int, region_chunks: int) 
         return f"A stripe count is 1 to {STRIPE_COUNT_MAX}, not {stripe_count}."
     if not 1 <= region_chunks <= REGION_CHUNKS_MAX or region_chunks & (region_chunks - 1):
         return f"A region has a power of two of chunks up to {REGION_CHUNKS_MAX}."
+    return None
+
+
+def check_remote(remote: Remote) -> str | None:
+    if not 0 < len(remote.url) <= URL_CHARACTERS_MAX:
+        return f"A URL has 1 to {URL_CHARACTERS_MAX} characters."
+    if not re.fullmatch("(age1[a-z0-9]{58})?", remote.recipient):
+        return "Backups are encrypted for a public age key, which begins with age1."
+    if 0 < remote.bytes_per_second < TRANSFER_RATE_MIN:
+        return f"A rate limit is at least {TRANSFER_RATE_MIN >> 10}KiB/s; write it like 50MiB/s."
+    if remote.keep > BACKUPS_KEPT_MAX:
+        return f"A schedule keeps at most {BACKUPS_KEPT_MAX} backups."
     return None

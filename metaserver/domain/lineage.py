@@ -36,6 +36,11 @@ class Lineage:
         """How many layers are below the one that the volume writes to."""
         return sum(1 for _ in self._ancestors(volume_id))
 
+    def root_of(self, layer_id: int) -> int:
+        while parent_id := self.parent_of(layer_id):
+            layer_id = parent_id
+        return layer_id
+
     def cut(self, volume_id: int, snapshot_id: int) -> None:
         self.put(Layer(snapshot_id, volume_id, self.parent_of(volume_id)))
         self.put(Layer(volume_id, volume_id, snapshot_id))

@@ -13,6 +13,7 @@ from typing import Any
 
 from metaserver.domain import (
     attachments,
+    backups,
     clones,
     export_takeover,
     exports,
@@ -20,12 +21,15 @@ from metaserver.domain import (
     gateways,
     growth,
     image_copies,
+    loads,
     moves,
     publications,
     schedules,
     share_takeover,
     shares,
     topology,
+    transfer_commands,
+    transfers,
     volume_snapshots,
     volumes,
 )
@@ -128,4 +132,11 @@ _HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
     layers.UpdateSchedules: schedules.update_schedules,
     layers.NoteScheduleFailure: schedules.note_failure,
     layers.BeginImageCopy: image_copies.begin_image_copy,
+    cmd.LoadVolume: loads.load_volume,
+    transfer_commands.CreateBackup: backups.create_backup,
+    transfer_commands.ReportTransfer: backups.report_transfer,
+    transfer_commands.CancelTransfer: transfers.cancel_transfer,
+    transfer_commands.RetryTransfer: transfers.retry_transfer,
+    transfer_commands.ScheduleMetadata: backups.schedule_metadata,
+    transfer_commands.RunMetadataSchedule: backups.run_metadata_schedule,
 }

@@ -28,6 +28,7 @@ from metaserver.domain.entities import (
     WriteOff,
 )
 from metaserver.domain.state import MetaState
+from metaserver.domain.transfers import reload_pool
 
 # Ended moves that are remembered for people; as many again of those whose target was not filled,
 # which the scheduler does not choose again at once.
@@ -110,6 +111,7 @@ def write_off_members(state: MetaState, command: cmd.WriteOffMembers) -> Result:
             "curve chunkserver remove --lost.",
         )
     state.write_offs[copyset.copyset_id] = WriteOff(copyset.copyset_id)
+    reload_pool(state, copyset.copyset_id >> 32)
     move = state.moves.get(copyset.copyset_id)
     if move is not None and move.step in (MoveStep.JOIN, MoveStep.FILL):
         # What is there of it may be newer than what the survivors have.

@@ -22,9 +22,10 @@ from metaserver.domain.entities import (
     Volume,
     refuse_invalid,
 )
-from metaserver.domain.limits import check_name
+from metaserver.domain.limits import check_name, check_remote
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
+from metaserver.domain.transfer_records import Remote
 
 NAME_CHARACTERS_MAX = 64
 _CLOCK_SKEW_MS = 300_000
@@ -39,10 +40,11 @@ def merged(known: Sequence[Schedule], put: Sequence[Schedule], at_ms: int) -> tu
         _check(schedule)
         before = by_name.get(schedule.name)
         if before is not None and before.every_seconds == schedule.every_seconds:
-            by_name[schedule.name] = replace(before, keep=schedule.keep)
+            timed = replace(before, keep=schedule.keep)
         else:
             first_at_ms = at_ms + 1000 * schedule.every_seconds
-            by_name[schedule.name] = replace(schedule, next_at_ms=first_at_ms, failure="")
+            timed = Schedule(schedule.name, schedule.every_seconds, schedule.keep, first_at_ms)
+        by_name[schedule.name] = _with_backup(timed, schedule.backup, at_ms)
     if len(by_name) > SCHEDULES_MAX:
         refuse_invalid(f"A volume has at most {SCHEDULES_MAX} schedules.", "Remove one first.")
     if (kept := sum(schedule.keep for schedule in by_name.values())) > KEEP_MAX:
@@ -53,7 +55,17 @@ def merged(known: Sequence[Schedule], put: Sequence[Schedule], at_ms: int) -> tu
     return tuple(by_name[name] for name in sorted(by_name))
 
 
+def _with_backup(schedule: Schedule, backup: Remote | None, at_ms: int) -> Schedule:
+    """Its last backup counts only while the repository stays the same."""
+    if not (backup and schedule.backup and backup.url == schedule.backup.url):
+        since_ms = at_ms if backup else 0
+        schedule = replace(schedule, backups_since_ms=since_ms, backed_up_at_ms=0, backed_up_id=0)
+    return replace(schedule, backup=backup)
+
+
 def _check(schedule: Schedule) -> None:
+    if schedule.backup is not None:
+        refuse_invalid(check_remote(schedule.backup))
     if not EVERY_SECONDS_MIN <= schedule.every_seconds <= EVERY_SECONDS_MAX:
         refuse_invalid(
             f"A schedule's interval is from {EVERY_SECONDS_MIN} seconds to "
@@ -89,7 +101,7 @@ def note_failure(state: MetaState, command: cmd.NoteScheduleFailure) -> Result:
     schedule = volume.schedule(command.schedule) if volume else None
     if volume is None or schedule is None:
         return Done(changed=False)
-    _replace(state, volume, replace(schedule, failure=command.failure))
+    store(state, volume, replace(schedule, failure=command.failure))
     return Done(changed=True)
 
 
@@ -99,14 +111,14 @@ def is_due(schedule: Schedule, now_ms: int) -> bool:
     return not now_ms < schedule.next_at_ms <= latest_ms
 
 
-def advance(state: MetaState, volume: Volume, schedule: Schedule, at_ms: int) -> None:
-    """The schedule has taken a snapshot at this time."""
+def advanced(schedule: Schedule, at_ms: int) -> Schedule:
+    """The schedule after a run at this time."""
     every_ms = 1000 * schedule.every_seconds
     next_at_ms = at_ms + every_ms - (at_ms - schedule.next_at_ms) % every_ms
-    _replace(state, volume, replace(schedule, next_at_ms=next_at_ms, failure=""))
+    return replace(schedule, next_at_ms=next_at_ms, failure="")
 
 
-def _replace(state: MetaState, volume: Volume, new: Schedule) -> None:
+def store(state: MetaState, volume: Volume, new: Schedule) -> None:
     """The volume keeps its version, because its clients need no new map for this."""
     schedules = tuple(new if each.name == new.name else each for each in volume.schedules)
     state.put_volume(replace(volume, schedules=schedules))
@@ -124,6 +136,6 @@ def expired(state: MetaState, volume: Volume, schedule: Schedule) -> Iterable[Vo
     for facts, snapshot in own:
         if facts.schedule != schedule.name:
             continue
-        if intact_count >= schedule.keep:
+        if intact_count >= schedule.keep and snapshot.volume_id != schedule.backed_up_id:
             yield snapshot
         intact_count += not facts.damaged

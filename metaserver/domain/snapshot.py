@@ -27,6 +27,7 @@ from metaserver.domain.entities import (
     Move,
     Node,
     Pool,
+    Schedule,
     Share,
     Silence,
     Volume,
@@ -34,6 +35,7 @@ from metaserver.domain.entities import (
     WriteOff,
 )
 from metaserver.domain.state import Counters, MetaState, Remembered
+from metaserver.domain.transfer_records import Transfer
 
 FORMAT = "curve-metaserver-snapshot"
 VERSION = 1
@@ -50,6 +52,7 @@ class Capture:
         self._cluster = [state.cluster] if state.cluster else []
         # Without any feature there is no record, so that older metaservers can read the snapshot.
         self._agreement = [state.agreement] if state.agreement.required else []
+        self._schedule = [state.metadata_schedule] if state.metadata_schedule else []
         self._tables: list[dict[Any, Any]] = [
             dict(state.chunkservers),
             dict(state.pools),
@@ -66,6 +69,8 @@ class Capture:
             dict(state.gateways),
             dict(state.exports),
             dict(state.lineage.layers),
+            dict(state.transfers.open),
+            dict(state.transfers.ended),
         ]
         self._remembered = dict(state.remembered)
         self._remembered_order = list(state.remembered_order)
@@ -100,6 +105,7 @@ class Capture:
     def _records(self) -> Iterator[Any]:
         yield from self._cluster
         yield from self._agreement
+        yield from self._schedule
         for table in self._tables:
             yield from table.values()
 
@@ -205,6 +211,10 @@ class Restorer:
                 state.put_export(record)
             case Layer():
                 state.lineage.put(record)
+            case Transfer():
+                state.transfers.put(record)
+            case Schedule():
+                state.metadata_schedule = record
             case _:
                 raise CodecError(f"A {type(record).__name__} does not belong into a snapshot.")
 

@@ -84,6 +84,7 @@ class CloneVolume:
     labels: tuple[tuple[str, str], ...] = ()  # sorted
     schedules: tuple[Schedule, ...] = ()
     base_id: int = 0  # if the source is a volume: the hidden snapshot that was taken for this clone
+    pool_name: str = ""  # another pool than the source's; log version 6
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,7 +31,7 @@ class By(Enum):
 class SnapshotIndex:
     def __init__(self) -> None:
         self.listed_ids: list[int] = []  # of the snapshots that users see, sorted
-        self.hidden: set[int] = set()  # snapshots and volumes; none that is pending
+        self.hidden: set[int] = set()  # snapshots and image copies; none that is pending
         self.damaged: set[int] = set()  # of the listed ones
         self.branching: set[int] = set()
         self.flattening: set[int] = set()
@@ -72,7 +72,7 @@ class SnapshotIndex:
                 del self._found[by][key]
 
     def _sets_of(self, volume: Volume) -> Iterator[set[int]]:
-        if volume.hidden and not volume.is_pending:
+        if volume.hidden and not volume.is_pending and (volume.snapshot or volume.copy_of):
             yield self.hidden
         if volume.snapshot and volume.snapshot.damaged and not volume.hidden:
             yield self.damaged

@@ -28,6 +28,7 @@ from metaserver.domain.entities import (
     Reason,
     RefusedError,
     Result,
+    Schedule,
     Share,
     Silence,
     Volume,
@@ -37,6 +38,7 @@ from metaserver.domain.entities import (
 )
 from metaserver.domain.lineage import Lineage
 from metaserver.domain.snapshot_index import By, SnapshotIndex
+from metaserver.domain.transfer_records import Transfer, TransferTable
 
 # How many answered requests are remembered (R16): a retry later than this many other requests is a
 # new request.
@@ -104,6 +106,8 @@ class MetaState:
         self.shares: dict[int, Share] = {}  # by volume
         self.gateways: dict[str, Gateway] = {}
         self.exports: dict[int, Export] = {}  # by volume
+        self.transfers = TransferTable()
+        self.metadata_schedule: Schedule | None = None
         self.remembered: dict[bytes, Remembered] = {}
         self.remembered_order: deque[bytes] = deque()
         # Derived, never in a snapshot:
@@ -177,6 +181,11 @@ class MetaState:
         if self.is_busy(volume.volume_id):
             message = f"A snapshot, clone or rollback of '{volume.name}' has not finished yet."
             raise PostponedError(volume.volume_id, message)
+
+    def load_of(self, volume_id: int) -> Transfer | None:
+        """The unfinished load through whose base a volume or a snapshot reads."""
+        loads = self.transfers.loads
+        return loads.get(self.lineage.root_of(volume_id)) if loads else None
 
     def need_share(self, volume_id: int) -> Share:
         volume = self.need_volume("", volume_id)
@@ -299,6 +308,11 @@ class MetaState:
         if share := self.shares.pop(volume.volume_id, None):
             self._unindex_clients(share)
         self.drop_export(volume.volume_id)
+
+    def put_transfer(self, transfer: Transfer) -> None:
+        self.transfers.put(transfer)
+        self.changes.volumes.add(transfer.volume_id)
+        self.next_version()
 
     def put_export(self, export: Export) -> None:
         self.drop_export(export.volume_id)

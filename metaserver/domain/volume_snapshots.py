@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from metaserver.domain import export_takeover, schedules
+from metaserver.domain import export_takeover, schedules, transfers
 from metaserver.domain import snapshot_commands as cmd
 from metaserver.domain.entities import (
     COPY_HOLDER,
@@ -21,6 +21,7 @@ from metaserver.domain.entities import (
     Reason,
     RefusedError,
     Result,
+    Schedule,
     Share,
     Snapshot,
     SnapshotsTaken,
@@ -33,6 +34,7 @@ from metaserver.domain.limits import check_labels, check_name
 from metaserver.domain.publications import without_attachments
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
+from metaserver.domain.transfer_records import TransferState
 from metaserver.domain.volumes import new_relative, remove_volume
 
 GROUP_SIZE_MAX = 100
@@ -168,10 +170,15 @@ def _finish(state: MetaState, snapshot: Volume) -> None:
     if volume.copy_of:  # only the snapshot of an image copy is needed
         _remove(state, volume)
     elif schedule := volume.schedule(facts.schedule):
-        schedules.advance(state, volume, schedule, snapshot.created_at_ms)
-        for old in list(schedules.expired(state, volume, schedule)):
-            if not (_user_of(state, old) or state.is_busy(old.volume_id)):
-                _remove(state, old)
+        schedules.store(state, volume, schedules.advanced(schedule, snapshot.created_at_ms))
+        transfers.begin_scheduled(state, schedule, snapshot, snapshot.created_at_ms)
+        remove_expired(state, volume, schedule)
+
+
+def remove_expired(state: MetaState, volume: Volume, schedule: Schedule) -> None:
+    for old in list(schedules.expired(state, volume, schedule)):
+        if not (_user_of(state, old) or state.is_busy(old.volume_id)):
+            _remove(state, old)
 
 
 def _kept_of(share: Share | None) -> Share | None:
@@ -198,6 +205,13 @@ def abort_snapshots(state: MetaState, command: cmd.AbortSnapshots) -> Result:
 
 def delete_snapshot(state: MetaState, command: cmd.DeleteSnapshot) -> Result:
     snapshot = need_snapshot(state, command.name, command.snapshot_id)
+    for transfer in state.transfers.of(snapshot.volume_id):
+        if transfer.base_id and state.lineage.child_count(transfer.base_id):
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"Volume '{transfer.name}' is still being copied from snapshot '{snapshot.name}'.",
+                "Wait for the copy (curve task list), or delete that volume.",
+            )
     if not command.force and (user := _user_of(state, snapshot)):
         raise RefusedError(
             Reason.CONFLICT,
@@ -211,6 +225,10 @@ def delete_snapshot(state: MetaState, command: cmd.DeleteSnapshot) -> Result:
 
 def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
     """How the snapshot is in use and how to end that, or None. The leader's own copy is no user."""
+    for transfer in state.transfers.of(snapshot.volume_id):
+        if transfer.is_active or transfer.base_id:
+            remedy = f"Wait for it, or run `curve task cancel {transfer.transfer_id}`"
+            return f"being read by {transfer.holder}", remedy
     if snapshot.publications:
         return f"published to node {snapshot.publications[0].node_id}", freeing(snapshot)
     if snapshot.volume_id in state.exports:
@@ -223,7 +241,8 @@ def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
 
 
 def discard_hidden(state: MetaState, command: cmd.DiscardHidden) -> Result:
-    if command.volume_id not in state.snapshots.hidden or state.is_busy(command.volume_id):
+    is_used = state.is_busy(command.volume_id) or state.transfers.of(command.volume_id)
+    if command.volume_id not in state.snapshots.hidden or is_used:
         return Done(changed=False)
     _remove(state, state.volumes[command.volume_id])
     return Done(changed=True)
@@ -232,6 +251,10 @@ def discard_hidden(state: MetaState, command: cmd.DiscardHidden) -> Result:
 def _remove(state: MetaState, volume: Volume) -> None:
     """The image copies of a deleted snapshot are left to the leader, which discards them."""
     remove_volume(state, volume)
+    for transfer in state.transfers.of(volume.volume_id):
+        if not transfer.base_id:  # the leader ends a load, once its readers are fenced
+            ended_at_ms = transfer.ended_at_ms or transfer.started_at_ms
+            transfers.end(state, transfer, TransferState.CANCELLED, ended_at_ms)
     original = state.volumes.get(volume.copy_of)
     if original is not None and volume.snapshot is None:  # the copier may have died
         others = tuple(a for a in original.attachments if a.holder != COPY_HOLDER)

@@ -87,8 +87,12 @@ def mode_of(value: meta_pb2.AttachMode) -> AttachMode:
     return mode
 
 
+def any_content_of(value: meta_pb2.VolumeContent) -> VolumeContent:
+    return _CONTENT_OF.get(value, VolumeContent.UNKNOWN)
+
+
 def content_of(value: meta_pb2.VolumeContent) -> VolumeContent:
-    content = _CONTENT_OF.get(value, VolumeContent.UNKNOWN)
+    content = any_content_of(value)
     if content in (VolumeContent.UNKNOWN, VolumeContent.NEW):
         raise InvalidError("A volume is marked as raw, ext4 or xfs.")
     return content
@@ -161,6 +165,7 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         source_name=volume.source_name,
         source_id=volume.source_id,
         flattening=volume.flattening,
+        load_id=load.transfer_id if (load := state.load_of(volume.volume_id)) else 0,
         snapshot_count=len(state.snapshots.find(By.VOLUME_ID, volume.volume_id)),
         schedules=map(schedule_message, volume.schedules),
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),

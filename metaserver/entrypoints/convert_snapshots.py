@@ -10,13 +10,19 @@ from curve_py.types import volume_uuid
 from metaserver.domain.entities import COPY_HOLDER, Schedule, Volume
 from metaserver.domain.state import MetaState
 from metaserver.domain.volume_snapshots import facts_of
+from metaserver.entrypoints.convert_transfers import remote_of, target_message
 
 _TROUBLES_MAX = 20  # of each kind in the status of the cluster
 
 
-def schedules_of(messages: Iterable[pb.SnapshotSchedule]) -> tuple[Schedule, ...]:
+def schedules_of(messages: Iterable[pb.SnapshotSchedule], secret: bytes) -> tuple[Schedule, ...]:
     return tuple(
-        Schedule(each.name or format_duration(each.every_seconds), each.every_seconds, each.keep)
+        Schedule(
+            each.name or format_duration(each.every_seconds),
+            each.every_seconds,
+            each.keep,
+            backup=remote_of(each.backup, secret) if each.HasField("backup") else None,
+        )
         for each in messages
     )
 
@@ -28,6 +34,8 @@ def schedule_message(schedule: Schedule) -> pb.SnapshotSchedule:
         keep=schedule.keep,
         next_at_ms=schedule.next_at_ms,
         failure=schedule.failure,
+        backup=target_message(schedule.backup) if schedule.backup else None,
+        backed_up_at_ms=schedule.backed_up_at_ms,
     )
 
 

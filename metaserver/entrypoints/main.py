@@ -30,6 +30,7 @@ from metaserver.entrypoints.meta_servicer import MetaServicer
 from metaserver.entrypoints.metrics import MetaserverHttpPort, make_registry
 from metaserver.entrypoints.settings import MetaserverSettings
 from metaserver.entrypoints.share_metrics import ShareMetrics
+from metaserver.entrypoints.transfer_metrics import TransferMetrics
 
 PROGRAM = "curve-metaserver"
 _log = logging.getLogger(__name__)
@@ -113,6 +114,7 @@ async def serve(
         settings.share_failover_seconds,
         settings.gateway_failover_seconds,
         settings.grow_pools_after_seconds,
+        settings.start_worker,
     )
     replicator = parts.replicator
     cluster_metrics = ClusterMetrics(replicator, parts.metaserver.health, parts.recovery.journal)
@@ -120,6 +122,7 @@ async def serve(
     registry = make_registry(replicator, node, cluster_metrics)
     registry.register(ShareMetrics(replicator, parts.shares.heartbeats))
     registry.register(GatewayMetrics(replicator, parts.nvme_gateways.heartbeats))
+    registry.register(TransferMetrics(replicator, parts.workers))
     http = MetaserverHttpPort(
         registry,
         cluster_metrics,
@@ -141,6 +144,7 @@ async def serve(
             parts.shares,
             parts.nvme_gateways,
             parts.snapshots,
+            parts.workers,
             node,
             settings.node_id,
             members,
@@ -164,3 +168,4 @@ async def _close(parts: Parts, server: grpc.aio.Server, http: HttpPort) -> None:
         await server.stop(GRACE_SECONDS)
     await parts.replicator.close()
     await parts.gateway.close()
+    await parts.child_worker.close()

@@ -32,11 +32,12 @@ from metaserver.domain.publications import is_first_long_name
 from metaserver.domain.reach import fenced_copysets
 from metaserver.domain.scheduler import Tables
 from metaserver.domain.state import MetaState
-from metaserver.entrypoints import convert, convert_snapshots, convert_tasks
+from metaserver.entrypoints import convert, convert_snapshots, convert_tasks, convert_transfers
 from metaserver.entrypoints.gateway_servicer import GatewayServicer
 from metaserver.entrypoints.pool_servicer import PoolServicer
 from metaserver.entrypoints.share_servicer import ShareServicer
 from metaserver.entrypoints.snapshot_servicer import SnapshotServicer
+from metaserver.entrypoints.transfer_servicer import TransferServicer
 from metaserver.service.copyset_condition import CopysetCounts, count_by_pool
 from metaserver.service.gateways import Gateways
 from metaserver.service.headroom import Headroom
@@ -46,6 +47,7 @@ from metaserver.service.journal import Journal
 from metaserver.service.metaserver import Metaserver, now_ms
 from metaserver.service.pools import Pools
 from metaserver.service.shares import Shares
+from metaserver.service.workers import Workers
 from metaserver.service.write_offs import WriteOffs
 
 _ROLES = {
@@ -71,7 +73,9 @@ def _member_state(member: Member, view: NodeView) -> pb.MemberState:
     return pb.MEMBER_STATE_VOTER if member.node_id in view.voters else pb.MEMBER_STATE_JOINING
 
 
-class MetaServicer(PoolServicer, ShareServicer, GatewayServicer, SnapshotServicer):
+class MetaServicer(
+    PoolServicer, ShareServicer, GatewayServicer, SnapshotServicer, TransferServicer
+):
     """One per process."""
 
     def __init__(
@@ -85,6 +89,7 @@ class MetaServicer(PoolServicer, ShareServicer, GatewayServicer, SnapshotService
         shares: Shares,
         gateways: Gateways,
         snapshots: SnapshotParts,
+        workers: Workers,
         node: RaftNode,
         node_id: bytes,
         members: Sequence[Member],
@@ -96,6 +101,7 @@ class MetaServicer(PoolServicer, ShareServicer, GatewayServicer, SnapshotService
         ShareServicer.__init__(self, metaserver, shares, members, secret)
         GatewayServicer.__init__(self, metaserver, gateways, members, secret)
         SnapshotServicer.__init__(self, metaserver, snapshots, shares, members, secret)
+        TransferServicer.__init__(self, metaserver, workers, snapshots.clones, members, secret)
         self._health = metaserver.health
         self._journal = journal
         self._write_offs = write_offs
@@ -144,6 +150,7 @@ class MetaServicer(PoolServicer, ShareServicer, GatewayServicer, SnapshotService
             recovery=convert_tasks.progress_message(self._journal.progress()),
             pool_conditions=[convert.pool_condition_message(*each) for each in by_pool.items()],
             snapshots=convert_snapshots.summary_message(state),
+            transfers=convert_transfers.summary_message(state, self._workers),
             share_count=len(state.shares),
             gateway_count=len(state.gateways),
             export_count=len(state.exports),
@@ -349,7 +356,9 @@ class MetaServicer(PoolServicer, ShareServicer, GatewayServicer, SnapshotService
     async def ListTasks(self, request: pb.ListTasksRequest, _: Any) -> pb.ListTasksResponse:
         convert.check_header(request.header)
         state = await self._replicator.read_barrier()
-        return convert_tasks.tasks_message(state, self._journal)
+        answer = convert_tasks.tasks_message(state, self._journal)
+        answer.transfers.extend(convert_transfers.transfer_messages(state, self._workers))
+        return answer
 
     async def ScrubStores(self, request: pb.ScrubStoresRequest, _: Any) -> pb.ScrubStoresResponse:
         convert.check_header(request.header)
@@ -398,7 +407,7 @@ class MetaServicer(PoolServicer, ShareServicer, GatewayServicer, SnapshotService
         command = convert.create_volume_command(request, convert.request_id_of(request.header))
         if request.schedules:
             await self._meta.features.require_layers()
-            command = replace(command, schedules=convert_snapshots.schedules_of(request.schedules))
+            command = replace(command, schedules=await self._schedules_of(request.schedules))
         result = await self._meta.change(command)
         assert isinstance(result, Volume)
         return convert.volume_message(self._replicator.state, result)

@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from curve_py.proto.meta_pb2_grpc import MetaServiceServicer
+from curve_py.proto.snapshot_pb2 import SnapshotSchedule
 from metaserver.adapters import log_version
 from metaserver.bootstrap import Member
+from metaserver.domain.entities import Schedule
+from metaserver.entrypoints.convert_snapshots import schedules_of
 from metaserver.service.metaserver import Metaserver
 
 
@@ -20,3 +23,9 @@ class ServicerBase(MetaServiceServicer):
     async def _require_log_version(self, version: int, what: str) -> None:
         addresses = [member.grpc_address for member in self._members if not member.leaving]
         await log_version.require_of_all(addresses, self._secret, version, what)
+
+    async def _schedules_of(self, messages: Sequence[SnapshotSchedule]) -> tuple[Schedule, ...]:
+        schedules = schedules_of(messages, self._secret)
+        if any(schedule.backup for schedule in schedules):
+            await self._meta.features.require_loading()
+        return schedules

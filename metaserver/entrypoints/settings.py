@@ -110,6 +110,11 @@ class MetaserverSettings(ServiceSettings):
         description="A standby gateway takes an export over after the active one has missed its "
         "heartbeats for this long, or has had no connected host while the standby had one.",
     )
+    start_worker: bool = Field(
+        True,
+        description="Start a worker on this host when backups or loads wait and no curve-worker "
+        "runs.",
+    )
     sync_bytes_per_second: BytesPerSecond = Field(
         64 * 1024 * 1024,
         description="Backfill rate that each chunkserver may receive. 0: no limit.",

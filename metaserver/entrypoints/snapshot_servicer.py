@@ -25,7 +25,7 @@ from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.volume_snapshots import facts_of, need_snapshot
 from metaserver.entrypoints import convert
-from metaserver.entrypoints.convert_snapshots import schedules_of, snapshot_message
+from metaserver.entrypoints.convert_snapshots import snapshot_message
 from metaserver.entrypoints.servicer_base import ServicerBase
 from metaserver.service.metaserver import Metaserver, error_of, now_ms
 from metaserver.service.shares import Shares
@@ -149,7 +149,8 @@ class SnapshotServicer(ServicerBase):
             name=request.name,
             size_bytes=request.size_bytes,
             labels=tuple(sorted(request.labels.items())),
-            schedules=schedules_of(request.schedules),
+            schedules=await self._schedules_of(request.schedules),
+            pool_name=request.pool_name,
         )
         if not self._has_layers():  # a mistyped name must not begin the agreement
             await self._meta.get_volume(request.source_name, request.source_id)
@@ -174,7 +175,7 @@ class SnapshotServicer(ServicerBase):
             at_ms=now_ms(),
             name=request.name,
             volume_id=request.volume_id,
-            put=schedules_of(request.set),
+            put=await self._schedules_of(request.set),
             remove=tuple(request.remove),
         )
         if not self._has_layers():

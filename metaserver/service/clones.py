@@ -17,6 +17,7 @@ from dataclasses import replace
 from curve_py.errors import ConflictError, CurveTimeoutError, NoSpaceError, NotFoundError
 from metaserver.domain import snapshot_commands as cmd
 from metaserver.domain.clones import branch_items, is_current_base
+from metaserver.domain.commands import LoadVolume
 from metaserver.domain.entities import Postponed, Refusal, Volume
 from metaserver.domain.image_copies import is_needed, load_of
 from metaserver.domain.layer_ports import LayerItem, LayerStep
@@ -65,6 +66,10 @@ class Clones:
         deadline = asyncio.get_running_loop().time() + seconds
         await self._meta.features.require_layers()
         source = self._state.find_volume(command.source_name, command.source_id)
+        if source is None or command.pool_name == self._state.pools[source.pool_id].name:
+            command = replace(command, pool_name="")
+        if command.pool_name:
+            await self._meta.features.require_loading()
         if source is not None and source.is_plain:
             clone = await self._clone_volume(command, source.volume_id, deadline)
         else:
@@ -92,7 +97,13 @@ class Clones:
         deadline = asyncio.get_running_loop().time() + seconds
         return await self._branched(await self._commit(command), deadline)
 
-    async def _commit(self, command: cmd.CloneVolume | cmd.RollbackVolume) -> Volume:
+    async def load(self, command: LoadVolume, seconds: float) -> Volume:
+        """Returns the volume once it can be attached. Raises CurveError."""
+        deadline = asyncio.get_running_loop().time() + seconds
+        await self._meta.features.require_loading()
+        return await self._branched(await self._commit(command), deadline)
+
+    async def _commit(self, command: cmd.CloneVolume | cmd.RollbackVolume | LoadVolume) -> Volume:
         volume = await self._meta.change(command)
         assert isinstance(volume, Volume)
         return volume
@@ -152,8 +163,9 @@ class Clones:
         if volume is None or volume.branch is None or volume.branch.confirmed:
             return False
         items = by_copyset(branch_items(self._state, volume))
+        step = LayerStep.LOAD if volume.branch.loads else LayerStep.BRANCH
         try:
-            answers = await self._orders.send_until_answered(LayerStep.BRANCH, items)
+            answers = await self._orders.send_until_answered(step, items)
         except NoSpaceError as error:
             self._no_space[volume_id] = error
             return False
@@ -210,6 +222,6 @@ class Clones:
             return False
         if hidden.copy_of:
             return not is_needed(state, hidden)
-        if facts.volume_id in self._cloning:
+        if facts.volume_id in self._cloning or state.transfers.of(hidden.volume_id):
             return False
         return facts.damaged or load_of(state, hidden) < 2 or not is_current_base(state, hidden)

@@ -22,7 +22,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import NoReturn
 
 from curve_py.errors import ConflictError, UnavailableError
-from curve_py.features import FEATURES, LAYERS, Feature, feature_names
+from curve_py.features import FEATURES, LAYERS, LOADING, Feature, feature_names
 from curve_py.version import UNREPORTED_VERSION
 from metaserver.domain.commands import ConfirmFeatures, RequireFeatures
 from metaserver.domain.entities import Chunkserver
@@ -77,6 +77,12 @@ class Features:
         """
         if not self._replicator.state.agreement.enabled & LAYERS.bit:
             await self._agree(LAYERS)
+
+    async def require_loading(self) -> None:
+        """Like `require_layers`, for backups, loads and log version 6."""
+        await self.require_layers()
+        if not self._replicator.state.agreement.enabled & LOADING.bit:
+            await self._agree(LOADING)
 
     def check_program(self, data_address: str, version: str, supported: int) -> None:
         """Raises ConflictError if a chunkserver's program lacks a feature that is required."""
@@ -133,7 +139,7 @@ class Features:
             return False
         if state.agreement.required & feature.bit:
             return True
-        return feature is LAYERS and bool(state.pools) and is_newly_founded(state)
+        return bool(state.pools) and is_newly_founded(state)
 
     async def _agree(self, feature: Feature) -> None:
         state = await self._replicator.read_barrier()

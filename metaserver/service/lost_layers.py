@@ -67,7 +67,8 @@ class LostLayers:
         for volume in state.volumes.values():
             if volume.pool_id not in pool_ids:
                 continue
-            if volume.branch:
+            branch = volume.branch
+            if branch and (not branch.loads or branch.snapshot_id in state.transfers.loads):
                 branches += (i for i in branch_items(state, volume) if i.copyset_id in wanted)
             if volume.snapshot and not (volume.is_pending or volume.snapshot.damaged):
                 reached = wanted.intersection(c.copyset_id for c in reached_copysets(state, volume))
@@ -108,7 +109,8 @@ class LostLayers:
         """Whether the leader has answered. If it refuses, the volume keeps what the copyset has,
         like any volume that has lost writes.
         """
-        outcome = await self._layers.change_layers(store, LayerStep.BRANCH, [branch])
+        step = LayerStep.LOAD if branch.base_chunks else LayerStep.BRANCH
+        outcome = await self._layers.change_layers(store, step, [branch])
         if outcome.refused or outcome.no_space:
             about = {"volume": branch.volume_id, "copyset": branch.copyset_id}
             _log.warning("a clone or rollback is lost in a copyset", extra=about)

@@ -1,0 +1,54 @@
+"""The worker that a metaserver starts when transfers wait and no other worker runs.
+
+It is a process of its own, so that copying never delays the metaserver. It gets its settings on
+standard input, and exits when that pipe closes or when it has been idle. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import logging
+import sys
+import time
+from collections.abc import Sequence
+
+_log = logging.getLogger(__name__)
+
+_RESTART_SECONDS = 3.0
+_EXIT_SECONDS = 3.0
+
+
+class ChildWorker:
+    def __init__(self, metaservers: Sequence[str], secret: bytes) -> None:
+        self._settings = {"metaservers": list(metaservers), "secret": secret.hex()}
+        self._process: asyncio.subprocess.Process | None = None
+        self._next_start = 0.0
+
+    async def start(self) -> None:
+        """Does nothing while the worker runs."""
+        is_running = self._process is not None and self._process.returncode is None
+        if is_running or time.monotonic() < self._next_start:
+            return
+        self._next_start = time.monotonic() + _RESTART_SECONDS
+        try:
+            self._process = await asyncio.create_subprocess_exec(
+                sys.executable, "-P", "-m", "curve_py.worker.child", stdin=asyncio.subprocess.PIPE
+            )
+        except OSError as error:
+            _log.warning("a worker cannot be started", extra={"error": str(error)})
+            return
+        assert self._process.stdin is not None
+        self._process.stdin.write(json.dumps(self._settings).encode() + b"\n")
+        _log.info("worker started", extra={"pid": self._process.pid})
+
+    async def close(self) -> None:
+        if self._process is None or self._process.stdin is None:
+            return
+        self._process.stdin.close()
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self._process.wait(), _EXIT_SECONDS)
+        with contextlib.suppress(ProcessLookupError):
+            self._process.kill()
+        await self._process.wait()

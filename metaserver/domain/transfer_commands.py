@@ -1,0 +1,71 @@
+"""The commands about backups and loads: a part of commands.py, under its rules.
+
+All of them belong to version 6 of the log (docs/formats/metaserver-log.md), as does LoadVolume in
+commands.py. Any thread.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from metaserver.domain.entities import Schedule
+from metaserver.domain.transfer_records import Progress, Remote
+
+
+@dataclass(frozen=True, slots=True)
+class CreateBackup:
+    request_id: bytes
+    at_ms: int
+    name: str  # of the snapshot; either
+    snapshot_id: int  # or
+    remote: Remote
+    full: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ReportTransfer:
+    """Saves how far a run has come. With `ended`, it is done, or has failed if it has an error."""
+
+    at_ms: int
+    transfer_id: int
+    run: int
+    progress: Progress
+    ended: bool = False
+    request_id: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class CancelTransfer:
+    request_id: bytes
+    at_ms: int
+    transfer_id: int
+
+
+@dataclass(frozen=True, slots=True)
+class RetryTransfer:
+    request_id: bytes
+    transfer_id: int
+    secrets: str = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class ScheduleMetadata:
+    request_id: bytes
+    at_ms: int
+    schedule: Schedule | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RunMetadataSchedule:
+    at_ms: int
+    request_id: bytes = b""
+
+
+TransferCommand = (
+    CreateBackup
+    | ReportTransfer
+    | CancelTransfer
+    | RetryTransfer
+    | ScheduleMetadata
+    | RunMetadataSchedule
+)
