@@ -134,7 +134,7 @@ class Description(BaseModel):
     taken_at_ms: _Count
     stripe_unit_bytes: Annotated[int, Field(ge=0, lt=2**32)]
     stripe_count: Annotated[int, Field(ge=0, lt=2**32)]
-    content: str = ""  # "new", "raw", "ext4" or "xfs", if the cluster knew it
+    content: str = "unknown"  # or "new", "raw", "ext4", "xfs"
     share: bool = False
     group: str = ""
     labels: dict[str, str] = {}

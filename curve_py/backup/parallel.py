@@ -18,9 +18,15 @@ STEP_BYTES_MAX = 8 * WINDOW_BYTES
 
 
 def in_order(
-    work: Callable[[Item], Result], items: Iterable[Item], thread_count: int = 8
+    work: Callable[[Item], Result],
+    items: Iterable[Item],
+    thread_count: int = 8,
+    throttle: Throttle | None = None,
 ) -> Generator[Result]:
-    """Like `map`, on threads. Unlike `Executor.map`, it takes only a few items ahead."""
+    """Like `map`, on threads. Unlike `Executor.map`, it takes only a few items ahead.
+
+    At its end it stops `throttle`, so that Ctrl-C does not wait for threads that are held back.
+    """
     running: deque[Future[Result]] = deque()
     threads = ThreadPoolExecutor(thread_count)
     try:
@@ -31,6 +37,8 @@ def in_order(
         while running:
             yield running.popleft().result()
     finally:
+        if throttle is not None:
+            throttle.stopped.set()
         threads.shutdown(cancel_futures=True)
 
 

@@ -135,7 +135,7 @@ class Output:
             print(f"{PROGRAM}: {sentence}", file=sys.stderr, flush=True)
 
     @contextlib.contextmanager
-    def progress(self) -> Iterator[Callable[[str, int, int], None]]:
+    def progress(self, *, of_bytes: bool = False) -> Iterator[Callable[[str, int, int], None]]:
         """A bar per step of long work: call the value with (step, done, total)."""
         if self.as_json or not sys.stderr.isatty():
             yield lambda step, done, total: None
@@ -143,17 +143,23 @@ class Output:
         from rich.console import Console
         from rich.progress import (
             BarColumn,
+            DownloadColumn,
             MofNCompleteColumn,
             Progress,
             SpinnerColumn,
             TextColumn,
+            TimeRemainingColumn,
         )
 
         columns = (
             SpinnerColumn(finished_text="✓"),
             TextColumn("{task.description}"),
             BarColumn(bar_width=24),
-            MofNCompleteColumn(),
+            *(
+                (DownloadColumn(binary_units=True), TimeRemainingColumn())
+                if of_bytes
+                else (MofNCompleteColumn(),)
+            ),
         )
         with Progress(*columns, console=Console(stderr=True)) as bars:
             tasks: dict[str, Any] = {}

@@ -38,7 +38,8 @@ class _Group(typer.core.TyperGroup):
             return
         run = load(f"curve_py.cli.{self.verbs[name]}").run
         verb = typer.Typer(add_completion=False, rich_markup_mode=None)
-        verb.command(name)(run if name in self.local else of_any_cluster(run))
+        is_local = name in self.local or "dir" not in run.__annotations__
+        verb.command(name)(run if is_local else of_any_cluster(run))
         self.commands[name] = typer.main.get_command(verb)
 
 
@@ -62,7 +63,7 @@ class _Root(_Group):
 app = typer.Typer(
     name=PROGRAM,
     cls=_Root,
-    help="Distributed block storage: clusters, volumes, snapshots, shares, exports.",
+    help="Distributed block storage: clusters, volumes, snapshots, backups, shares, exports.",
     no_args_is_help=True,
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
@@ -93,6 +94,7 @@ _GROUPS = {
         {
             "create": "volume.create",
             "clone": "volume.clone",
+            "import": "volume.import_image",
             "flatten": "volume.flatten",
             "list": "volume.list_volumes",
             "show": "volume.show",
@@ -121,6 +123,28 @@ _GROUPS = {
             "schedule": "snapshot.schedule",
             "schedules": "snapshot.schedules",
             "unschedule": "snapshot.unschedule",
+        },
+    ),
+    "backup": _group(
+        "Backups: copies of snapshots in S3 or in a directory.",
+        {
+            "create": "backup.create",
+            "list": "backup.list_backups",
+            "show": "backup.show",
+            "verify": "backup.verify",
+            "delete": "backup.delete",
+            "restore": "backup.restore",
+            "keygen": "backup.keygen",
+        },
+    ),
+    "metadata": _group(
+        "Backups of what the metaservers know.",
+        {
+            "backup": "metadata.backup",
+            "list": "metadata.list_backups",
+            "schedule": "metadata.schedule",
+            "unschedule": "metadata.unschedule",
+            "restore": "metadata.restore",
         },
     ),
     "share": _group(
@@ -161,7 +185,15 @@ _GROUPS = {
             "remove": "chunkserver.remove",
         },
     ),
-    "task": _group("What the cluster does by itself, and why.", {"list": "task.list_tasks"}),
+    "task": _group(
+        "What the cluster does by itself, and why.",
+        {
+            "list": "task.list_tasks",
+            "wait": "task.wait",
+            "retry": "task.retry",
+            "cancel": "task.cancel",
+        },
+    ),
     "copyset": _group(
         "Copysets: leader, replicas, lag.",
         {
@@ -187,6 +219,7 @@ _GROUPS = {
             "failover": "bench.failover",
             "rebuild": "bench.rebuild",
             "snapshots": "bench.snapshots",
+            "backups": "bench.backups",
         },
         local=True,
     ),

@@ -13,6 +13,7 @@ An exclusive attachment that was taken over raises FencedError, for good.
 
 from curve_py.client.async_cluster import AsyncCluster, AsyncVolumes
 from curve_py.client.async_volume import AsyncVolume
+from curve_py.client.backups import AsyncBackups, Backups
 from curve_py.client.cluster import Cluster, Volumes
 from curve_py.client.findings import Finding, HealthReport, Severity
 from curve_py.client.gateway_records import (
@@ -50,18 +51,24 @@ from curve_py.client.share_records import (
 from curve_py.client.shares import AsyncShares, Shares
 from curve_py.client.snapshot_records import ScheduleInfo, SnapshotInfo
 from curve_py.client.snapshots import AsyncSnapshots, Snapshots
+from curve_py.client.transfer_records import BackupPlan, TransferInfo
+from curve_py.client.transfers import AsyncTransfers, Transfers
 from curve_py.client.volume import Volume
 from curve_py.nvme import NvmeHost
 
 __all__ = [
+    "AsyncBackups",
     "AsyncCluster",
     "AsyncGateways",
     "AsyncShares",
     "AsyncSnapshots",
+    "AsyncTransfers",
     "AsyncVolume",
     "AsyncVolumes",
     "AttachMode",
     "AttachmentInfo",
+    "BackupPlan",
+    "Backups",
     "ChunkserverInfo",
     "Cluster",
     "ClusterStatus",
@@ -93,6 +100,8 @@ __all__ = [
     "Snapshots",
     "TaskInfo",
     "TaskList",
+    "TransferInfo",
+    "Transfers",
     "Volume",
     "VolumeInfo",
     "VolumeUsage",

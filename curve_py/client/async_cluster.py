@@ -21,8 +21,10 @@ from curve_py.client import (
     operations,
     snapshot_operations,
     tracing,
+    transfer_operations,
 )
 from curve_py.client.async_volume import AsyncVolume
+from curve_py.client.backups import AsyncBackups
 from curve_py.client.calls import run_async
 from curve_py.client.discovery import resolve
 from curve_py.client.findings import HealthReport
@@ -45,6 +47,8 @@ from curve_py.client.records import (
 from curve_py.client.shares import AsyncShares
 from curve_py.client.snapshots import AsyncSnapshots
 from curve_py.client.tracing import VolumeTrace
+from curve_py.client.transfer_records import OnProgress
+from curve_py.client.transfers import AsyncTransfers
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.types import CHUNK_BYTES
@@ -84,6 +88,14 @@ class AsyncCluster:
     def snapshots(self) -> AsyncSnapshots:
         """Returns the calls that take, compare, schedule and delete snapshots."""
         return AsyncSnapshots(self)
+
+    def backups(self) -> AsyncBackups:
+        """Returns the calls that back up snapshots and restore them."""
+        return AsyncBackups(self.client)
+
+    def transfers(self) -> AsyncTransfers:
+        """Returns the calls that follow, cancel and retry backups and loads."""
+        return AsyncTransfers(self.client)
 
     def gateways(self) -> AsyncGateways:
         """Returns the calls that export volumes on NVMe/TCP gateways."""
@@ -147,7 +159,7 @@ class AsyncCluster:
         return await run_async(self.client, operations.remove_chunkserver(store_id, lost))
 
     async def tasks(self) -> TaskList:
-        """Returns the running and recent replica moves, and the scheduler's decisions."""
+        """Returns running and recent replica moves and transfers, and the scheduler's decisions."""
         return await run_async(self.client, operations.tasks())
 
     async def scrub(
@@ -295,9 +307,30 @@ class AsyncVolumes:
         operation = operations.create_volume(name, size, stripe_unit_bytes, stripe_count, pool)
         return await run_async(self._client, operation)
 
-    async def clone(self, source: str, name: str, *, size: int | str | None = None) -> VolumeInfo:
+    async def clone(
+        self, source: str, name: str, *, size: int | str | None = None, pool: str = ""
+    ) -> VolumeInfo:
         """Creates a volume with the content of a snapshot or a volume. See `Volumes.clone`."""
-        return await run_async(self._client, snapshot_operations.clone(source, name, size))
+        return await run_async(self._client, snapshot_operations.clone(source, name, size, pool))
+
+    async def import_image(
+        self,
+        name: str,
+        source: Path | str,
+        *,
+        image_format: str = "",
+        size: int | str | None = None,
+        pool: str = "",
+        rate: int | str = 0,
+        progress: OnProgress | None = None,
+    ) -> VolumeInfo:
+        """Creates a volume from a disk image. See `Volumes.import_image`."""
+        options = transfer_operations.load_options(name, size, pool, rate)
+        cluster = self._cluster.metaservers, self._cluster.secret
+        operation = transfer_operations.import_image(
+            str(source), image_format, options, cluster, progress
+        )
+        return await run_async(self._client, operation)
 
     async def flatten(
         self, name: str, *, wait: bool = True, seconds: float | None = None

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple, TypeVar
 
@@ -45,7 +45,13 @@ class Pause(NamedTuple):
     seconds: float
 
 
-Step = Rpc | AskEach | Pause
+class Blocking(NamedTuple):
+    """Work that blocks, such as a request to S3. The operation receives its result."""
+
+    work: Callable[[], Any]
+
+
+Step = Rpc | AskEach | Pause | Blocking
 Operation = Generator[Step, Any, Result]
 
 
@@ -101,6 +107,8 @@ def _take(client: MetaClient, step: Step) -> Any:
         return client.call(*step)
     if isinstance(step, Pause):
         return time.sleep(step.seconds)
+    if isinstance(step, Blocking):
+        return step.work()
 
     def ask(address: str) -> Any:
         try:
@@ -117,6 +125,8 @@ async def _take_async(client: AsyncMetaClient, step: Step) -> Any:
         return await client.call(*step)
     if isinstance(step, Pause):
         return await asyncio.sleep(step.seconds)
+    if isinstance(step, Blocking):
+        return await asyncio.to_thread(step.work)
 
     async def ask(address: str) -> Any:
         try:

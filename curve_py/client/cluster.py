@@ -23,7 +23,9 @@ from curve_py.client import (
     operations,
     snapshot_operations,
     tracing,
+    transfer_operations,
 )
+from curve_py.client.backups import Backups
 from curve_py.client.calls import run
 from curve_py.client.discovery import resolve
 from curve_py.client.findings import HealthReport
@@ -47,6 +49,8 @@ from curve_py.client.records import (
 from curve_py.client.shares import Shares
 from curve_py.client.snapshots import Snapshots
 from curve_py.client.tracing import VolumeTrace
+from curve_py.client.transfer_records import OnProgress
+from curve_py.client.transfers import Transfers
 from curve_py.client.volume import Volume
 from curve_py.service.meta_client import MetaClient, check_not_forked
 from curve_py.types import CHUNK_BYTES
@@ -90,6 +94,14 @@ class Cluster:
     def snapshots(self) -> Snapshots:
         """Returns the calls that take, compare, schedule and delete snapshots."""
         return Snapshots(self)
+
+    def backups(self) -> Backups:
+        """Returns the calls that back up snapshots and restore them."""
+        return Backups(self._client)
+
+    def transfers(self) -> Transfers:
+        """Returns the calls that follow, cancel and retry backups and loads."""
+        return Transfers(self._client)
 
     def gateways(self) -> Gateways:
         """Returns the calls that export volumes on NVMe/TCP gateways."""
@@ -164,7 +176,7 @@ class Cluster:
         return run(self._client, operations.remove_chunkserver(store_id, lost))
 
     def tasks(self) -> TaskList:
-        """Returns the running and recent replica moves, and the scheduler's decisions."""
+        """Returns running and recent replica moves and transfers, and the scheduler's decisions."""
         return run(self._client, operations.tasks())
 
     def scrub(
@@ -265,11 +277,36 @@ class Volumes:
         operation = operations.create_volume(name, size, stripe_unit_bytes, stripe_count, pool)
         return run(self._client, operation)
 
-    def clone(self, source: str, name: str, *, size: int | str | None = None) -> VolumeInfo:
+    def clone(
+        self, source: str, name: str, *, size: int | str | None = None, pool: str = ""
+    ) -> VolumeInfo:
         """Creates a volume with the content of `source`: a snapshot "VOLUME@NAME", or a volume as
         it is now. Nothing is copied, and the clone is writable at once. `size` may make it larger.
+        In another `pool` than the source's, the clone is a copy that loads in the background.
         """
-        return run(self._client, snapshot_operations.clone(source, name, size))
+        return run(self._client, snapshot_operations.clone(source, name, size, pool))
+
+    def import_image(
+        self,
+        name: str,
+        source: Path | str,
+        *,
+        image_format: str = "",
+        size: int | str | None = None,
+        pool: str = "",
+        rate: int | str = 0,
+        progress: OnProgress | None = None,
+    ) -> VolumeInfo:
+        """Creates a volume from a raw or qcow2 image: a path, or an HTTP or S3 URL. The volume can
+        be used at once, while the task `load_id` loads it. A local file is loaded before the call
+        returns, and `progress` follows that.
+        """
+        options = transfer_operations.load_options(name, size, pool, rate)
+        cluster = self._cluster.metaservers, self._cluster.secret
+        operation = transfer_operations.import_image(
+            str(source), image_format, options, cluster, progress
+        )
+        return run(self._client, operation)
 
     def flatten(self, name: str, *, wait: bool = True, seconds: float | None = None) -> VolumeInfo:
         """Copies into a clone what it shares with its source. The clone may be in use. With `wait`,

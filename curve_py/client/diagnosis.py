@@ -20,6 +20,7 @@ from curve_py.client.records import metaserver_info
 from curve_py.client.share_diagnosis import share_findings
 from curve_py.client.share_records import ShareList
 from curve_py.client.snapshot_diagnosis import snapshot_findings
+from curve_py.client.transfer_diagnosis import transfer_findings
 from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
@@ -66,6 +67,7 @@ def diagnose(survey: Survey) -> HealthReport:
     found += share_findings(survey.shares, is_one_machine=len(machines) == 1)
     found += gateway_findings(survey.gateways, is_one_machine=len(machines) == 1)
     found += snapshot_findings(status.snapshots)
+    found += transfer_findings(status.transfers)
     if not status.pools:
         remedy = "Start all chunkservers, then run `curve pool create`."
         found.append(finding("no_pool", "", "The cluster has no pool.", remedy))

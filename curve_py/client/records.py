@@ -11,6 +11,7 @@ from enum import StrEnum
 
 from curve_py.client.placement_warning import placement_warning
 from curve_py.client.snapshot_records import ScheduleInfo, is_snapshot_name, schedule_info
+from curve_py.client.transfer_records import TransferInfo, transfer_info
 from curve_py.errors import InvalidError
 from curve_py.features import feature_names
 from curve_py.proto import common_pb2 as common
@@ -117,6 +118,7 @@ class VolumeInfo:
     flattening: bool = False
     snapshot_count: int = 0
     schedules: tuple[ScheduleInfo, ...] = ()
+    load_id: int = 0  # not 0: this task has yet to load a part of its content
 
 
 @dataclass(frozen=True, slots=True)
@@ -267,6 +269,7 @@ class TaskList:
     ended: tuple[TaskInfo, ...]  # the last ones, oldest first
     passes: tuple[PassInfo, ...]  # oldest first
     progress: RecoveryInfo
+    transfers: tuple[TransferInfo, ...] = ()  # backups and loads, unfinished or recent
 
 
 @dataclass(frozen=True, slots=True)
@@ -364,6 +367,7 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
         message.flattening,
         message.snapshot_count,
         tuple(map(schedule_info, message.schedules)),
+        message.load_id,
     )
 
 
@@ -540,6 +544,7 @@ def task_list(message: pb.ListTasksResponse) -> TaskList:
             for each in message.passes
         ),
         progress=recovery_info(message.progress),
+        transfers=tuple(map(transfer_info, message.transfers)),
     )
 
 

@@ -15,12 +15,13 @@ from curve_py.client.calls import Operation, Pause, Rpc, feature_call
 from curve_py.client.operations import get_volume
 from curve_py.client.records import VolumeInfo, volume_info
 from curve_py.client.snapshot_records import ScheduleInfo, SnapshotInfo, snapshot_info
+from curve_py.client.transfer_operations import KeyFile, metadata_schedule, target
 from curve_py.durations import parse_duration
 from curve_py.errors import CurveTimeoutError, InvalidError
 from curve_py.lists import split_list
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
-from curve_py.sizes import parse_sector_size
+from curve_py.sizes import parse_rate, parse_sector_size
 
 _POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.05, 1.0
 _call = partial(feature_call, "snapshots")
@@ -102,11 +103,27 @@ class SnapshotPages:
 
 
 def schedule(
-    volume: str, every: int | str, keep: int, name: str
+    volume: str,
+    every: int | str,
+    keep: int,
+    name: str,
+    backup_to: str,
+    keep_backups: int | None,
+    key_file: KeyFile,
+    rate: int | str,
 ) -> Operation[tuple[ScheduleInfo, ...]]:
     if not 1 <= keep < 2**32:
         raise InvalidError(f"A schedule cannot keep {keep} snapshots.", "Give a number like 24.")
     wanted = pb.SnapshotSchedule(name=name, every_seconds=parse_duration(every), keep=keep)
+    if backup_to:
+        yield from metadata_schedule()  # it fails with metaservers that would ignore the target
+        kept = keep if keep_backups is None else keep_backups
+        wanted.backup.CopyFrom((yield from target(backup_to, key_file, rate, kept)))
+    elif keep_backups is not None or key_file or parse_rate(rate):
+        raise InvalidError(
+            "A key, a rate and a number of backups apply only to a schedule that backs up.",
+            "Add --backup-to URL.",
+        )
     return (yield from _update_schedules(pb.UpdateSchedulesRequest(name=volume, set=[wanted])))
 
 
@@ -126,11 +143,13 @@ def schedules(volume: str) -> Operation[tuple[ScheduleInfo, ...]]:
 # --- Clones -------------------------------------------------------------------------------------
 
 
-def clone(source: str, name: str, size: int | str | None) -> Operation[VolumeInfo]:
+def clone(source: str, name: str, size: int | str | None, pool: str) -> Operation[VolumeInfo]:
     size_bytes = 0 if size is None else parse_sector_size(size)
     if size is not None and not size_bytes:  # on the wire, 0 selects the default
         raise InvalidError("A clone cannot be smaller than its source.", "Leave the size out.")
-    request = pb.CloneVolumeRequest(source_name=source, name=name, size_bytes=size_bytes)
+    request = pb.CloneVolumeRequest(
+        source_name=source, name=name, size_bytes=size_bytes, pool_name=pool
+    )
     return volume_info((yield from _call("CloneVolume", request, FENCE_SECONDS)))
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from curve_py.client.transfer_records import BackupPlan, backup_plan
 from curve_py.proto import snapshot_pb2 as pb
 
 
@@ -46,6 +47,7 @@ class ScheduleInfo:
     keep: int
     next_at_ms: int
     failure: str  # why the last attempt failed; "": it did not
+    backup: BackupPlan | None = None
 
 
 def is_snapshot_name(name: str) -> bool:
@@ -76,5 +78,10 @@ def snapshot_info(message: pb.Snapshot) -> SnapshotInfo:
 
 def schedule_info(message: pb.SnapshotSchedule) -> ScheduleInfo:
     return ScheduleInfo(
-        message.name, message.every_seconds, message.keep, message.next_at_ms, message.failure
+        message.name,
+        message.every_seconds,
+        message.keep,
+        message.next_at_ms,
+        message.failure,
+        backup_plan(message.backup, message.every_seconds, message.backed_up_at_ms, message.keep),
     )

@@ -9,6 +9,7 @@ from __future__ import annotations
 import builtins
 from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, ExitStack
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from curve_py.client import snapshot_operations as operations
@@ -86,13 +87,27 @@ class Snapshots:
                 yield from scan.take(window, volume.block_status(*window, changed_since=base_id))
 
     def schedule(
-        self, volume: str, every: int | str, keep: int, *, name: str = ""
+        self,
+        volume: str,
+        every: int | str,
+        keep: int,
+        *,
+        name: str = "",
+        backup_to: str = "",
+        keep_backups: int | None = None,
+        key_file: Path | str | None = None,
+        rate: int | str = 0,
     ) -> tuple[ScheduleInfo, ...]:
         """Has the cluster take a snapshot of the volume at an interval and keep the newest `keep`.
         `every` is a number of seconds or a text such as "1h". The schedule is named after its
-        interval by default, and replaces one with its name. Returns the volume's schedules.
+        interval by default, and replaces one with its name. Returns the volume's schedules. With
+        `backup_to`, it also backs each snapshot up as `Backups.create` does, and keeps the newest
+        `keep_backups` (by default `keep`).
         """
-        return run(self._client, operations.schedule(volume, every, keep, name))
+        return run(
+            self._client,
+            operations.schedule(volume, every, keep, name, backup_to, keep_backups, key_file, rate),
+        )
 
     def schedules(self, volume: str) -> tuple[ScheduleInfo, ...]:
         """Returns the volume's schedules."""
@@ -161,10 +176,22 @@ class AsyncSnapshots:
                     yield extent
 
     async def schedule(
-        self, volume: str, every: int | str, keep: int, *, name: str = ""
+        self,
+        volume: str,
+        every: int | str,
+        keep: int,
+        *,
+        name: str = "",
+        backup_to: str = "",
+        keep_backups: int | None = None,
+        key_file: Path | str | None = None,
+        rate: int | str = 0,
     ) -> tuple[ScheduleInfo, ...]:
         """Has the cluster take snapshots at an interval. See `Snapshots.schedule`."""
-        return await run_async(self._client, operations.schedule(volume, every, keep, name))
+        return await run_async(
+            self._client,
+            operations.schedule(volume, every, keep, name, backup_to, keep_backups, key_file, rate),
+        )
 
     async def schedules(self, volume: str) -> tuple[ScheduleInfo, ...]:
         """Returns the volume's schedules."""

@@ -8,7 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
-from curve_py.client import ScheduleInfo, SnapshotInfo
+from curve_py.client import BackupPlan, ScheduleInfo, SnapshotInfo
 from curve_py.durations import format_duration
 from curve_py.sizes import format_size
 
@@ -36,8 +36,15 @@ def freed_text(snapshot: SnapshotInfo) -> str:
     return "unknown" if snapshot.freed_bytes is None else format_size(snapshot.freed_bytes)
 
 
+def plan_text(plan: BackupPlan) -> str:
+    last = f"last at {time_text(plan.backed_up_at_ms)}" if plan.backed_up_at_ms else "none yet"
+    return f"to {plan.url} ({'encrypted, ' * bool(plan.recipient)}keeps {plan.keep}, {last})"
+
+
 def schedule_text(schedule: ScheduleInfo) -> str:
     text = (
         f"{schedule.name}: every {format_duration(schedule.every_seconds)}, keeps {schedule.keep}"
     )
+    if schedule.backup:
+        text += f", backs up {plan_text(schedule.backup)}"
     return f"{text}; the last attempt failed: {schedule.failure}" if schedule.failure else text

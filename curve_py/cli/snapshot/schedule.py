@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.backup.options import EncryptOption, RateOption
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import schedule_fields, schedule_text
@@ -21,16 +22,34 @@ def run(
     name: Annotated[
         str, typer.Option("--name", help="Name of the schedule; by default its interval.")
     ] = "",
+    backup_to: Annotated[
+        str, typer.Option(metavar="URL", help="Also back each snapshot up to this repository.")
+    ] = "",
+    keep_backups: Annotated[
+        int | None,
+        typer.Option(help="Number of its backups to keep; by default --keep.", show_default=False),
+    ] = None,
+    key_file: EncryptOption = None,
+    rate: RateOption = "0",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Have the cluster take snapshots of a volume at an interval, and delete the oldest.
 
     A volume may have several schedules. One with the same name is replaced. A schedule deletes only
-    the snapshots that it has taken.
+    the snapshots and backups that it has created.
     """
     with Cluster.connect(dir) as cluster:
-        schedules = cluster.snapshots().schedule(volume, every, keep, name=name)
+        schedules = cluster.snapshots().schedule(
+            volume,
+            every,
+            keep,
+            name=name,
+            backup_to=backup_to,
+            keep_backups=keep_backups,
+            key_file=key_file,
+            rate=rate,
+        )
     Output(json).result(
         {"schedules": [schedule_fields(volume, each) for each in schedules]},
         f"Volume '{volume}' has these schedules:",

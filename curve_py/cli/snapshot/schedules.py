@@ -8,7 +8,7 @@ import typer
 
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.cli.snapshot.fields import schedule_fields, time_text
+from curve_py.cli.snapshot.fields import plan_text, schedule_fields, time_text
 from curve_py.client import Cluster
 from curve_py.durations import format_duration
 
@@ -24,7 +24,7 @@ def run(
         found = [(each.name, schedule) for each in volumes for schedule in each.schedules]
     Output(json).table(
         {"schedules": [schedule_fields(name, schedule) for name, schedule in found]},
-        ("volume", "schedule", "#every", "#keep", "next", "last failure"),
+        ("volume", "schedule", "#every", "#keep", "next", "last failure", "backups"),
         [
             (
                 name,
@@ -33,6 +33,7 @@ def run(
                 schedule.keep,
                 time_text(schedule.next_at_ms),
                 schedule.failure or "-",
+                plan_text(schedule.backup) if schedule.backup else "-",
             )
             for name, schedule in found
         ],

@@ -1,8 +1,9 @@
-"""curve task list: replicas on their way, and what the scheduler decided and why."""
+"""curve task list: backups, loads, moving replicas, and what the scheduler decided and why."""
 
 from __future__ import annotations
 
 import contextlib
+import time
 from collections.abc import Iterator
 from dataclasses import asdict
 from datetime import datetime
@@ -13,6 +14,7 @@ import typer
 from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.task.transfers import COLUMNS, transfer_row, transfer_sentence
 from curve_py.cli.task.words import format_seconds, progress_sentence, task_sentence
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
@@ -22,6 +24,7 @@ from curve_py.sizes import format_size
 
 _SHOWN_MAX = 10  # of decisions and of ended moves, for people; JSON has all
 _FOLLOW_SECONDS = 1.0
+_ENDED = ("done", "cancelled")
 
 
 def run(
@@ -32,7 +35,7 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """List the replicas that are moving, and the scheduler's decisions with their reasons."""
+    """List backups, loads and moving replicas, and the scheduler's decisions with their reasons."""
     output = Output(json)
     names = Names(ClusterDirectory(dir))
     with Cluster.connect(dir) as cluster:
@@ -48,6 +51,8 @@ def run(
             [[names.told(cell) for cell in _row(task)] for task in tasks.running],
         )
     if not json:
+        if unfinished := [t for t in tasks.transfers if t.state not in _ENDED]:
+            output.table({}, COLUMNS, [transfer_row(each) for each in unfinished])
         output.result({}, *map(names.told, _lines(tasks)))
 
 
@@ -77,6 +82,8 @@ def _lines(tasks: TaskList) -> Iterator[str]:
         yield f"waits      {note}"
     for task in tasks.ended[-_SHOWN_MAX:]:
         yield f"{_clock(task.ended_at_ms)}   {task_sentence(task)}"
+    for transfer in [t for t in tasks.transfers if t.state in _ENDED][-_SHOWN_MAX:]:
+        yield f"{_clock(transfer.ended_at_ms)}   {transfer_sentence(transfer)}"
     decisions = [(p.at_ms, decision) for p in tasks.passes for decision in p.decisions]
     for at_ms, decision in decisions[-_SHOWN_MAX:]:
         yield f"{_clock(at_ms)}   decided: {decision}"
@@ -111,6 +118,12 @@ def _news(before: TaskList | None, tasks: TaskList) -> Iterator[str]:
         (task.ended_at_ms, task_sentence(task))
         for task in tasks.ended
         if task.task_id not in known_ended
+    ]
+    known_states = {(each.task_id, each.state) for each in before.transfers} if before else set()
+    lines += [
+        (each.ended_at_ms or int(1000 * time.time()), transfer_sentence(each))
+        for each in tasks.transfers
+        if (each.task_id, each.state) not in known_states
     ]
     for record in tasks.passes:
         if record.at_ms not in known_passes:

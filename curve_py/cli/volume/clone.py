@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.backup.options import LargerSizeOption
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
@@ -19,10 +20,8 @@ def run(
         str, typer.Argument(help="A snapshot VOLUME@NAME, or a volume as it is now.")
     ],
     name: str,
-    size: Annotated[
-        str | None,
-        typer.Option(metavar="S", help="At least the size of the source.", show_default=False),
-    ] = None,
+    size: LargerSizeOption = None,
+    pool: Annotated[str, typer.Option(help="Copy it into this pool, in the background.")] = "",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -32,10 +31,11 @@ def run(
     share is a share.
     """
     with Cluster.connect(dir) as cluster:
-        volume = cluster.volumes().clone(source, name, size=size)
+        volume = cluster.volumes().clone(source, name, size=size, pool=pool)
     Output(json).result(
         {"volume": volume_fields(volume)},
         f"{'Share' if volume.is_share else 'Volume'} '{volume.name}' of "
         f"{format_size(volume.size_bytes)} is cloned from '{source}'.",
+        *[f"It loads in the background: curve task wait {volume.load_id}"] * bool(volume.load_id),
         *(rounding_lines(size, volume.size_bytes) if size else ()),
     )

@@ -46,6 +46,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
             ("stripes", f"{volume.stripe_count} of {format_size(volume.stripe_unit_bytes)}"),
             *[("cloned from", volume.source + " (being flattened)" * volume.flattening)]
             * bool(volume.source),
+            *[("not loaded yet", f"see: curve task wait {volume.load_id}")] * bool(volume.load_id),
             *[("snapshots", f"{volume.snapshot_count}, see: curve snapshot list {name}")]
             * bool(volume.snapshot_count),
             *(("schedule", schedule_text(each)) for each in volume.schedules),

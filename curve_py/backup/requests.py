@@ -1,0 +1,70 @@
+"""Checks a repository from the caller's machine, and builds the messages that order a transfer.
+
+A mistake in the URL, the credentials or the key thus fails the call, and not a task later. Without
+`secrets`, the caller's AWS credentials are used, and go into the message unless they are a role of
+the machine. Calls block and raise CurveError.
+"""
+
+from __future__ import annotations
+
+from curve_py.backup.keys import Key
+from curve_py.backup.reader import data_key_of
+from curve_py.backup.repository import Repository, check_complete
+from curve_py.errors import InvalidError
+from curve_py.proto import meta_pb2
+from curve_py.proto import transfer_pb2 as pb
+from curve_py.types import BACKUPS_KEPT_MAX
+
+
+def backup_target(
+    url: str,
+    secrets: pb.TransferSecrets | None = None,
+    key: Key | None = None,
+    bytes_per_second: int = 0,
+    keep: int = 0,
+) -> pb.BackupTarget:
+    """Creates the repository if need be. `keep` is for a schedule."""
+    if not 0 <= keep <= BACKUPS_KEPT_MAX:
+        raise InvalidError(f"A schedule keeps 1 to {BACKUPS_KEPT_MAX} backups, not {keep}.")
+    repository = Repository(url, secrets, create=True)
+    if keep and repository.objects.secrets.session_token:
+        raise InvalidError(
+            "These AWS credentials are temporary, so the schedule would fail when they expire.",
+            "Use a lasting access key, or run this command and the workers under a machine's role.",
+        )
+    return pb.BackupTarget(
+        url=repository.url,
+        secrets=repository.objects.secrets,
+        recipient=key.recipient if key else "",
+        bytes_per_second=bytes_per_second,
+        keep=keep,
+    )
+
+
+def restore_request(
+    url: str, name: str, secrets: pb.TransferSecrets | None = None, key: Key | None = None
+) -> meta_pb2.LoadVolumeRequest:
+    """For the backup `name`. The caller adds the new volume's name."""
+    repository = Repository(url, secrets)
+    backup = repository.find(name)
+    check_complete(backup)
+    manifest = repository.manifest(backup)
+    described = manifest.snapshot
+    content = f"VOLUME_CONTENT_{described.content.upper()}"
+    request = meta_pb2.LoadVolumeRequest(
+        volume=meta_pb2.CreateVolumeRequest(
+            stripe_unit_bytes=described.stripe_unit_bytes, stripe_count=described.stripe_count
+        ),
+        source=pb.LoadSource(
+            url=repository.url,
+            format="backup",
+            version=backup.unique_name,
+            size_bytes=described.size_bytes,
+            secrets=repository.objects.secrets,
+        ),
+        content=content if content in dict(meta_pb2.VolumeContent.items()) else None,
+        share=described.share,
+    )
+    if data_key := data_key_of(manifest, key):
+        request.source.secrets.data_key = data_key.identities[0]
+    return request

@@ -1,0 +1,54 @@
+"""curve backup create VOLUME@SNAPSHOT --to URL."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.backup.options import (
+    BackupArgument,
+    EncryptOption,
+    RateOption,
+    ToOption,
+)
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.cli.task.transfers import wait_for
+from curve_py.client import Cluster
+from curve_py.sizes import format_size
+
+
+def run(
+    snapshot: BackupArgument,
+    to: ToOption,
+    key_file: EncryptOption = None,
+    rate: RateOption = "0",
+    full: Annotated[
+        bool, typer.Option("--full", help="Share no data with earlier backups.")
+    ] = False,
+    no_wait: Annotated[
+        bool, typer.Option("--no-wait", help="Return at once; see `curve task list`.")
+    ] = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Copy a snapshot into a bucket or a directory.
+
+    Only changed blocks are sent if the snapshot of an earlier backup still exists. The cluster goes
+    on if the command is interrupted, and repeating the command resumes a backup that has failed.
+    """
+    output = Output(json)
+    with Cluster.connect(dir) as cluster:
+        task = cluster.backups().create(snapshot, to, key_file=key_file, rate=rate, full=full)
+        if no_wait:
+            sentence = f"Task {task.task_id} backs up '{snapshot}'. See: curve task list"
+            return output.result({"task": asdict(task)}, sentence)
+        task = wait_for(cluster, task.task_id, output)
+    what = f"of changes since '{task.base}'" if task.base else "in full"
+    return output.result(
+        {"task": asdict(task)},
+        f"Backup '{snapshot}' is complete in {task.url}.",
+        f"It stores {format_size(task.done_bytes)} {what} as {format_size(task.stored_bytes)}.",
+    )

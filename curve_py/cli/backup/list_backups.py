@@ -1,0 +1,43 @@
+"""curve backup list [VOLUME] --from URL."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from curve_py.backup.catalog import BackupCatalog
+from curve_py.cli.backup.options import (
+    FromOption,
+    repository_url,
+)
+from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.cli.snapshot.fields import time_text
+from curve_py.sizes import format_size
+
+
+def run(
+    volume: Annotated[str, typer.Argument(help="List only this volume's backups.")] = "",
+    url: FromOption = "",
+    dir: AnyDirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """List the backups in a repository. It needs no cluster."""
+    url = repository_url(url, dir)
+    backups = BackupCatalog(url).list(volume)
+    Output(json).table(
+        {"backups": [asdict(each) for each in backups]},
+        ("backup", "taken", "state", "#size", "#data", "#added"),
+        [
+            (
+                each.name,
+                time_text(each.taken_at_ms),
+                each.state + ", encrypted" * each.encrypted,
+                *map(format_size, (each.size_bytes, each.data_bytes, each.stored_bytes)),
+            )
+            for each in backups
+        ],
+        empty=f"There are no backups {volume and f'of {volume!r} '}in {url}.",
+    )

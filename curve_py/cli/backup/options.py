@@ -1,0 +1,69 @@
+"""The arguments and options that the verbs about backups and loads share."""
+
+from __future__ import annotations
+
+import contextlib
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from curve_py.client import Cluster
+from curve_py.client.directory import ClusterDirectory
+from curve_py.errors import CurveError, InvalidError
+from curve_py.local.running import check_running
+
+_URL = "s3://BUCKET/PREFIX[?endpoint=URL&region=R] or file:///DIRECTORY"
+
+BackupArgument = Annotated[str, typer.Argument(metavar="VOLUME@SNAPSHOT", show_default=False)]
+ToOption = Annotated[str, typer.Option("--to", metavar="URL", help=f"{_URL}.", show_default=False)]
+FromOption = Annotated[
+    str,
+    typer.Option(
+        "--from",
+        metavar="URL",
+        help="The repository; by default that of the cluster's recent backups.",
+    ),
+]
+EncryptOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--key-file",
+        metavar="FILE",
+        help="Encrypt for this age key; the public key is enough.",
+        show_default=False,
+    ),
+]
+KeyOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--key-file",
+        metavar="FILE",
+        help="The private key of an encrypted backup.",
+        show_default=False,
+    ),
+]
+RateOption = Annotated[
+    str, typer.Option("--rate", metavar="S", help="Rate limit, like 50MiB/s; 0: none.")
+]
+WaitOption = Annotated[bool, typer.Option("--wait", help="Return only when all data is loaded.")]
+LargerSizeOption = Annotated[
+    str | None,
+    typer.Option(metavar="S", help="At least the size of the source.", show_default=False),
+]
+
+
+def repository_url(given: str, directory: Path | None) -> str:
+    """The value of --from, or else the only repository that the cluster has recently written to."""
+    if given:
+        return given
+    urls: list[str] = []
+    with contextlib.suppress(CurveError):
+        check_running(ClusterDirectory(directory))
+        with Cluster.connect(directory) as cluster:
+            urls = sorted({each.url for each in cluster.tasks().transfers if each.kind != "load"})
+    if len(urls) != 1:
+        raise InvalidError(
+            "No repository is named.", f"Give --from {' or '.join(urls[:5]) or _URL}"
+        )
+    return urls[0]

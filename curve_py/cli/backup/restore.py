@@ -1,0 +1,104 @@
+"""curve backup restore VOLUME@SNAPSHOT (NEW | --output FILE) --from URL."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from curve_py.backup.catalog import BackupCatalog
+from curve_py.cli.backup.options import (
+    BackupArgument,
+    FromOption,
+    KeyOption,
+    LargerSizeOption,
+    RateOption,
+    WaitOption,
+    repository_url,
+)
+from curve_py.cli.options import AnyDirOption, JsonOption, PoolOption
+from curve_py.cli.output import Output
+from curve_py.cli.task.transfers import report_load
+from curve_py.client import Cluster
+from curve_py.client.directory import ClusterDirectory
+from curve_py.errors import InvalidError
+from curve_py.local.running import check_running
+
+_DAMAGED = 3
+
+
+def run(
+    backup: BackupArgument,
+    name: Annotated[str, typer.Argument(metavar="[NEW]", help="Name of the new volume.")] = "",
+    url: FromOption = "",
+    file: Annotated[
+        Path | None,
+        typer.Option(
+            "--output",
+            metavar="FILE",
+            help="Write a raw file instead of a volume.",
+            show_default=False,
+        ),
+    ] = None,
+    key_file: KeyOption = None,
+    size: LargerSizeOption = None,
+    pool: PoolOption = "",
+    rate: RateOption = "0",
+    wait: WaitOption = False,
+    skip_damaged: Annotated[
+        bool,
+        typer.Option(
+            "--skip-damaged",
+            help="With --output: leave zeros for what cannot be read, and exit with 3.",
+        ),
+    ] = False,
+    dir: AnyDirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Create a volume from a backup, or write the backup into a raw file without a cluster.
+
+    The volume can be attached and written at once. Reads fetch what they need, and the rest loads
+    in the background.
+    """
+    if bool(name) == (file is not None) or "/" in name:
+        raise InvalidError(
+            "A backup is restored into a volume or into a file.",
+            "Give either the name of a new volume or --output FILE.",
+        )
+    if skip_damaged if name else (size or pool):
+        raise InvalidError(
+            "--size and --pool are only for a volume, and --skip-damaged is only for --output."
+        )
+    output, url = Output(json), repository_url(url, dir)
+    if file is None:
+        check_running(ClusterDirectory(dir))
+        with Cluster.connect(dir) as cluster:
+            volume = cluster.backups().restore(
+                backup, name, url, key_file=key_file, size=size, pool=pool, rate=rate
+            )
+            report_load(cluster, volume, output, wait=wait)
+        return
+    with output.progress(of_bytes=True) as show:
+        skipped = BackupCatalog(url).restore_to_file(
+            backup,
+            file,
+            key_file=key_file,
+            rate=rate,
+            skip_damaged=skip_damaged,
+            progress=partial(show, backup),
+        )
+    output.result(
+        {
+            "file": str(file),
+            "skipped": [{"offset": at, "length": length} for at, length in skipped],
+        },
+        f"Backup '{backup}' is written to {file}.",
+        *(
+            f"The {length} bytes at offset {at} are lost, and read as zeros."
+            for at, length in skipped
+        ),
+    )
+    if skipped:
+        raise typer.Exit(_DAMAGED)

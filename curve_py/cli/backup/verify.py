@@ -1,0 +1,61 @@
+"""curve backup verify [VOLUME[@SNAPSHOT]] --from URL."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Annotated
+
+import typer
+
+from curve_py.backup.catalog import BackupCatalog
+from curve_py.backup.documents import DAMAGE_REMEDY
+from curve_py.cli.backup.options import (
+    FromOption,
+    KeyOption,
+    RateOption,
+    repository_url,
+)
+from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.errors import NotFoundError
+
+_DAMAGED = 3
+
+
+def run(
+    name: Annotated[
+        str, typer.Argument(metavar="[VOLUME[@SNAPSHOT]]", help="By default all backups.")
+    ] = "",
+    url: FromOption = "",
+    key_file: KeyOption = None,
+    rate: RateOption = "0",
+    dir: AnyDirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Read backups in full, and name each missing or corrupt object. It needs no cluster.
+
+    An encrypted backup is checked without its key; with the key, it is also decrypted. The exit
+    code is 3 if a backup cannot be restored.
+    """
+    output, catalog = Output(json), BackupCatalog(repository_url(url, dir))
+    backups = [catalog.get(name)] if "@" in name else catalog.list(name)
+    if not backups:
+        raise NotFoundError("There is no backup to verify.", "See: curve backup list")
+    results, lines = [], []
+    with output.progress(of_bytes=True) as show:
+        for each in backups:
+            unique_name = f"{each.name.partition('@')[0]}@{each.backup_id}"
+            problems = catalog.verify(
+                unique_name, key_file=key_file, rate=rate, progress=partial(show, each.name)
+            )
+            results.append({"name": each.name, "backup_id": each.backup_id, "problems": problems})
+            lines.append(
+                f"Backup '{each.name}' {'cannot be restored:' if problems else 'is intact.'}"
+            )
+            lines += [f"  {problem}" for problem in problems]
+            if problems and each.state == "complete":
+                lines.append(f"  {DAMAGE_REMEDY}")
+    is_intact = not any(result["problems"] for result in results)
+    output.result({"intact": is_intact, "backups": results}, *lines)
+    if not is_intact:
+        raise typer.Exit(_DAMAGED)

@@ -1,0 +1,45 @@
+"""curve metadata schedule [--to URL --every INTERVAL --keep N]."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.backup.options import (
+    EncryptOption,
+    ToOption,
+)
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.cli.snapshot.fields import plan_text
+from curve_py.client import Cluster
+from curve_py.durations import format_duration
+from curve_py.errors import InvalidError
+
+_KEEP = 24
+
+
+def run(
+    to: ToOption = "",
+    every: Annotated[str, typer.Option(metavar="INTERVAL", help="Like 15m or 1h.")] = "",
+    keep: Annotated[int, typer.Option(help="Number of its backups to keep.")] = _KEEP,
+    key_file: EncryptOption = None,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Have the cluster back up its metadata at an interval. Without options, show the schedule."""
+    example = "curve metadata schedule --to URL --every 1h"
+    if (to or every or key_file or keep != _KEEP) and not (to and every):
+        raise InvalidError("A schedule needs --to and --every.", f"Write: {example}")
+    with Cluster.connect(dir) as cluster:
+        if every:
+            cluster.backups().schedule_metadata(to, every, keep, key_file=key_file)
+        plan = cluster.backups().metadata_schedule()
+    Output(json).result(
+        {"schedule": plan and asdict(plan)},
+        f"The metadata is backed up every {format_duration(plan.every_seconds)} {plan_text(plan)}."
+        if plan
+        else f"The metadata has no schedule. Add one with `{example}`.",
+    )

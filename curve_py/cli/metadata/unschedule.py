@@ -1,0 +1,17 @@
+"""curve metadata unschedule."""
+
+from __future__ import annotations
+
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+
+
+def run(
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Remove the schedule of metadata backups. The backups stay."""
+    with Cluster.connect(dir) as cluster:
+        cluster.backups().unschedule_metadata()
+    Output(json).result({"schedule": None}, "The metadata has no schedule any more.")

@@ -1,0 +1,64 @@
+"""Backups and loads for people: as rows and sentences, and as a bar while a verb waits for one."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+
+from curve_py.cli.output import Output
+from curve_py.cli.volume.fields import volume_fields
+from curve_py.client import Cluster, TransferInfo, VolumeInfo
+from curve_py.client.transfer_records import OnProgress
+from curve_py.sizes import format_size
+
+COLUMNS = ("#task", "kind", "of", "state", "#done", "#in all", "to or from")
+
+
+def transfer_row(task: TransferInfo) -> tuple[object, ...]:
+    state = f"{task.state}: {task.error}" if task.error else task.state
+    sizes = map(format_size, (task.done_bytes, task.size_bytes))
+    return task.task_id, task.kind, task.name, state, *sizes, task.url
+
+
+def transfer_sentence(task: TransferInfo) -> str:
+    what = {"load": f"load of {task.name} from"}.get(task.kind, f"backup of {task.name} to")
+    return f"task {task.task_id}, {what} {task.url}: {task.state}. {task.error}".rstrip(". ")
+
+
+@contextlib.contextmanager
+def following(output: Output) -> Iterator[OnProgress]:
+    """Shows a bar, and says once why the transfer waits."""
+    told: set[str] = set()
+    with output.progress(of_bytes=True) as show:
+
+        def update(task: TransferInfo) -> None:
+            if task.size_bytes:
+                show(task.name, task.done_bytes, task.size_bytes)
+            if task.state == "waiting" and task.error not in told:
+                told.add(task.error)
+                output.note(f"Task {task.task_id} waits. {task.error}")
+
+        yield update
+
+
+def wait_for(cluster: Cluster, task_id: int, output: Output) -> TransferInfo:
+    try:
+        with following(output) as progress:
+            return cluster.transfers().wait(task_id, progress=progress)
+    except KeyboardInterrupt:
+        output.note(f"The cluster goes on with task {task_id}. See: curve task list")
+        raise
+
+
+def report_load(cluster: Cluster, volume: VolumeInfo, output: Output, *, wait: bool) -> None:
+    """Prints the result of a verb that has created a volume from a source."""
+    if wait and volume.load_id:
+        wait_for(cluster, volume.load_id, output)
+        volume = cluster.volumes().get(volume.name)
+    called = f"{'Share' if volume.is_share else 'Volume'} '{volume.name}'"
+    lines = [f"{called} of {format_size(volume.size_bytes)} is ready for use."]
+    if volume.load_id and (task := cluster.transfers().get(volume.load_id)).state != "done":
+        lines.append(f"It needs its source until it is loaded: curve task wait {task.task_id}")
+        if task.error:
+            lines.append(f"It cannot be read at present. {task.error} {task.remedy}")
+    output.result({"volume": volume_fields(volume)}, *lines)

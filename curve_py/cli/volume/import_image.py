@@ -1,0 +1,50 @@
+"""curve volume import NAME SOURCE."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.backup.options import (
+    LargerSizeOption,
+    RateOption,
+    WaitOption,
+)
+from curve_py.cli.options import DirOption, JsonOption, PoolOption
+from curve_py.cli.output import Output
+from curve_py.cli.task.transfers import following, report_load
+from curve_py.client import Cluster
+
+
+def run(
+    name: str,
+    source: Annotated[str, typer.Argument(help="A file, or an http://, https:// or s3:// URL.")],
+    image_format: Annotated[
+        str, typer.Option("--format", metavar="raw|qcow2", help="By default it is detected.")
+    ] = "",
+    size: LargerSizeOption = None,
+    pool: PoolOption = "",
+    rate: RateOption = "0",
+    wait: WaitOption = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Create a volume from a raw or qcow2 disk image.
+
+    With a URL, the volume can be attached and written at once, and the image must stay unchanged
+    until it is loaded. A local file is loaded before the command returns.
+    """
+    output = Output(json)
+    with Cluster.connect(dir) as cluster:
+        with following(output) as progress:
+            volume = cluster.volumes().import_image(
+                name,
+                source,
+                image_format=image_format,
+                size=size,
+                pool=pool,
+                rate=rate,
+                progress=progress,
+            )
+        report_load(cluster, volume, output, wait=wait)

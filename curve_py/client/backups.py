@@ -1,0 +1,119 @@
+"""Backups and restores, for both clients: `Backups` and `AsyncBackups`.
+
+The methods are thin fronts for transfer_operations.py.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from curve_py.client import transfer_operations as operations
+from curve_py.client.calls import run, run_async
+from curve_py.client.records import VolumeInfo
+from curve_py.client.transfer_records import BackupPlan, TransferInfo
+from curve_py.service.meta_client import AsyncMetaClient, MetaClient
+
+
+class Backups:
+    """Orders backups and restores. Every method blocks and raises CurveError."""
+
+    def __init__(self, client: MetaClient) -> None:
+        self._client = client
+
+    def create(
+        self,
+        snapshot: str,
+        url: str,
+        *,
+        key_file: Path | str | None = None,
+        rate: int | str = 0,
+        full: bool = False,
+    ) -> TransferInfo:
+        """Starts or resumes the backup of a snapshot. `Transfers.wait` waits for its end.
+        `key_file` has the age key to encrypt for, and `rate` is a limit such as "50MiB/s". With
+        `full`, it shares nothing with earlier backups.
+        """
+        return run(self._client, operations.create_backup(snapshot, url, key_file, rate, full))
+
+    def restore(
+        self,
+        backup: str,
+        name: str,
+        url: str,
+        *,
+        key_file: Path | str | None = None,
+        size: int | str | None = None,
+        pool: str = "",
+        rate: int | str = 0,
+    ) -> VolumeInfo:
+        """Creates the volume `name` from a backup. It can be used at once, while the task `load_id`
+        loads it. `rate` limits only the background load.
+        """
+        options = operations.load_options(name, size, pool, rate)
+        return run(self._client, operations.restore(backup, url, key_file, options))
+
+    def schedule_metadata(
+        self, url: str, every: int | str, keep: int, *, key_file: Path | str | None = None
+    ) -> None:
+        """Has the cluster back up its metadata at an interval. The first backup starts at once, and
+        the newest `keep` stay. It replaces an earlier schedule.
+        """
+        run(self._client, operations.schedule_metadata(url, every, keep, key_file))
+
+    def metadata_schedule(self) -> BackupPlan | None:
+        """Returns the schedule of metadata backups, if there is one."""
+        return run(self._client, operations.metadata_schedule())
+
+    def unschedule_metadata(self) -> None:
+        """Removes the schedule of metadata backups. The backups stay."""
+        run(self._client, operations.unschedule_metadata())
+
+
+class AsyncBackups:
+    """`Backups` for asyncio. Every method raises CurveError."""
+
+    def __init__(self, client: AsyncMetaClient) -> None:
+        self._client = client
+
+    async def create(
+        self,
+        snapshot: str,
+        url: str,
+        *,
+        key_file: Path | str | None = None,
+        rate: int | str = 0,
+        full: bool = False,
+    ) -> TransferInfo:
+        """Starts or resumes the backup of a snapshot. See `Backups.create`."""
+        return await run_async(
+            self._client, operations.create_backup(snapshot, url, key_file, rate, full)
+        )
+
+    async def restore(
+        self,
+        backup: str,
+        name: str,
+        url: str,
+        *,
+        key_file: Path | str | None = None,
+        size: int | str | None = None,
+        pool: str = "",
+        rate: int | str = 0,
+    ) -> VolumeInfo:
+        """Creates the volume `name` from a backup. See `Backups.restore`."""
+        options = operations.load_options(name, size, pool, rate)
+        return await run_async(self._client, operations.restore(backup, url, key_file, options))
+
+    async def schedule_metadata(
+        self, url: str, every: int | str, keep: int, *, key_file: Path | str | None = None
+    ) -> None:
+        """Has the cluster back up its metadata at an interval. See `Backups.schedule_metadata`."""
+        await run_async(self._client, operations.schedule_metadata(url, every, keep, key_file))
+
+    async def metadata_schedule(self) -> BackupPlan | None:
+        """Returns the schedule of metadata backups, if there is one."""
+        return await run_async(self._client, operations.metadata_schedule())
+
+    async def unschedule_metadata(self) -> None:
+        """Removes the schedule of metadata backups. The backups stay."""
+        await run_async(self._client, operations.unschedule_metadata())

@@ -1,0 +1,54 @@
+"""The findings of `curve health` about backups and loads. diagnosis.py adds them to the others.
+
+Owns: the wording of each finding. Does no I/O; any thread.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+
+from curve_py.client.findings import Finding, finding
+from curve_py.proto import transfer_pb2 as pb
+
+
+def transfer_findings(summary: pb.TransferSummary) -> Iterator[Finding]:
+    yield from map(_trouble, summary.troubled)
+    for late in summary.overdue:
+        subject = f"Schedule '{late.schedule}' of volume '{late.volume_name}'"
+        last = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(late.backed_up_at_ms / 1000))
+        yield finding(
+            "backup_overdue",
+            late.volume_name,
+            f"{subject if late.volume_name else 'The schedule of the metadata'} has finished no "
+            f"backup {f'since {last}' if late.backed_up_at_ms else 'yet'}.",
+            "See `curve task list`. If backups only take too long, add workers, raise the rate "
+            "limit or lengthen the interval.",
+        )
+
+
+def _trouble(transfer: pb.Transfer) -> Finding:
+    has_failed, retry = transfer.state == "failed", f"`curve task retry {transfer.id}`"
+    if transfer.kind == "load":
+        code, give_up = "load", "delete the volume"
+        message = (
+            f"Volume '{transfer.name}' cannot be loaded from {transfer.url}, so reads of its "
+            f"missing parts {'fail' if has_failed else 'wait'}."
+        )
+    else:
+        code, give_up = "backup", f"`curve task cancel {transfer.id}`"
+        name = "the metadata" if transfer.kind == "metadata" else f"'{transfer.name}'"
+        message = (
+            f"The backup of {name} to {transfer.url} {'has failed' if has_failed else 'waits'}."
+        )
+    then = "It goes on by itself."
+    if has_failed:
+        then = f"Then run {retry}, or {give_up}."
+    elif transfer.error_kind == "unauthenticated":
+        then = f"{retry} gives it your credentials."
+    return finding(
+        f"{code}_{transfer.state}",
+        transfer.name,
+        f"{message} {transfer.error}",
+        f"{transfer.remedy} {then}".strip(),
+    )

@@ -1,0 +1,222 @@
+"""The operations that order backups and loads, and follow them.
+
+calls.py runs them, and the methods of `Backups`, `Transfers` and `Volumes` document their meaning.
+The code for repositories and images is imported when it is needed, because that is slow.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+
+from curve_py.client.attachment import FENCE_SECONDS
+from curve_py.client.calls import Blocking, Operation, Pause, feature_call
+from curve_py.client.operations import get_volume
+from curve_py.client.records import VolumeInfo, volume_info
+from curve_py.client.snapshot_records import is_snapshot_name
+from curve_py.client.transfer_records import (
+    BackupPlan,
+    OnProgress,
+    TransferInfo,
+    backup_plan,
+    transfer_info,
+)
+from curve_py.durations import parse_duration
+from curve_py.errors import ConflictError, CurveError, ErrorKind, InvalidError, error_of_kind
+from curve_py.proto import meta_pb2
+from curve_py.proto import transfer_pb2 as pb
+from curve_py.sizes import parse_rate, parse_sector_size
+
+PATIENCE_SECONDS = 60.0
+_START_SECONDS = 10.0
+_POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.02, 0.5
+_call = partial(feature_call, "backups")
+
+KeyFile = Path | str | None
+
+# --- Transfers ----------------------------------------------------------------------------------
+
+
+def _checked(task_id: int) -> int:
+    if not 0 < task_id < 2**63:
+        raise InvalidError(f"{task_id} is not the id of a task.", "See: curve task list")
+    return task_id
+
+
+def get(task_id: int) -> Operation[TransferInfo]:
+    answer = yield from _call(
+        "ListTransfers", pb.ListTransfersRequest(transfer_id=_checked(task_id))
+    )
+    return transfer_info(answer.transfers[0])
+
+
+def wait(
+    task_id: int, progress: OnProgress | None, patience_seconds: float
+) -> Operation[TransferInfo]:
+    began = moved_at = time.monotonic()
+    while True:
+        transfer = yield from get(task_id)
+        if progress is not None:
+            progress(transfer)
+        now = time.monotonic()
+        if transfer.state == "done":
+            return transfer
+        if transfer.state == "cancelled":
+            raise ConflictError(
+                f"Task {task_id}, the {transfer.kind} of '{transfer.name}', was cancelled."
+            )
+        if transfer.state == "failed":
+            raise _error_of(transfer, "")
+        if transfer.state != "waiting":
+            moved_at = now
+        elif now >= moved_at + patience_seconds:
+            raise _error_of(transfer, f"`curve task list` shows whether task {task_id} goes on.")
+        yield Pause(min(_POLL_SECONDS_MIN + (now - began) / 50, _POLL_SECONDS_MAX))
+
+
+def _error_of(transfer: TransferInfo, more: str) -> CurveError:
+    kind = next((each for each in ErrorKind if each == transfer.error_kind), ErrorKind.INTERNAL)
+    return error_of_kind(kind, transfer.error, f"{transfer.remedy} {more}".strip())
+
+
+def cancel(task_id: int) -> Operation[TransferInfo]:
+    request = pb.ChangeTransferRequest(transfer_id=_checked(task_id))
+    return transfer_info((yield from _call("CancelTransfer", request)))
+
+
+def retry(task_id: int, url: str) -> Operation[TransferInfo]:
+    known = yield from get(task_id)
+
+    def find_secrets() -> pb.TransferSecrets:
+        from curve_py.backup.objects import open_objects
+
+        if url and not (known.url.startswith("http") and url.startswith("http")):
+            raise InvalidError("Only the HTTP URL of an import can be replaced, by another one.")
+        is_s3 = known.url.startswith("s3://")
+        return open_objects(known.url).secrets if is_s3 else pb.TransferSecrets(url=url)
+
+    request = pb.ChangeTransferRequest(transfer_id=task_id, secrets=(yield Blocking(find_secrets)))
+    return transfer_info((yield from _call("RetryTransfer", request)))
+
+
+# --- Backups ------------------------------------------------------------------------------------
+
+
+def target(
+    url: str, key_file: KeyFile, rate: int | str, keep: int | None = None
+) -> Operation[pb.BackupTarget]:
+    """`keep` is for a schedule."""
+    if keep is not None and keep < 1:
+        raise InvalidError(f"A schedule cannot keep {keep} backups.", "Give a number like 30.")
+
+    def check() -> pb.BackupTarget:
+        from curve_py.backup.keys import read_key
+        from curve_py.backup.requests import backup_target
+
+        return backup_target(url, None, read_key(key_file), parse_rate(rate), keep or 0)
+
+    checked: pb.BackupTarget = yield Blocking(check)
+    return checked
+
+
+def create_backup(
+    snapshot: str, url: str, key_file: KeyFile, rate: int | str, full: bool
+) -> Operation[TransferInfo]:
+    if not is_snapshot_name(snapshot):
+        raise InvalidError(
+            f"A backup copies a snapshot, and '{snapshot}' is not the name of one.",
+            f"Take one with `curve snapshot create {snapshot}@NAME`, and back that up.",
+        )
+    yield from get_volume(snapshot)  # a mistyped name must not create a repository
+    where = yield from target(url, key_file, rate)
+    request = pb.CreateBackupRequest(name=snapshot, target=where, full=full)
+    return transfer_info((yield from _call("CreateBackup", request, FENCE_SECONDS)))
+
+
+def schedule_metadata(url: str, every: int | str, keep: int, key_file: KeyFile) -> Operation[None]:
+    schedule = pb.MetadataSchedule(
+        every_seconds=parse_duration(every), target=(yield from target(url, key_file, 0, keep))
+    )
+    yield from _call("ScheduleMetadata", pb.ScheduleMetadataRequest(schedule=schedule))
+
+
+def unschedule_metadata() -> Operation[None]:
+    yield from _call("ScheduleMetadata", pb.ScheduleMetadataRequest())
+
+
+def metadata_schedule() -> Operation[BackupPlan | None]:
+    found = (yield from _call("ListTransfers", pb.ListTransfersRequest())).metadata_schedule
+    return backup_plan(found.target, found.every_seconds, found.backed_up_at_ms)
+
+
+# --- Loads --------------------------------------------------------------------------------------
+
+
+def load_options(
+    name: str, size: int | str | None, pool: str, rate: int | str
+) -> meta_pb2.LoadVolumeRequest:
+    """The part of a request that does not depend on the source."""
+    size_bytes = 0 if size is None else parse_sector_size(size)
+    if size is not None and not size_bytes:  # on the wire, 0 selects the default
+        raise InvalidError("A volume cannot be smaller than its source.", "Leave the size out.")
+    return meta_pb2.LoadVolumeRequest(
+        volume=meta_pb2.CreateVolumeRequest(name=name, size_bytes=size_bytes, pool_name=pool),
+        source=pb.LoadSource(bytes_per_second=parse_rate(rate)),
+    )
+
+
+def restore(
+    backup: str, url: str, key_file: KeyFile, request: meta_pb2.LoadVolumeRequest
+) -> Operation[VolumeInfo]:
+    def look_up() -> None:
+        from curve_py.backup.keys import read_key
+        from curve_py.backup.requests import restore_request
+
+        request.MergeFrom(restore_request(url, backup, None, read_key(key_file)))
+
+    yield Blocking(look_up)
+    return (yield from _load(request))
+
+
+def import_image(
+    source: str,
+    image_format: str,
+    request: meta_pb2.LoadVolumeRequest,
+    cluster: tuple[Sequence[str], bytes],
+    progress: OnProgress | None,
+) -> Operation[VolumeInfo]:
+    """`cluster` has the metaservers and the secret."""
+
+    def look_up() -> None:
+        from curve_py.sources.images import inspect_image
+
+        request.source.MergeFrom(inspect_image(source, image_format))
+
+    def load_locally() -> None:
+        from curve_py.worker.local_load import load_here
+
+        load_here(*cluster, volume, progress)
+
+    yield Blocking(look_up)
+    volume = yield from _load(request)
+    if not request.source.local:
+        return volume
+    yield Blocking(load_locally)
+    return (yield from get_volume(volume.name))
+
+
+def _load(request: meta_pb2.LoadVolumeRequest) -> Operation[VolumeInfo]:
+    """Waits briefly until a worker has opened the source, which protects a backup from deletion."""
+    volume = volume_info((yield from _call("LoadVolume", request, FENCE_SECONDS)))
+    deadline = time.monotonic() + _START_SECONDS
+    while volume.load_id and not request.source.local and time.monotonic() < deadline:
+        transfer = yield from get(volume.load_id)
+        if transfer.state == "failed":
+            more = f"Then run `curve task retry {volume.load_id}`, or delete '{volume.name}'."
+            raise _error_of(transfer, more)
+        if transfer.size_bytes or transfer.error:
+            break
+        yield Pause(_POLL_SECONDS_MIN)
+    return volume

@@ -1,0 +1,74 @@
+"""The tasks that back up and load, for both clients: `Transfers` and `AsyncTransfers`.
+
+The methods are thin fronts for transfer_operations.py.
+"""
+
+from __future__ import annotations
+
+from curve_py.client import transfer_operations as operations
+from curve_py.client.calls import run, run_async
+from curve_py.client.transfer_records import OnProgress, TransferInfo
+from curve_py.service.meta_client import AsyncMetaClient, MetaClient
+
+
+class Transfers:
+    """The transfers that `Cluster.tasks` lists. Every method blocks and raises CurveError."""
+
+    def __init__(self, client: MetaClient) -> None:
+        self._client = client
+
+    def get(self, task_id: int) -> TransferInfo:
+        """Returns the transfer with its progress."""
+        return run(self._client, operations.get(task_id))
+
+    def wait(
+        self,
+        task_id: int,
+        *,
+        progress: OnProgress | None = None,
+        patience_seconds: float = operations.PATIENCE_SECONDS,
+    ) -> TransferInfo:
+        """Returns the transfer once it is done. It raises the transfer's error if that fails, or
+        has waited for `patience_seconds`; the cluster keeps trying one that waits. `progress` gets
+        each state on the way.
+        """
+        return run(self._client, operations.wait(task_id, progress, patience_seconds))
+
+    def cancel(self, task_id: int) -> TransferInfo:
+        """Ends an unfinished or failed backup. A load ends when its volume is deleted."""
+        return run(self._client, operations.cancel(task_id))
+
+    def retry(self, task_id: int, *, url: str = "") -> TransferInfo:
+        """Resumes a transfer, with the caller's AWS credentials. `url` replaces the expired HTTP
+        URL of an import, and must give the same file.
+        """
+        return run(self._client, operations.retry(task_id, url))
+
+
+class AsyncTransfers:
+    """`Transfers` for asyncio. Every method raises CurveError."""
+
+    def __init__(self, client: AsyncMetaClient) -> None:
+        self._client = client
+
+    async def get(self, task_id: int) -> TransferInfo:
+        """Returns the transfer with its progress."""
+        return await run_async(self._client, operations.get(task_id))
+
+    async def wait(
+        self,
+        task_id: int,
+        *,
+        progress: OnProgress | None = None,
+        patience_seconds: float = operations.PATIENCE_SECONDS,
+    ) -> TransferInfo:
+        """Returns the transfer once it is done. See `Transfers.wait`."""
+        return await run_async(self._client, operations.wait(task_id, progress, patience_seconds))
+
+    async def cancel(self, task_id: int) -> TransferInfo:
+        """Ends an unfinished or failed backup. A load ends when its volume is deleted."""
+        return await run_async(self._client, operations.cancel(task_id))
+
+    async def retry(self, task_id: int, *, url: str = "") -> TransferInfo:
+        """Resumes a transfer, with the caller's AWS credentials. See `Transfers.retry`."""
+        return await run_async(self._client, operations.retry(task_id, url))

@@ -1,0 +1,40 @@
+"""A backup as the source of a load. It marks the backup as being read. Calls block."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+
+from curve_py.backup.keys import parse_key
+from curve_py.backup.reader import BackupReader, missing_as_away
+from curve_py.backup.repository import READER_SECONDS, Repository, check_complete
+from curve_py.errors import CurveError
+from curve_py.proto import transfer_pb2 as pb
+
+
+class BackupSource(BackupReader):
+    def __init__(self, source: pb.LoadSource, transfer: pb.Transfer) -> None:
+        with missing_as_away():
+            repository = Repository(source.url, source.secrets)
+        backup = repository.find(source.version)
+        check_complete(backup)
+        data_key = parse_key(source.secrets.data_key) if source.secrets.data_key else None
+        super().__init__(repository, backup, repository.manifest(backup), data_key)
+        self._reader = f"{transfer.started_at_ms}@{transfer.name}"
+        self._next_mark = 0.0
+        self._mark()
+
+    def read(self, offset: int, size: int) -> bytearray:
+        self._mark()
+        return super().read(offset, size)
+
+    def _mark(self) -> None:
+        if time.monotonic() >= self._next_mark:
+            self._next_mark = time.monotonic() + READER_SECONDS / 24
+            with contextlib.suppress(CurveError):  # a restore needs no right to write
+                self._repository.mark_reader(self._backup, self._reader)
+
+    def release(self) -> None:
+        """No worker will read the backup for this load again."""
+        with contextlib.suppress(CurveError):
+            self._repository.unmark_reader(self._backup, self._reader)

@@ -1,0 +1,1 @@
+"""The worker: the process that carries out the backups and loads of a cluster."""

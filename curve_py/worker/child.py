@@ -1,0 +1,41 @@
+"""A worker as the private child of a metaserver (metaserver/adapters/child_worker.py)."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import signal
+import sys
+import threading
+from pathlib import Path
+
+from curve_py.launch import load
+
+IDLE_SECONDS = 600.0
+
+
+def main() -> None:
+    settings = json.loads(sys.stdin.readline())
+    threading.Thread(target=_exit_with_parent, daemon=True).start()
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    with contextlib.suppress(OSError):  # if memory runs out, this process goes before its parent
+        Path("/proc/self/oom_score_adj").write_text("1000")
+    load("curve_py.worker.worker")
+    from curve_py.client import Cluster
+    from curve_py.service.structured_log import set_up_logging
+    from curve_py.worker.worker import Worker
+
+    set_up_logging("worker", "INFO")
+    cluster = Cluster(settings["metaservers"], bytes.fromhex(settings["secret"]))
+    Worker(cluster).run(threading.Event(), IDLE_SECONDS)
+    os._exit(0)
+
+
+def _exit_with_parent() -> None:
+    os.read(sys.stdin.fileno(), 1)
+    os._exit(0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,61 @@
+"""`curve-worker --config F`: carries out backups and loads, until SIGTERM or SIGINT."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import threading
+from collections.abc import Sequence
+
+from prometheus_client import CollectorRegistry, ProcessCollector
+
+from curve_py.client import Cluster
+from curve_py.config import load_settings
+from curve_py.errors import CurveError
+from curve_py.launch import load
+from curve_py.service.http import Health, HttpPort
+from curve_py.service.lifecycle import fail, run_service
+from curve_py.service.secret import load_secret
+from curve_py.service.structured_log import set_up_logging
+from curve_py.worker.settings import WorkerSettings
+from curve_py.worker.worker import Worker
+
+PROGRAM = "curve-worker"
+_log = logging.getLogger(__name__)
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """The console script; returns the exit code."""
+    try:
+        about = "Carries out the backups, restores and imports of a Curve cluster."
+        settings = load_settings(WorkerSettings, PROGRAM, about, arguments)
+        cluster = Cluster(settings.metaservers, load_secret(settings.secret_file))
+        cluster.node()  # a host that cannot do I/O must take no work
+    except (CurveError, OSError, MemoryError) as error:
+        return fail(PROGRAM, error)
+    load("curve_py.backup.s3")  # so that the first restore does not wait for it
+    set_up_logging("worker", settings.log_level)
+    code = run_service(PROGRAM, lambda stop: _serve(settings, cluster, stop))
+    logging.shutdown()
+    os._exit(code)  # threads of jobs may wait for a server that is away
+
+
+async def _serve(settings: WorkerSettings, cluster: Cluster, stop: asyncio.Event) -> None:
+    worker, stopping = Worker(cluster, settings.backups_max), threading.Event()
+    registry = CollectorRegistry()
+    ProcessCollector(registry=registry)
+    http = HttpPort(
+        registry,
+        lambda: Health(True, "running"),
+        lambda: Health(not worker.problem, worker.problem or "connected"),
+    )
+    signalled = asyncio.create_task(stop.wait())
+    signalled.add_done_callback(lambda _: stopping.set())
+    try:
+        address = await http.start(settings.http_listen)
+        _log.info("starting", extra={"worker": worker.name, "http": address})
+        await asyncio.to_thread(worker.run, stopping)
+    finally:
+        signalled.cancel()
+        await http.close()
