@@ -15,7 +15,7 @@ from curve_py.backup.documents import SEGMENT_BYTES, Frame, Manifest
 from curve_py.backup.keys import read_key
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.reader import BackupReader, data_key_of, runs_of
-from curve_py.backup.repository import COMPLETE, Backup, Repository, check_complete
+from curve_py.backup.repository import BEGUN, COMPLETE, Backup, Repository, check_complete
 from curve_py.errors import ConflictError, CorruptError, ExistsError, NotFoundError
 from curve_py.files import sync_folder
 from curve_py.sizes import parse_rate
@@ -84,6 +84,7 @@ class BackupCatalog:
         backup = self._repository.find(name)
         try:
             check_complete(backup)
+            self._repository.manifest(backup, BEGUN)
             manifest = self._repository.manifest(backup)
         except (ConflictError, CorruptError) as error:
             return [error.message]

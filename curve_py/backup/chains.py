@@ -9,10 +9,12 @@ from __future__ import annotations
 import hmac
 import secrets
 import time
+from array import array
+from bisect import bisect_left, bisect_right
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from curve_py.backup.documents import Description, Encryption, Manifest
+from curve_py.backup.documents import Description, Encryption, Manifest, Segment
 from curve_py.backup.keys import Key, new_key
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import BEGUN, COMPLETE, DELETING, PROGRESS, Backup, Repository
@@ -126,7 +128,7 @@ def _earlier_attempt(
 def _choose_base(
     repository: Repository, order: Order, known: list[Backup]
 ) -> tuple[Backup, Manifest] | None:
-    """The newest backup that fits. One with a damaged index cannot be extended."""
+    """The newest backup that fits. One that lacks an object would pass its damage on."""
     for backup in reversed(known):
         if not backup.is_complete or backup.name not in order.bases:
             continue
@@ -136,14 +138,23 @@ def _choose_base(
             and manifest.snapshot.identity == order.bases[backup.name]
             and manifest.snapshot.size_bytes <= order.snapshot.size_bytes
             and order.can_extend(manifest)
-            and _has_indexes(repository, backup, manifest)
+            and _has_objects(repository, backup, manifest)
         ):
             return backup, manifest
     return None
 
 
-def _has_indexes(repository: Repository, backup: Backup, manifest: Manifest) -> bool:
+def _has_objects(repository: Repository, backup: Backup, manifest: Manifest) -> bool:
+    """Finds missing objects and corrupt indexes. Only reading them would find corrupt packs."""
+    # Sorted hashes take 8 bytes for each pack, where a set of names would take 150.
+    present = array("q", sorted(map(hash, repository.objects.keys(backup.data_key("")))))
+
+    def has_packs(segment: Segment) -> bool:
+        packs = repository.index(backup, segment).pack_blocks
+        wanted = [hash(backup.data_key(pack)) for pack in packs]
+        return all(bisect_left(present, each) < bisect_right(present, each) for each in wanted)
+
     try:
-        return all(in_order(lambda s: repository.index(backup, s), manifest.segments.values()))
+        return all(in_order(has_packs, manifest.segments.values()))
     except (NotFoundError, CorruptError):
         return False

@@ -136,14 +136,9 @@ class Repository:
             )
         return (complete or found)[-1]
 
-    def manifest(self, backup: Backup) -> Manifest:
-        """The newest one that the backup has."""
-        for file in (COMPLETE, PROGRESS):
-            if file in backup.files:
-                return self._manifest(backup, file)
-        return self._manifest(backup, BEGUN)
-
-    def _manifest(self, backup: Backup, file: str) -> Manifest:
+    def manifest(self, backup: Backup, file: str = "") -> Manifest:
+        """By default the newest one that the backup has."""
+        file = file or next((each for each in (COMPLETE, PROGRESS) if each in backup.files), BEGUN)
         return Manifest.decode(self.objects.get(backup.key(file)), backup.key(file))
 
     def readable_manifest(self, backup: Backup) -> Manifest | None:
@@ -212,7 +207,7 @@ class Repository:
         if not backup.files & {BEGUN, COMPLETE}:
             return
         try:
-            manifest = self._manifest(backup, COMPLETE if COMPLETE in backup.files else BEGUN)
+            manifest = self.manifest(backup, COMPLETE if COMPLETE in backup.files else BEGUN)
             segments = set(manifest.segments.values()) - read
             unused.difference_update(segment.name for segment in segments)
             for index in in_order(lambda segment: self.index(backup, segment), segments):

@@ -35,7 +35,7 @@ def run(
     """Read backups in full, and name each missing or corrupt object. It needs no cluster.
 
     An encrypted backup is checked without its key; with the key, it is also decrypted. The exit
-    code is 3 if a backup cannot be restored.
+    code is 3 if a backup is damaged or incomplete.
     """
     output, catalog = Output(json), BackupCatalog(repository_url(url, dir))
     backups = [catalog.get(name)] if "@" in name else catalog.list(name)
@@ -49,9 +49,7 @@ def run(
                 unique_name, key_file=key_file, rate=rate, progress=partial(show, each.name)
             )
             results.append({"name": each.name, "backup_id": each.backup_id, "problems": problems})
-            lines.append(
-                f"Backup '{each.name}' {'cannot be restored:' if problems else 'is intact.'}"
-            )
+            lines.append(f"Backup '{each.name}' {'is not intact:' if problems else 'is intact.'}")
             lines += [f"  {problem}" for problem in problems]
             if problems and each.state == "complete":
                 lines.append(f"  {DAMAGE_REMEDY}")
