@@ -15,6 +15,7 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
+from dataclasses import replace
 
 from urllib3 import BaseHTTPResponse
 
@@ -51,7 +52,8 @@ def probe(client: HttpClient, check_head: Callable[[bytes], object]) -> tuple[Pi
         while stated_bytes is None and (piece := response.read(_PIECE_BYTES)):
             size_bytes += len(piece)
             _check_space(client.name, size_bytes)
-        return _pin(response, host, size_bytes), head, False
+        pin = _pin(response, host, size_bytes)
+    return replace(pin, nonce="" if pin.tag or pin.modified else os.urandom(8).hex()), head, False
 
 
 class RangeSource:

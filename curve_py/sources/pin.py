@@ -18,6 +18,7 @@ class Pin:
     modified: str = ""  # HTTP's Last-Modified
     host: str = ""  # the HTTP server that gave the ETag, after redirects
     version_id: str = ""  # in a bucket that keeps versions
+    nonce: str = ""  # without a validator, so that an import never resumes another one
 
     def text(self) -> str:
         known = {name: value for name, value in asdict(self).items() if value != ""}

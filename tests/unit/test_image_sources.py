@@ -335,6 +335,7 @@ def test_an_image_is_downloaded_from_a_server_without_validator_or_length(tmp_pa
     source = inspect_image(f"{web.url}/disk.raw")
     assert source.local
     assert holds(source, content)
+    assert inspect_image(source.url).version != source.version
 
 
 def test_secrets_are_sent_only_to_their_server_and_never_shown(tmp_path, web):
