@@ -23,6 +23,7 @@ SCRIPTS = {
     "curve-exporter",
     "curve-share-server",
     "curve-gateway",
+    "curve-worker",
 }
 
 

@@ -8,6 +8,7 @@ from enum import Enum
 from typing import Any
 
 from curve_py import client, errors
+from curve_py.backup.catalog import BackupCatalog
 
 from doctools.markdown import code, codes, described, table
 
@@ -25,6 +26,9 @@ def blocks() -> dict[str, str]:
         "library/cluster": _calls(client.Cluster),
         "library/volumes": _calls(client.Volumes),
         "library/snapshots": _calls(client.Snapshots),
+        "library/backups": _calls(client.Backups),
+        "library/transfers": _calls(client.Transfers),
+        "library/catalog": _calls(BackupCatalog),
         "library/shares": _calls(client.Shares),
         "library/gateways": _calls(client.Gateways),
         "library/volume": _calls(client.Volume),

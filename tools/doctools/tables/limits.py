@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from curve_py import nvme, types
 from curve_py.sizes import format_size
-from metaserver.domain import gateways, limits, publications, schedules, shares, volume_snapshots
+from metaserver.domain import (
+    gateways,
+    limits,
+    loads,
+    publications,
+    schedules,
+    shares,
+    volume_snapshots,
+)
 
 from doctools.markdown import table
 
@@ -53,6 +61,10 @@ def blocks() -> dict[str, str]:
             f"{types.EVERY_SECONDS_MIN} seconds to {types.EVERY_SECONDS_MAX // 86400} days",
         ),
         ("Name of a schedule", f"at most {schedules.NAME_CHARACTERS_MAX} characters"),
+        ("Backups that a schedule keeps", f"at most {types.BACKUPS_KEPT_MAX:,}"),
+        ("Volumes that are being loaded", f"at most {loads.LOADS_MAX}"),
+        ("Rate limit of a backup or load", f"at least {format_size(types.TRANSFER_RATE_MIN)}/s"),
+        ("URL of a repository or image", f"at most {types.URL_CHARACTERS_MAX:,} characters"),
         ("Nodes of a cluster", f"at most {publications.NODES_MAX:,}"),
         ("Shares of a cluster", f"at most {len(types.SHARE_PORTS):,}"),
         ("Size of a share", f"at least {format_size(types.SHARE_BYTES_MIN)}"),

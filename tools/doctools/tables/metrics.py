@@ -8,14 +8,19 @@ from csi_driver.share_server import metrics as share_server
 from curve_py.export import metrics as export_metrics
 from curve_py.gateway import metrics as gateway
 from curve_py.service import rpc_metrics, volume_metrics
-from metaserver.entrypoints import cluster_metrics, gateway_metrics, share_metrics
+from metaserver.entrypoints import cluster_metrics, gateway_metrics, share_metrics, transfer_metrics
 from metaserver.entrypoints import metrics as metaserver
 from node_agent import metrics as agent
 
 from doctools.markdown import code, codes, prose, table
 
 _METRICS = {
-    "cluster": (*cluster_metrics.METRICS, *share_metrics.METRICS, *gateway_metrics.METRICS),
+    "cluster": (
+        *cluster_metrics.METRICS,
+        *share_metrics.METRICS,
+        *gateway_metrics.METRICS,
+        *transfer_metrics.METRICS,
+    ),
     "volume": volume_metrics.METRICS,
     "metaserver": metaserver.METRICS,
     "chunkserver": chunkserver.METRICS,

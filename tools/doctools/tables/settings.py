@@ -28,6 +28,7 @@ from curve_py.config import (
 from curve_py.gateway.settings import GatewaySettings
 from curve_py.sizes import format_size
 from curve_py.types import ENV_PREFIX
+from curve_py.worker.settings import WorkerSettings
 from metaserver.entrypoints.settings import MemberSettings, MetaserverSettings
 from node_agent.settings import AgentSettings
 
@@ -70,6 +71,7 @@ def blocks() -> dict[str, str]:
         "settings/agent": _table(AgentSettings, shared),
         "settings/csi": _table(CsiSettings, shared),
         "settings/share-server": _table(ShareServerSettings, shared),
+        "settings/worker": _table(WorkerSettings, shared),
         "settings/gateway": _table(GatewaySettings, shared),
     }
 
