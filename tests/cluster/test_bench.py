@@ -186,6 +186,22 @@ def test_snapshots_are_measured(tmp_path: Path) -> None:
     assert all(figure["measured"] > 0 < figure["baseline"] for figure in figures)
 
 
+@pytest.mark.long
+def test_backups_are_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    from minio_server import PROGRAM
+
+    monkeypatch.setenv("PATH", str(PROGRAM.parent), prepend=os.pathsep)
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    options = ("--runs=1", "--small-size=8MiB", "--large-size=16MiB")
+    figures = RunningCluster(tmp_path).curve("bench", "backups", *options)["figures"]
+    values = {figure["name"]: figure["value"] for figure in figures}
+    assert len(values) == 6
+    assert all(value > 0 for value in values.values())
+    assert 1 < values["incremental"] < 2
+    assert not processes_of(tmp_path)
+    assert not list(tmp_path.iterdir())
+
+
 @needs_fio
 def test_the_floor_ends_as_a_whole(tmp_path: Path) -> None:
     command = [str(FLOOR), "--dir", str(tmp_path), "--op", "writers", "--depth", "3"]

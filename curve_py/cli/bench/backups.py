@@ -1,0 +1,91 @@
+"""curve bench backups: what backups cost and how soon a restored volume is read, as a table."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from statistics import median
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from curve_py.bench.ending import ended_in_order
+from curve_py.cli.options import JsonOption
+from curve_py.cli.output import Output
+from curve_py.errors import InvalidError
+from curve_py.sizes import format_size, parse_size
+
+if TYPE_CHECKING:
+    from curve_py.bench.backups import Samples
+
+
+@ended_in_order()
+def run(
+    url: Annotated[
+        str,
+        typer.Option(
+            "--to", metavar="URL", help="An s3:// URL. By default it starts the minio from PATH."
+        ),
+    ] = "",
+    small_size: Annotated[str, typer.Option(metavar="S", help="The small volume's size.")] = "1GiB",
+    large_size: Annotated[str, typer.Option(metavar="S", help="The large one's size.")] = "10GiB",
+    runs: Annotated[int, typer.Option(min=1, max=20, help="Runs of each timed measurement.")] = 3,
+    check: Annotated[
+        bool, typer.Option("--check", help="Exit with 1 when a figure misses its limit.")
+    ] = False,
+    json: JsonOption = False,
+) -> None:
+    """Measure backups to S3, and the time until a restored volume can be read.
+
+    It creates clusters of three chunkservers, and removes them and its backups.
+    """
+    from curve_py.bench import backups  # boto3 would delay `curve bench --help`
+
+    small_bytes, large_bytes = (
+        size - size % backups.PIECE_BYTES for size in map(parse_size, (small_size, large_size))
+    )
+    if not backups.VOLUME_BYTES_MIN <= small_bytes <= large_bytes:
+        raise InvalidError(
+            f"The small volume cannot have {format_size(small_bytes)}.",
+            f"Give a --small-size between {format_size(backups.VOLUME_BYTES_MIN)} and "
+            "--large-size.",
+        )
+    output = Output(json)
+    small, large = backups.measure(output, url, small_bytes, large_bytes, runs)
+    figures = backups.figures(small, large)
+    output.table(
+        {"figures": figures, "small": asdict(small), "large": asdict(large)},
+        (
+            "figure",
+            f"#{format_size(small_bytes)}",
+            f"#{format_size(large_bytes)}",
+            "#result",
+            "limit",
+        ),
+        [_row(figure, small, large) for figure in figures],
+        title=f"Medians of {runs} runs against {url or 'MinIO on this host'}",
+    )
+    if check and not all(figure.get("kept", True) for figure in figures):
+        raise typer.Exit(1)
+
+
+def _row(figure: dict[str, Any], *sizes: Samples) -> tuple[str, ...]:
+    unit = figure["unit"]
+    if "must" in figure:
+        limit = f"must {figure['must']:g} {unit}: {'kept' if figure['kept'] else 'MISSED'}"
+    else:
+        limit = f"goal {figure['goal']:g} {unit}: {'' if figure['reached'] else 'not '}reached"
+    cells = (_cells(samples)[figure["name"]] for samples in sizes)
+    return figure["title"], *cells, f"{figure['value']:.2f} {unit}", limit
+
+
+def _cells(samples: Samples) -> dict[str, str]:
+    times = (samples.backup_seconds or [samples.first_backup_seconds], samples.upload_seconds)
+    rates = (f"{samples.volume_bytes / 1024**2 / median(each):.0f}" for each in times if each)
+    return {
+        "first_read_cold": f"{median(samples.cold_seconds):.2f} s",
+        "first_read_warm": f"{median(samples.warm_seconds):.2f} s",
+        "incremental": format_size(samples.incremental_bytes),
+        "throughput": f"{' of '.join(rates)} MiB/s",
+        "backup_memory": format_size(samples.backup_memory_bytes),
+        "load_memory": format_size(samples.load_memory_bytes),
+    }
