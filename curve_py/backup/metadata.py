@@ -23,7 +23,8 @@ from curve_py.types import uuid_text
 
 _TIME = "%Y%m%dT%H%M%S.%f"
 _KEY = re.compile(
-    r"metadata/([0-9a-f-]{36})/(([0-9]{8}T[0-9]{6}\.[0-9]{3})Z(-scheduled)?)\.jsonl\.zst(\.age)?"
+    r"metadata/([0-9a-f-]{36})-[0-9]+/"
+    r"(([0-9]{8}T[0-9]{6}\.[0-9]{3})Z(-scheduled)?)\.jsonl\.zst(\.age)?"
 )
 _PIECE_BYTES = 16 * 1024
 
@@ -36,6 +37,11 @@ class MetadataBackupInfo:
     scheduled: bool  # the schedule created it and will delete it
     encrypted: bool
     object_key: str
+
+    @property
+    def directory(self) -> str:
+        """It tells apart even two clusters that were founded with the same id."""
+        return self.object_key.rpartition("/")[0]
 
 
 def list_backups(repository: Repository) -> list[MetadataBackupInfo]:
@@ -63,12 +69,13 @@ def store(
         piece = client.call("ReadMetadata", request)
         data += piece.data
     name = f"{datetime.now(UTC).strftime(_TIME)[:-3]}Z{'-scheduled' if keep else ''}"
-    key = f"metadata/{uuid_text(cluster.cluster_id)}/{name}.jsonl.zst{recipient and '.age'}"
+    directory = f"metadata/{uuid_text(cluster.cluster_id)}-{cluster.created_at_ms}"
+    key = f"{directory}/{name}.jsonl.zst{recipient and '.age'}"
     repository.objects.put(key, Key(recipient).encrypt(bytes(data)) if recipient else bytes(data))
     new = _info(key)
     assert new is not None
     if keep:
-        own = [b for b in list_backups(repository) if b.cluster_id == new.cluster_id and b != new]
+        own = [b for b in list_backups(repository) if b.directory == directory and b != new]
         for old in [backup for backup in reversed(own) if backup.scheduled][keep - 1 :]:
             repository.objects.delete(old.object_key)
     return new
@@ -87,7 +94,7 @@ def fetch(
             f"There is no metadata backup {name and f'{name!r} '}in {repository.url}.",
             "See: curve metadata list",
         )
-    if len({backup.cluster_id for backup in found}) > 1:
+    if len({backup.directory for backup in found}) > 1:
         raise ConflictError(
             f"{repository.url} has the metadata of several clusters.",
             "Name the backup. See: curve metadata list",
