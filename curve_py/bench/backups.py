@@ -105,7 +105,8 @@ def measure(
 
 
 def _store_bytes(volume_bytes: int) -> int:
-    return volume_bytes // PIECE_BYTES * 102 // 100 * PIECE_BYTES + _SPARE_BYTES
+    """Leaves space for the changed blocks, the metadata of the store and its headroom."""
+    return volume_bytes // PIECE_BYTES * 106 // 100 * PIECE_BYTES + _SPARE_BYTES
 
 
 def _check_space(volume_bytes: int, copies: int) -> None:
