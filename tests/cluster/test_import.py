@@ -1,0 +1,166 @@
+"""`curve volume import` on a real cluster, from files, web servers and MinIO."""
+
+from __future__ import annotations
+
+import json
+import random
+import signal
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import pytest
+from agent_harness import until
+from image_server import MIB, ImageServer, plain_server, write_image
+from starlette.responses import Response
+
+from curve_py.errors import CurveIoError, NotFoundError
+
+NAME = "imported"
+SLOW = "--rate=64KiB/s"  # the background load would take longer than a test may
+LARGE = 48  # MiB
+FAR = 40 * MIB  # has data that neither the command nor a slow load reads
+
+
+@pytest.fixture
+def client(cluster):
+    with cluster.connect() as connected:
+        yield connected
+        with suppress(NotFoundError):
+            connected.volumes().delete(NAME, force=True)
+
+
+@pytest.fixture
+def web(tmp_path):
+    with ImageServer(tmp_path) as server:
+        yield server
+
+
+def run_import(cluster, source, *options) -> int:
+    """Returns the id of the task, or 0 if the volume is loaded."""
+    return cluster.curve("volume", "import", NAME, str(source), *options)["volume"]["load_id"]
+
+
+def holds(client, content) -> bool:
+    with client.volumes().open(NAME) as volume:
+        return volume.read(0, volume.size) == content.ljust(volume.size, b"\0")
+
+
+def withhold_the_middle(request):
+    """Keeps a load from finishing, but lets the command read both ends of the file."""
+    first, last = map(int, request.headers["range"].removeprefix("bytes=").split("-"))
+    return Response(status_code=503) if last >= 5 * MIB and first < 12 * MIB else None
+
+
+@pytest.mark.parametrize("name", ["disk.raw", "disk.qcow2"])
+def test_a_file_is_loaded_before_the_command_returns(cluster, client, tmp_path, name):
+    content = write_image(tmp_path / name)
+    assert not run_import(cluster, tmp_path / name)
+    (tmp_path / name).unlink()
+    assert holds(client, content)
+
+
+def test_so_is_an_image_on_a_server_without_ranges(cluster, client, tmp_path):
+    content = write_image(tmp_path / "disk.qcow2", "-c")
+    with plain_server(tmp_path) as url:
+        assert not run_import(cluster, f"{url}/disk.qcow2")
+    assert holds(client, content)
+
+
+def test_a_loaded_volume_no_longer_needs_its_object(cluster, client, tmp_path, minio):
+    bucket, content = minio.new_bucket(), write_image(tmp_path / "disk.qcow2", "-c")
+    minio.client.upload_file(tmp_path / "disk.qcow2", bucket, "disk")
+    assert not run_import(cluster, minio.url(f"{bucket}/disk"), "--wait")
+    minio.client.delete_object(Bucket=bucket, Key="disk")
+    assert holds(client, content)
+
+
+def test_writes_and_discards_during_the_load_stay(cluster, client, tmp_path, web):
+    model = bytearray(write_image(tmp_path / "disk.raw"))
+    web.intercept = withhold_the_middle
+    task = run_import(cluster, f"{web.url}/disk.raw?signature=hidden", "--size=32MiB")
+    assert "hidden" not in json.dumps(cluster.curve("task", "list"))
+    generator = random.Random(1)
+    with client.volumes().open(NAME) as volume:
+        for _ in range(40):
+            offset, data = generator.randrange(0, 11 * MIB, 4096), generator.randbytes(20480)
+            volume.write(offset, data)
+            model[offset : offset + len(data)] = data
+            offset = generator.randrange(0, 12 * MIB, 65536)
+            volume.discard(offset, 65536)
+            model[offset : offset + 65536] = bytes(65536)
+        volume.write(12 * MIB + 512, b"part" * 128)  # the rest of this sector must be fetched
+        model += b"part" * 128
+        assert volume.read(14 * MIB, 4 * MIB) == bytes(4 * MIB)
+    assert client.transfers().get(task).state != "done"
+    web.intercept = lambda _: None
+    cluster.curve("task", "wait", str(task))
+    web.stop()
+    assert holds(client, model)
+
+
+def test_a_read_waits_while_the_source_is_away(cluster, client, tmp_path, web):
+    content = write_image(tmp_path / "disk.qcow2", "-c", mebibytes=LARGE)
+    task = run_import(cluster, f"{web.url}/disk.qcow2", SLOW)
+    with ThreadPoolExecutor() as threads, client.volumes().open(NAME) as volume:
+        assert volume.read(23 * MIB, 4096) == content[23 * MIB :][:4096]
+        web.stop()
+        read = threads.submit(volume.read, FAR, 4096)
+        until(lambda: client.transfers().get(task).state == "waiting", "the load does not wait")
+        assert web.url in cluster.run("health").stdout
+        assert volume.read(23 * MIB, 4096) == content[23 * MIB :][:4096]
+        assert not read.done()
+        web.start()
+        assert read.result() == content[FAR:][:4096]
+
+
+def test_a_read_fails_once_the_source_has_changed(cluster, client, tmp_path, web):
+    content = write_image(tmp_path / "disk.qcow2", mebibytes=LARGE)
+    task = run_import(cluster, f"{web.url}/disk.qcow2", SLOW)
+    with client.volumes().open(NAME) as volume:
+        assert volume.read(0, 4096) == content[:4096]
+        write_image(tmp_path / "disk.qcow2", mebibytes=LARGE, seed=1)
+        with pytest.raises(CurveIoError):
+            volume.read(FAR, 4096)
+        assert volume.read(0, 4096) == content[:4096]
+    failed = cluster.run("task", "wait", str(task), json=False)
+    assert failed.returncode == 1
+    assert "has changed" in failed.stderr
+
+
+def interrupt_import(cluster, client, path, number) -> None:
+    def has_begun():
+        with suppress(NotFoundError):
+            return client.transfers().get(client.volumes().get(NAME).load_id).done_bytes
+
+    command = [sys.executable, "-m", "curve_py.cli.main", "volume", "import", NAME, path]
+    command += ["--rate=512KiB/s", "--dir", cluster.directory]
+    with subprocess.Popen(
+        ["env", "--default-signal=INT", *command],
+        stderr=subprocess.PIPE,
+    ) as importing:
+        try:
+            until(has_begun, "the load does not begin")
+            importing.send_signal(number)
+            assert b"Traceback" not in importing.communicate(timeout=60)[1]
+            assert importing.returncode != 0
+        finally:
+            importing.kill()
+
+
+def test_an_interrupted_import_of_a_file_leaves_no_volume(cluster, client, tmp_path):
+    write_image(tmp_path / "disk.qcow2", mebibytes=LARGE)
+    interrupt_import(cluster, client, tmp_path / "disk.qcow2", signal.SIGINT)
+    with pytest.raises(NotFoundError):
+        client.volumes().get(NAME)
+
+
+@pytest.mark.long
+def test_a_killed_import_of_a_file_resumes_only_with_that_file(cluster, client, tmp_path):
+    content = write_image(tmp_path / "disk.qcow2", mebibytes=LARGE)
+    interrupt_import(cluster, client, tmp_path / "disk.qcow2", signal.SIGKILL)
+    other = cluster.run("volume", "import", NAME, str(tmp_path / "disk.raw"), json=False)
+    assert "already" in other.stderr
+    assert not run_import(cluster, tmp_path / "disk.qcow2")
+    assert holds(client, content)
