@@ -14,8 +14,8 @@ from metaserver.adapters import log_version
 from metaserver.adapters.child_worker import ChildWorker
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
 from metaserver.adapters.image_copier import ClientImageCopier
-from metaserver.adapters.layer_gateway import GrpcLayerGateway
 from metaserver.adapters.raft_node import open_native
+from metaserver.adapters.survey_gateway import GrpcSurveyGateway
 from metaserver.domain.ports import RaftNode
 from metaserver.service.clones import Clones
 from metaserver.service.duties import Duties
@@ -27,6 +27,7 @@ from metaserver.service.image_copies import ImageCopies
 from metaserver.service.inspections import Inspections
 from metaserver.service.layer_orders import LayerOrders
 from metaserver.service.lost_layers import LostLayers
+from metaserver.service.metadata_restore import MetadataRestore
 from metaserver.service.metaserver import Metaserver
 from metaserver.service.pools import Pools
 from metaserver.service.recovery import Recovery, RecoverySettings
@@ -34,6 +35,7 @@ from metaserver.service.replicator import Replicator
 from metaserver.service.schedules import Schedules
 from metaserver.service.shares import Shares
 from metaserver.service.silences import Silences
+from metaserver.service.surveyor import Surveyor
 from metaserver.service.volume_snapshots import VolumeSnapshots
 from metaserver.service.workers import Workers
 from metaserver.service.write_offs import WriteOffs
@@ -70,6 +72,7 @@ class Parts:
     snapshots: SnapshotParts
     workers: Workers
     child_worker: ChildWorker
+    restore: MetadataRestore
 
 
 def open_node(
@@ -115,7 +118,7 @@ def assemble(
     """Everything above the node, not yet running."""
     replicator = Replicator(node, {member.node_id: member.grpc_address for member in members})
     health = Health(gone_after_seconds=gone_after_seconds, on_news=replicator.watches.notify_news)
-    gateway = GrpcLayerGateway(secret, lambda: replicator.state.agreement.required)
+    gateway = GrpcSurveyGateway(secret, lambda: replicator.state.agreement.required)
     ask_log_versions = partial(
         log_version.ask_all,
         [member.grpc_address for member in members],
@@ -172,4 +175,5 @@ def assemble(
         snapshots,
         workers,
         child_worker,
+        MetadataRestore(replicator, Surveyor(gateway)),
     )

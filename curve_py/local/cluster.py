@@ -39,6 +39,7 @@ from curve_py.local.processes import AGENT, SHARE_SERVER, Processes, console_scr
 from curve_py.local.running import listens
 from curve_py.local.share_files import remove_share_server_files
 from curve_py.proto import meta_pb2 as pb
+from curve_py.restore_mark import RESTORE_MARK
 from curve_py.service.meta_client import MetaClient
 from curve_py.service.secret import create_secret, load_secret
 from curve_py.sizes import format_size
@@ -58,6 +59,7 @@ _WITHOUT_SECONDS = 20.0  # for copysets to find leaders without a chunkserver th
 _STORE_FILES = ("wal", "data", "identity.json")
 _DATA_FILES = re.compile(
     r"(wal|data|snapshot|state-[0-9]+|(identity|peers)\.json)(\.new)?|identity\.new"
+    f"|{RESTORE_MARK}"
 )  # of all services
 _CALL_SECONDS = 5.0
 
@@ -235,8 +237,16 @@ class LocalCluster:
 
     # --- Starting -------------------------------------------------------------------------------
 
-    def start_missing(self, description: Description) -> list[str]:
-        """Starts every service that does not run; returns their names. Raises CurveError."""
+    def has_log(self, metaserver: str) -> bool:
+        return (self.directory.data_dir(metaserver) / "wal").exists()
+
+    def awaits_restore(self, metaserver: str) -> bool:
+        return (self.directory.data_dir(metaserver) / RESTORE_MARK).exists()
+
+    def start_missing(self, description: Description, *, restore: bool = False) -> list[str]:
+        """Starts every service that does not run; returns their names. With `restore`, empty
+        metaservers wait for a restore of the metadata. Raises CurveError.
+        """
         started = []
         for metaserver in description.metaservers:
             name = metaserver.name
@@ -244,9 +254,9 @@ class LocalCluster:
                 continue
             command = [console_script("curve-metaserver"), "--config"]
             command.append(str(self.directory.config_file(name)))
-            # R1: only before the cluster was formed, and only where no log is.
-            if not description.formed and not (self.directory.data_dir(name) / "wal").exists():
-                command.append("--bootstrap")
+            # R1: only for a restore or before the cluster was formed, and only where no log is.
+            if (restore or not description.formed) and not self.has_log(name):
+                command.append("--restore" if restore else "--bootstrap")
             self.processes.start(name, command)
             started.append(name)
         for chunkserver in description.chunkservers:
@@ -295,6 +305,11 @@ class LocalCluster:
     ) -> pb.ClusterInfo:
         progress("metaservers elect a leader", 0, 1)
         metaservers = {metaserver.name for metaserver in description.metaservers}
+        if all(map(self.awaits_restore, metaservers)):
+            raise ConflictError(
+                "The metaservers wait for a restore of the metadata.",
+                "Finish it with: curve metadata restore --from URL",
+            )
         for _ in self._until("The metaservers have not elected a leader"):
             # gRPC backs off for up to a second after refused connections, so no call is made
             # while all metaservers are still starting.

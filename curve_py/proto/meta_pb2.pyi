@@ -1,5 +1,6 @@
 from curve_py.proto import common_pb2 as _common_pb2
 from curve_py.proto import gateway_pb2 as _gateway_pb2
+from curve_py.proto import restore_pb2 as _restore_pb2
 from curve_py.proto import share_pb2 as _share_pb2
 from curve_py.proto import snapshot_pb2 as _snapshot_pb2
 from curve_py.proto import transfer_pb2 as _transfer_pb2

@@ -6,6 +6,7 @@ import warnings
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 from curve_py.proto import gateway_pb2 as curve__py_dot_proto_dot_gateway__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
+from curve_py.proto import restore_pb2 as curve__py_dot_proto_dot_restore__pb2
 from curve_py.proto import share_pb2 as curve__py_dot_proto_dot_share__pb2
 from curve_py.proto import snapshot_pb2 as curve__py_dot_proto_dot_snapshot__pb2
 from curve_py.proto import transfer_pb2 as curve__py_dot_proto_dot_transfer__pb2
@@ -278,6 +279,11 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/ReadMetadata',
                 request_serializer=curve__py_dot_proto_dot_transfer__pb2.ReadMetadataRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_transfer__pb2.MetadataPiece.FromString,
+                _registered_method=True)
+        self.RestoreMetadata = channel.unary_unary(
+                '/curve.v1.MetaService/RestoreMetadata',
+                request_serializer=curve__py_dot_proto_dot_restore__pb2.RestoreMetadataRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_restore__pb2.RestoreReport.FromString,
                 _registered_method=True)
         self.WorkerHeartbeat = channel.unary_unary(
                 '/curve.v1.MetaService/WorkerHeartbeat',
@@ -707,6 +713,13 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RestoreMetadata(self, request, context):
+        """Gives empty metaservers that were started with --restore their state. It takes as long as the restore does.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def WorkerHeartbeat(self, request, context):
         """A worker calls this without a pause. The answer comes when there is news for it, or after a short time.
         """
@@ -1096,6 +1109,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.ReadMetadata,
                     request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ReadMetadataRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_transfer__pb2.MetadataPiece.SerializeToString,
+            ),
+            'RestoreMetadata': grpc.unary_unary_rpc_method_handler(
+                    servicer.RestoreMetadata,
+                    request_deserializer=curve__py_dot_proto_dot_restore__pb2.RestoreMetadataRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_restore__pb2.RestoreReport.SerializeToString,
             ),
             'WorkerHeartbeat': grpc.unary_unary_rpc_method_handler(
                     servicer.WorkerHeartbeat,
@@ -2499,6 +2517,33 @@ class MetaService:
             '/curve.v1.MetaService/ReadMetadata',
             curve__py_dot_proto_dot_transfer__pb2.ReadMetadataRequest.SerializeToString,
             curve__py_dot_proto_dot_transfer__pb2.MetadataPiece.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RestoreMetadata(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/RestoreMetadata',
+            curve__py_dot_proto_dot_restore__pb2.RestoreMetadataRequest.SerializeToString,
+            curve__py_dot_proto_dot_restore__pb2.RestoreReport.FromString,
             options,
             channel_credentials,
             insecure,

@@ -18,6 +18,7 @@ from typing import Any, Union, get_args, get_origin, get_type_hints
 from metaserver.domain import (
     commands,
     entities,
+    restoration,
     snapshot_commands,
     transfer_commands,
     transfer_records,
@@ -148,7 +149,14 @@ def _tuple_conversion(item_to: _Convert, item_from: _Convert) -> tuple[_Convert,
 
 _CLASSES: dict[str, type[Any]] = {
     cls.__name__: cls
-    for module in (commands, entities, snapshot_commands, transfer_commands, transfer_records)
+    for module in (
+        commands,
+        entities,
+        restoration,
+        snapshot_commands,
+        transfer_commands,
+        transfer_records,
+    )
     for cls in vars(module).values()
     if dataclasses.is_dataclass(cls) and isinstance(cls, type)
 }

@@ -555,8 +555,18 @@ class ActivateGateway:
     request_id: bytes = b""
 
 
+@dataclass(frozen=True, slots=True)
+class RestorePart:
+    """Adds records to a state that has no cluster yet (restore/seed.py)."""
+
+    snapshot: bytes  # compressed with zlib
+    first: bool = False  # the state is emptied before
+    request_id: bytes = b""
+
+
 Command = (
     InitCluster
+    | RestorePart
     | RegisterChunkserver
     | RequireFeatures
     | ConfirmFeatures

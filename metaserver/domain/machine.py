@@ -37,6 +37,7 @@ from metaserver.domain import commands as cmd
 from metaserver.domain import snapshot_commands as layers
 from metaserver.domain.codec import decode_command
 from metaserver.domain.entities import PostponedError, Reason, Refusal, RefusedError, Result
+from metaserver.domain.restore.seed import restore_part
 from metaserver.domain.state import MetaState, Remembered
 
 
@@ -69,6 +70,7 @@ def execute(state: MetaState, command: cmd.Command) -> Result:
 
 _HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
     cmd.InitCluster: topology.init_cluster,
+    cmd.RestorePart: restore_part,
     cmd.RegisterChunkserver: topology.register_chunkserver,
     cmd.RequireFeatures: features.require_features,
     cmd.ConfirmFeatures: features.confirm_features,

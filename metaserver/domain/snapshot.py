@@ -34,6 +34,7 @@ from metaserver.domain.entities import (
     VolumeIds,
     WriteOff,
 )
+from metaserver.domain.restoration import Restoration
 from metaserver.domain.state import Counters, MetaState, Remembered
 from metaserver.domain.transfer_records import Transfer
 
@@ -53,6 +54,7 @@ class Capture:
         # Without any feature there is no record, so that older metaservers can read the snapshot.
         self._agreement = [state.agreement] if state.agreement.required else []
         self._schedule = [state.metadata_schedule] if state.metadata_schedule else []
+        self._restoration = [state.restoration] if state.restoration else []
         self._tables: list[dict[Any, Any]] = [
             dict(state.chunkservers),
             dict(state.pools),
@@ -106,6 +108,7 @@ class Capture:
         yield from self._cluster
         yield from self._agreement
         yield from self._schedule
+        yield from self._restoration
         for table in self._tables:
             yield from table.values()
 
@@ -116,8 +119,8 @@ class Restorer:
     Raises CodecError for what it does not know.
     """
 
-    def __init__(self) -> None:
-        self._state = MetaState()
+    def __init__(self, into: MetaState | None = None) -> None:
+        self._state = into or MetaState()
         self._rest = b""
         self._count = 0
         self._ended = False
@@ -215,13 +218,15 @@ class Restorer:
                 state.transfers.put(record)
             case Schedule():
                 state.metadata_schedule = record
+            case Restoration():
+                state.restoration = record
             case _:
                 raise CodecError(f"A {type(record).__name__} does not belong into a snapshot.")
 
 
-def restore(pieces: Iterable[bytes]) -> MetaState:
-    """At once: for tools and tests."""
-    restorer = Restorer()
+def restore(pieces: Iterable[bytes], into: MetaState | None = None) -> MetaState:
+    """Reads a snapshot without a pause. With `into`, it adds the records to that state."""
+    restorer = Restorer(into)
     for piece in pieces:
         for _ in restorer.feed(piece):
             pass

@@ -37,6 +37,7 @@ from metaserver.domain.entities import (
     freeing,
 )
 from metaserver.domain.lineage import Lineage
+from metaserver.domain.restoration import Restoration
 from metaserver.domain.snapshot_index import By, SnapshotIndex
 from metaserver.domain.transfer_records import Transfer, TransferTable
 
@@ -108,6 +109,7 @@ class MetaState:
         self.exports: dict[int, Export] = {}  # by volume
         self.transfers = TransferTable()
         self.metadata_schedule: Schedule | None = None
+        self.restoration: Restoration | None = None  # of the last restore
         self.remembered: dict[bytes, Remembered] = {}
         self.remembered_order: deque[bytes] = deque()
         # Derived, never in a snapshot:

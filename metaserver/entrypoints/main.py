@@ -9,13 +9,16 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Sequence
+from functools import partial
 
 import grpc
 import grpc.aio
 
 from curve_py.config import load_settings
 from curve_py.errors import ConfigError, CurveError
+from curve_py.files import write_durably
 from curve_py.proto.meta_pb2_grpc import add_MetaServiceServicer_to_server
+from curve_py.restore_mark import RESTORE_MARK
 from curve_py.service.http import Health as HttpHealth
 from curve_py.service.http import HttpPort
 from curve_py.service.lifecycle import fail, run_service
@@ -51,14 +54,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _check_directory(settings: MetaserverSettings) -> None:
-    """R1: an empty store starts only by an explicit bootstrap, join or rescue, and a used one never
-    so.
+    """R1: an empty store starts only by an explicit bootstrap, join, rescue or restore, and a used
+    one never so.
     """
     directory = settings.data_dir
     # wal.new is what a first start leaves that was cut off: it was no member yet. lost+found is at
     # the root of every new ext4.
     used = directory.is_dir() and any(
-        entry.name not in ("wal.new", "lost+found") for entry in directory.iterdir()
+        entry.name not in ("wal.new", "lost+found", RESTORE_MARK) for entry in directory.iterdir()
     )
     if used and not (directory / "wal").exists():
         found = ", ".join(sorted(entry.name for entry in directory.iterdir())[:5])
@@ -79,6 +82,10 @@ def _check_directory(settings: MetaserverSettings) -> None:
             " cluster is formed with --bootstrap, once, on each of its first metaservers.)",
         )
     directory.mkdir(parents=True, exist_ok=True)
+    if settings.restore:
+        write_durably(directory / RESTORE_MARK, "")
+    elif settings.beginning:
+        (directory / RESTORE_MARK).unlink(missing_ok=True)
 
 
 async def serve(
@@ -98,7 +105,7 @@ async def serve(
             peer_listen=settings.peer_listen,
             members=members,
             secret=secret,
-            bootstrap=settings.bootstrap,
+            bootstrap=settings.bootstrap or settings.restore,
             rescue=settings.rescue,
             join=settings.join,
             wal_bytes=settings.wal_bytes,
@@ -117,6 +124,8 @@ async def serve(
         settings.start_worker,
     )
     replicator = parts.replicator
+    if (mark := settings.data_dir / RESTORE_MARK).exists():
+        replicator.on_restored = partial(mark.unlink, missing_ok=True)
     cluster_metrics = ClusterMetrics(replicator, parts.metaserver.health, parts.recovery.journal)
     replicator.duties = [*replicator.duties, cluster_metrics.while_leading]
     registry = make_registry(replicator, node, cluster_metrics)
@@ -145,6 +154,7 @@ async def serve(
             parts.nvme_gateways,
             parts.snapshots,
             parts.workers,
+            parts.restore,
             node,
             settings.node_id,
             members,

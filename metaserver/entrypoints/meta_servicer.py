@@ -35,6 +35,7 @@ from metaserver.domain.state import MetaState
 from metaserver.entrypoints import convert, convert_snapshots, convert_tasks, convert_transfers
 from metaserver.entrypoints.gateway_servicer import GatewayServicer
 from metaserver.entrypoints.pool_servicer import PoolServicer
+from metaserver.entrypoints.restore_servicer import RestoreServicer
 from metaserver.entrypoints.share_servicer import ShareServicer
 from metaserver.entrypoints.snapshot_servicer import SnapshotServicer
 from metaserver.entrypoints.transfer_servicer import TransferServicer
@@ -44,7 +45,8 @@ from metaserver.service.headroom import Headroom
 from metaserver.service.health import ReportOrder
 from metaserver.service.inspections import Inspections
 from metaserver.service.journal import Journal
-from metaserver.service.metaserver import Metaserver, now_ms
+from metaserver.service.metadata_restore import MetadataRestore
+from metaserver.service.metaserver import Metaserver, check_chunkserver, now_ms
 from metaserver.service.pools import Pools
 from metaserver.service.shares import Shares
 from metaserver.service.workers import Workers
@@ -74,7 +76,12 @@ def _member_state(member: Member, view: NodeView) -> pb.MemberState:
 
 
 class MetaServicer(
-    PoolServicer, ShareServicer, GatewayServicer, SnapshotServicer, TransferServicer
+    PoolServicer,
+    ShareServicer,
+    GatewayServicer,
+    SnapshotServicer,
+    TransferServicer,
+    RestoreServicer,
 ):
     """One per process."""
 
@@ -90,6 +97,7 @@ class MetaServicer(
         gateways: Gateways,
         snapshots: SnapshotParts,
         workers: Workers,
+        restore: MetadataRestore,
         node: RaftNode,
         node_id: bytes,
         members: Sequence[Member],
@@ -102,6 +110,7 @@ class MetaServicer(
         GatewayServicer.__init__(self, metaserver, gateways, members, secret)
         SnapshotServicer.__init__(self, metaserver, snapshots, shares, members, secret)
         TransferServicer.__init__(self, metaserver, workers, snapshots.clones, members, secret)
+        RestoreServicer.__init__(self, restore)
         self._health = metaserver.health
         self._journal = journal
         self._write_offs = write_offs
@@ -217,29 +226,33 @@ class MetaServicer(
         self, request: pb.RegisterChunkserverRequest, _: Any
     ) -> pb.RegisterChunkserverResponse:
         convert.check_header(request.header)
+        offered = Chunkserver(
+            store_id=request.store_id,
+            data_address=request.data_address,
+            admin_address=request.admin_address,
+            http_address=request.http_address,
+            zone=request.zone,
+            server=request.server,
+            capacity_bytes=request.capacity_bytes,
+            registered_at_ms=0,
+        )
+        if self._replicator.awaits_restore:
+            check_chunkserver(offered)
+            self._restore.surveyor.hear(request.cluster_id, offered)
         self._replicator.require_leader()
         self._meta.require_cluster(request.cluster_id)
         self._meta.features.check_program(
             request.data_address, request.version, request.features.supported
         )
-        chunkserver = await self._meta.register_chunkserver(
-            Chunkserver(
-                store_id=request.store_id,
-                data_address=request.data_address,
-                admin_address=request.admin_address,
-                http_address=request.http_address,
-                zone=request.zone,
-                server=request.server,
-                capacity_bytes=request.capacity_bytes,
-                registered_at_ms=0,
-            )
-        )
+        chunkserver = await self._meta.register_chunkserver(offered)
         return pb.RegisterChunkserverResponse(
             chunkserver=convert.chunkserver_message(self._health, chunkserver, 0)
         )
 
     async def Heartbeat(self, request: pb.HeartbeatRequest, _: Any) -> pb.HeartbeatResponse:
         convert.check_header(request.header)
+        if self._replicator.awaits_restore:
+            raise NotFoundError("The restore needs this chunkserver's addresses.", "Register it.")
         self._replicator.require_leader()
         self._meta.require_cluster(request.cluster_id)
         self._meta.check_version(request.topology_version)

@@ -77,6 +77,11 @@ class MetaserverSettings(ServiceSettings):
         description="Start again under the old node_id with an empty data_dir, after most "
         "metaservers have lost their disks. Read docs/guides/recovery.md first.",
     )
+    restore: bool = Field(
+        False,
+        description="Wait for `curve metadata restore`, after all metaservers have lost their "
+        "disks. Give it at the first start only, with an empty data_dir.",
+    )
     cluster_id: Uuid = Field(
         b"", description="UUID of the cluster. Only the bootstrap reads it. Default: a new one."
     )
@@ -160,12 +165,19 @@ class MetaserverSettings(ServiceSettings):
             raise ValueError("The node_id is not among the members.")
         if self.bootstrap + self.join + self.rescue > 1:
             raise ValueError("A cluster is either formed (bootstrap), joined or rescued.")
+        if self.restore and (self.bootstrap or self.join or self.rescue):
+            raise ValueError("A cluster that is restored is not formed, joined or rescued.")
         return self
 
     @property
     def beginning(self) -> str:
         """The flag that says how an empty directory begins; empty: none was given."""
-        given = {"--bootstrap": self.bootstrap, "--join": self.join, "--rescue": self.rescue}
+        given = {
+            "--bootstrap": self.bootstrap,
+            "--join": self.join,
+            "--rescue": self.rescue,
+            "--restore": self.restore,
+        }
         return next((flag for flag, is_given in given.items() if is_given), "")
 
     @property

@@ -96,8 +96,10 @@ class LostLayers:
             if is_lost and not await self._repeat_branch(store, branch):
                 return False
         state = self._replicator.state
+        first_id = state.restoration.first_volume_id if state.restoration else 0
+        accounted_ids = range(first_id, state.counters.next_volume_id)
         for volume_id in serials:
-            if volume_id not in state.volumes and volume_id < state.counters.next_volume_id:
+            if volume_id not in state.volumes and volume_id in accounted_ids:
                 outcome = await self._gateway.delete_volume(
                     store.admin_address, store.store_id, volume_id, [copyset_id]
                 )

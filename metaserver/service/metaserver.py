@@ -107,6 +107,19 @@ def error_of(refusal: Refusal) -> CurveError:
     return error_of_kind(_KIND_OF_REASON[refusal.reason], refusal.message, refusal.remedy)
 
 
+def check_chunkserver(chunkserver: Chunkserver) -> None:
+    """Raises InvalidError if a registration is malformed."""
+    if len(chunkserver.store_id) != 16:
+        raise InvalidError("A store id has 16 bytes.")
+    check_numeric_address(chunkserver.data_address)
+    split_address(chunkserver.admin_address)
+    for what, name in (("zone", chunkserver.zone), ("server", chunkserver.server)):
+        if not name or len(name) > NODE_CHARACTERS_MAX:
+            raise InvalidError(
+                f"A chunkserver's {what} is a name of 1 to {NODE_CHARACTERS_MAX} characters."
+            )
+
+
 @dataclass(frozen=True, slots=True)
 class AttachAnswer:
     volume: Volume
@@ -170,15 +183,7 @@ class Metaserver:
 
     async def register_chunkserver(self, chunkserver: Chunkserver) -> Chunkserver:
         """Commits it if it is new or has moved."""
-        if len(chunkserver.store_id) != 16:
-            raise InvalidError("A store id has 16 bytes.")
-        check_numeric_address(chunkserver.data_address)
-        split_address(chunkserver.admin_address)
-        for what, name in (("zone", chunkserver.zone), ("server", chunkserver.server)):
-            if not name or len(name) > NODE_CHARACTERS_MAX:
-                raise InvalidError(
-                    f"A chunkserver's {what} is a name of 1 to {NODE_CHARACTERS_MAX} characters."
-                )
+        check_chunkserver(chunkserver)
         self.replicator.require_leader()
         known = self.replicator.state.chunkservers.get(chunkserver.store_id)
         if known is not None and not known.is_removed:

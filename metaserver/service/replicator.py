@@ -3,8 +3,9 @@
 Owns: the MetaState, the tickets that wait, whether this node serves as leader, snapshots.
 Invariants: a change is answered only after it is committed and applied here (R16); a node serves as
 leader only once everything committed before its term is applied; a proposal of unknown fate is
-answered NOT_LEADER, and its retry is recognised by its request id. The loop is never held longer
-than a slice. Thread: the asyncio loop.
+answered NOT_LEADER, and its retry is recognised by its request id; a leader that awaits a restore
+serves nothing and runs no duty. The loop is never held longer than a slice.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from curve_py.service.native_events import NativeEvents
 from metaserver.domain import machine
 from metaserver.domain.codec import CodecError, encode_command
 from metaserver.domain.commands import Command
-from metaserver.domain.entities import Result
+from metaserver.domain.entities import Refusal, Result
 from metaserver.domain.ports import (
     COMMAND_BYTES_MAX,
     DAMAGE_REMEDY,
@@ -59,6 +60,7 @@ _DUTY_RESTART_SECONDS = 1.0
 _LEAD_RETRY_SECONDS = 0.02
 _HANDING_OVER_SECONDS = 1.0  # what may pass until another leads
 _HAND_OVER_AGAIN_SECONDS = 10.0
+_AWAITS_RESTORE = "The metaservers wait for `curve metadata restore`."
 
 Duty = Callable[[], Awaitable[None]]
 
@@ -77,6 +79,9 @@ class Replicator:
         self.snapshot_index = 0
         self.snapshot_failure = ""  # why the last one could not be written, "" if it was
         self.duties: Sequence[Duty] = ()
+        # If set, an empty state is to be restored and not founded. It is called once that is done.
+        self.on_restored: Callable[[], None] | None = None
+        self._awaits_restore = False
         self._node = node
         self._leader_addresses = leader_addresses
         self._leader_id: bytes | None = None
@@ -100,6 +105,11 @@ class Replicator:
         return self._serving
 
     @property
+    def awaits_restore(self) -> bool:
+        """This node leads, and serves nothing until `seed` has given it a state."""
+        return self._awaits_restore and self.state.cluster is None
+
+    @property
     def leader_id(self) -> bytes | None:
         return self._leader_id
 
@@ -112,11 +122,29 @@ class Replicator:
             return
         if self._events.stopped:
             raise UnavailableError("This metaserver is shutting down.")
+        if self.awaits_restore:
+            raise UnavailableError(_AWAITS_RESTORE)
         if self._leader_term:
             raise UnavailableError("This metaserver has just been elected and is catching up.")
         address = self.leader_address()
+        if address and self.on_restored:
+            raise NotLeaderError(_AWAITS_RESTORE, leader_address=address)
         where = f"{address} leads" if address else "no leader is known now"
         raise NotLeaderError(f"This metaserver does not lead: {where}.", leader_address=address)
+
+    def require_restoring(self) -> None:
+        if not self.awaits_restore:
+            raise NotLeaderError("The leader changed during the restore.")
+
+    async def seed(self, commands: Sequence[Command]) -> None:
+        """Commits the parts of a restored state within one term, so that the parts of another
+        leader cannot come between them. Raises CurveError.
+        """
+        term = self._leader_term
+        for command in commands:
+            self.require_restoring()
+            if self._leader_term != term or isinstance(await self._propose(command), Refusal):
+                raise NotLeaderError("Another restore has overtaken this one.")
 
     async def submit(self, command: Command) -> Result:
         """Commits `command` and returns what came of it. Raises CurveError."""
@@ -124,6 +152,9 @@ class Replicator:
         if command.request_id and command.request_id in self.state.remembered:
             # This changes nothing: the command is answered from memory.
             return machine.execute(self.state, command)
+        return await self._propose(command)
+
+    async def _propose(self, command: Command) -> Result:
         data = encode_command(command)
         if len(data) > COMMAND_BYTES_MAX:
             raise InvalidError(f"The request is too large: {len(data)} bytes as a command.")
@@ -193,6 +224,9 @@ class Replicator:
         while not self._events.stopped and (events := self._node.poll(EVENTS_PER_TURN)):
             for event in events:
                 await self._handle(event)
+            if self.on_restored and self.state.cluster:
+                self.on_restored()
+                self.on_restored = None
             self.watches.notify(self.state.changes.take())
             await asyncio.sleep(0)
 
@@ -302,7 +336,7 @@ class Replicator:
 
     async def _step_down(self) -> None:
         self._leader_term = 0
-        self._serving = False
+        self._serving = self._awaits_restore = False
         for proposal in self._proposals.values():
             self._fail(proposal)
         for read in self._reads.values():
@@ -323,6 +357,12 @@ class Replicator:
                 break
             except CurveError:
                 await asyncio.sleep(_LEAD_RETRY_SECONDS)
+        # A state with a restoration and no cluster is what an interrupted restore has left.
+        self._awaits_restore = bool(self.on_restored or self.state.restoration)
+        with self.watches.servers() as changed:
+            while self.awaits_restore:
+                await changed.wait()
+                changed.clear()
         self._serving = True
         self.watches.notify_all()
         async with asyncio.TaskGroup() as group:

@@ -1,0 +1,130 @@
+"""curve metadata restore: brings a cluster back after all its metaservers were lost."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Annotated
+
+import typer
+import zstandard
+
+from curve_py.backup import metadata
+from curve_py.cli.backup.options import KeyOption
+from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client.directory import ClusterDirectory
+from curve_py.client.discovery import resolve
+from curve_py.errors import InvalidError
+from curve_py.local.restoring import started_for_restore
+from curve_py.proto import restore_pb2 as pb
+from curve_py.service.meta_client import MetaClient
+from curve_py.sizes import parse_size
+from curve_py.types import CHUNK_BYTES
+
+_BACKUP_BYTES_MAX = 60 << 20  # compressed; it travels in one message
+
+
+def run(
+    url: Annotated[str, typer.Option("--from", metavar="URL", help="Where the backups are.")],
+    name: Annotated[
+        str, typer.Argument(help="As in `curve metadata list`; by default the newest backup.")
+    ] = "",
+    key_file: KeyOption = None,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Only print the report. No client is fenced.")
+    ] = False,
+    stripes: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="ID=UNIT:COUNT",
+            help="The stripes of a volume that is newer than the backup, like 17=64KiB:4.",
+        ),
+    ] = None,
+    skip_unknown: Annotated[
+        bool, typer.Option("--skip-unknown", help="Leave out volumes whose layout is unknown.")
+    ] = False,
+    allow_missing: Annotated[
+        bool, typer.Option("--allow-missing", help="Go on without chunkservers that are down.")
+    ] = False,
+    timeout: Annotated[
+        int, typer.Option(min=0, max=3600, help="Seconds to wait for the chunkservers.")
+    ] = 30,
+    dir: AnyDirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Restore the metadata from a backup and the chunkservers, after all metaservers were lost.
+
+    The metaservers must be empty and started with --restore; in a directory of `curve up`, this
+    command starts them. Every attachment ends. Read docs/guides/recovery.md first.
+    """
+    output = Output(json)
+    stated = [_parse_stripes(text) for text in stripes or ()]
+    addresses, secret = resolve(dir, None, None)
+    backup, pieces = metadata.fetch(url, name, key_file)
+    request = pb.RestoreMetadataRequest(
+        backup=_compressed(pieces),
+        stripes=stated,
+        wait_seconds=timeout,
+        dry_run=dry_run,
+        allow_missing=allow_missing,
+        skip_unknown=skip_unknown,
+    )
+    with (
+        started_for_restore(ClusterDirectory(dir), backup.cluster_id),
+        MetaClient(addresses, secret) as client,
+    ):
+        output.note(f"Comparing backup {backup.name} with the chunkservers.")
+        report: pb.RestoreReport = client.call("RestoreMetadata", request)
+    output.result(
+        {
+            "backup": backup.name,
+            "dry_run": dry_run,
+            "already_restored": report.already_restored,
+            "differences": [
+                {"kind": d.kind, "subject": d.subject, "text": d.text, "remedy": d.remedy}
+                for d in report.differences
+            ],
+            "omitted_count": report.omitted_count,
+        },
+        *_lines(report, backup.name, dry_run),
+    )
+
+
+def _parse_stripes(text: str) -> pb.StatedStripes:
+    match = re.fullmatch(r"([0-9]{1,19})=(.+):([0-9]{1,9})", text)
+    if not match or parse_size(match[2]) > CHUNK_BYTES:
+        raise InvalidError(
+            f"'{text}' is not a volume id with a stripe unit of up to 16 MiB and a stripe count.",
+            "Write it like 17=64KiB:4.",
+        )
+    return pb.StatedStripes(
+        volume_id=int(match[1]), unit_bytes=parse_size(match[2]), count=int(match[3])
+    )
+
+
+def _compressed(pieces: Iterable[bytes]) -> bytes:
+    stream = zstandard.ZstdCompressor(level=9).compressobj()
+    data = b"".join(map(stream.compress, pieces)) + stream.flush()
+    if len(data) > _BACKUP_BYTES_MAX:
+        raise InvalidError(
+            f"The compressed backup has {len(data)} bytes; a restore takes {_BACKUP_BYTES_MAX}.",
+            "Name a smaller backup.",
+        )
+    return data
+
+
+def _lines(report: pb.RestoreReport, name: str, dry_run: bool) -> Iterator[str]:
+    for each in report.differences:
+        yield f"{each.kind}: {each.text}"
+        if each.remedy:
+            yield f"    {each.remedy}"
+    if report.omitted_count:
+        yield f"The leading metaserver's log has {report.omitted_count} more differences."
+    if report.already_restored:
+        yield f"The cluster was restored from backup {name} before; this is the report of then."
+    elif dry_run:
+        yield "Nothing was restored. To restore, run the command without --dry-run."
+    else:
+        yield f"The metadata is restored from backup {name}. All attachments have ended."
+        yield "Repeat each resize since the backup, and then run `curve metadata backup`."

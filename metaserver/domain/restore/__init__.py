@@ -1,0 +1,1 @@
+"""Rebuilds the state from a backup and the chunkservers; reconcile.py has the invariants."""

@@ -1,0 +1,84 @@
+"""Turns a stale backup into the present state, given what the chunkservers report.
+
+Invariants (docs/decisions/0027-restoring-metadata.md):
+
+1. No id, epoch, serial or version is given out twice (numbers.py).
+2. No client from before the restore can read or write afterwards (access.py).
+3. No data is deleted, formatted or given to another volume because the backup does not know it
+   (new_volumes.py, changed_volumes.py, transfers.py).
+4. The tables of the copysets agree with their Raft configurations (copysets.py).
+
+It must not know the network or the clock. Any thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from functools import reduce
+from operator import or_
+
+from curve_py.features import FEATURES, LAYERS, feature_names
+from metaserver.domain.entities import Agreement, Reason, RefusedError
+from metaserver.domain.restoration import Difference
+from metaserver.domain.restore import access
+from metaserver.domain.restore.changed_volumes import ChangedVolumes
+from metaserver.domain.restore.copysets import CopysetReconciler
+from metaserver.domain.restore.layer_tree import rebuild_lineage
+from metaserver.domain.restore.layouts import Stripes
+from metaserver.domain.restore.new_volumes import NewVolumes
+from metaserver.domain.restore.numbers import Numbers, counters_after
+from metaserver.domain.restore.survey import Survey
+from metaserver.domain.restore.transfers import reconcile_transfers
+from metaserver.domain.state import MetaState
+
+
+def reconcile(
+    state: MetaState, survey: Survey, numbers: Numbers, stripes: Mapping[int, Stripes]
+) -> list[Difference]:
+    """Changes `state`, the backup, in place. Raises RefusedError, after which it is useless.
+
+    The result is valid only if every fence in the survey is `numbers.fence`. With an earlier
+    survey, it is a preview.
+    """
+    if state.chunkservers and not state.chunkservers.keys() & survey.stores.keys():
+        raise RefusedError(
+            Reason.CONFLICT,
+            "No chunkserver of the backup has reported to these metaservers.",
+            "Check that the backup is of this cluster, that the chunkservers run and list these "
+            "metaservers, and that no old metaserver runs.",
+        )
+    backup_version = state.counters.version
+    state.counters = counters_after(state, survey, numbers)
+    state.volume_ids = {i: replace(ids, left=0) for i, ids in state.volume_ids.items()}
+    state.remembered.clear()
+    state.remembered_order.clear()
+    copysets = CopysetReconciler(state, survey, numbers.at_ms)
+    differences = [
+        *_agree(state, survey),
+        *copysets.run(),
+        *NewVolumes(state, survey, stripes, numbers.at_ms).run(),
+        *ChangedVolumes(state, survey, copysets.unread, backup_version).run(),
+        *reconcile_transfers(state, survey, numbers),
+        *access.restart_exports(state),
+        *access.restart_shares(state, numbers),
+    ]
+    rebuild_lineage(state, survey)
+    access.end_attachments(state, survey, numbers, copysets.unread)
+    return differences
+
+
+def _agree(state: MetaState, survey: Survey) -> Iterator[Difference]:
+    """A store enables a feature only after it is required. The leader completes the agreement."""
+    known = state.agreement
+    required = reduce(or_, (store.features for store in survey.stores.values()), known.required)
+    if unknown := required & ~sum(feature.bit for feature in FEATURES):
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"The cluster uses a feature that this metaserver lacks: {feature_names(unknown)[0]}.",
+            "Run the metaservers in the version of the chunkservers.",
+        )
+    used = LAYERS.bit if any(contents.layers for contents in survey.contents.values()) else 0
+    state.agreement = Agreement(required | used, known.enabled | used)
+    for name in feature_names(required & ~known.required):
+        yield Difference("feature_enabled", name, f"The feature '{name}' was enabled.")

@@ -1,0 +1,329 @@
+"""Reconciling a backup with the chunkservers, in the moments that a real cluster passes quickly."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from curve_py.placement import copyset_index
+from curve_py.types import CHUNK_BYTES, REGION_CHUNKS
+from metaserver.domain import commands as cmd
+from metaserver.domain import machine
+from metaserver.domain import snapshot_commands as layers
+from metaserver.domain.codec import encode_command
+from metaserver.domain.entities import (
+    Agreement,
+    AttachMode,
+    Export,
+    FailureDomain,
+    Fence,
+    MoveStep,
+    Publication,
+    Refusal,
+    RefusedError,
+    Share,
+    ShareDirectory,
+    VolumeContent,
+    VolumeIds,
+)
+from metaserver.domain.ports import CopysetOutcome
+from metaserver.domain.restoration import Restoration
+from metaserver.domain.restore.numbers import Numbers
+from metaserver.domain.restore.reconcile import reconcile
+from metaserver.domain.restore.seed import commands_of
+from metaserver.domain.restore.survey import (
+    NEW_LAYER_BIT,
+    Contents,
+    SeenLayer,
+    SeenReplica,
+    SeenStore,
+    Survey,
+)
+from metaserver.domain.snapshot import Capture, restore
+from metaserver.domain.state import MetaState
+from metaserver.domain.transfer_records import Content, Remote, TransferState
+from metaserver.service.lost_layers import LostLayers
+from metaserver.service.maps import Maps
+
+NOW_MS = 1_800_000_000_000
+A, B, C, D, STRANGER = (bytes([number]) * 16 for number in range(1, 6))
+FIRST, COUNT = 1 << 32, 64
+PLACE = 5  # the placement of "a"
+TWO_REGIONS = 2 * REGION_CHUNKS * CHUNK_BYTES
+
+
+def home(placement_id, region=0):
+    return FIRST + copyset_index(placement_id, region, COUNT)
+
+
+def new_volume(name, size=CHUNK_BYTES):
+    return cmd.CreateVolume(
+        b"", 1, name, "default", size, CHUNK_BYTES, 1, (), VolumeContent.NEW, REGION_CHUNKS
+    )
+
+
+def attach(state, name):
+    command = cmd.AttachVolume(b"", 1, name, 0, AttachMode.SHARED, "test", False)
+    return machine.execute(state, command).attachment
+
+
+def dump(state):
+    return b"".join(Capture(state).slices())
+
+
+class Scene:
+    """A backup with the volume "a" of id 1 in two copysets, and what the chunkservers report."""
+
+    def __init__(self):
+        self.backup = MetaState()
+        self.do(cmd.InitCluster(b"c" * 16, "test", 1))
+        for store in (A, B, C, D):
+            address = f"127.0.0.1:{store[0]}"
+            self.do(cmd.RegisterChunkserver(store, address, address, "", "z", address, 1, 1))
+        rows = ((0, 1, 2),) * COUNT
+        self.do(cmd.CreatePool(b"", 1, "default", 3, FailureDomain.SERVER, (A, B, C), rows))
+        self.backup.put_volume(replace(self.do(new_volume("a", TWO_REGIONS)), placement_id=PLACE))
+        self.voters = dict.fromkeys(self.backup.copysets, (A, B, C))
+        self.contents = {copyset_id: Contents() for copyset_id in self.voters}
+        self.up, self.features = [A, B, C, D], 0
+
+    def do(self, command):
+        result = machine.execute(self.backup, command)
+        assert not isinstance(result, Refusal), result
+        return result
+
+    def write(self, copyset_id, volume_id, chunk=0):
+        self.contents[copyset_id].fences[volume_id] = Fence(7, 7, ())
+        self.contents[copyset_id].chunks[volume_id] = chunk, chunk
+
+    def cut(self, copyset_id, snapshot_id, serial):
+        self.contents[copyset_id].layers[1] = SeenLayer(1, 0, 1, snapshot_id, serial)
+        self.branch(copyset_id, 1, 1, serial)
+
+    def branch(self, copyset_id, volume_id, parent_id, serial):
+        table = self.contents[copyset_id].layers
+        for old in [x.layer_id for x in table.values() if x.name_id == volume_id]:
+            del table[old]
+        head = SeenLayer(NEW_LAYER_BIT | serial, parent_id, volume_id, volume_id, serial)
+        table[head.layer_id] = head
+
+    def delete(self, copyset_id, volume_id):
+        ids = (*self.contents[copyset_id].deleted, (volume_id, volume_id))
+        self.contents[copyset_id] = replace(self.contents[copyset_id], deleted=ids)
+
+    def restored(self, at_ms=NOW_MS):
+        """The state as the log delivers it, and the kinds of the differences."""
+        stores = {}
+        for store in self.up:
+            replicas = {
+                i: SeenReplica(voters=voters if store == voters[0] and i in self.contents else ())
+                for i, voters in self.voters.items()
+                if store in voters
+            }
+            stores[store] = SeenStore(self.backup.chunkservers[store], replicas, 0, self.features)
+        survey = Survey(stores, {i: replace(each) for i, each in self.contents.items()})
+        state, seeded = restore([dump(self.backup)]), MetaState()
+        differences = reconcile(state, survey, Numbers(at_ms), {})
+        for command in commands_of(state):
+            machine.apply(seeded, encode_command(command))
+        assert dump(seeded) == dump(state)
+        return seeded, [each.kind for each in differences]
+
+
+@pytest.fixture
+def scene():
+    return Scene()
+
+
+def test_no_number_is_repeated_although_no_copyset_has_seen_it(scene):
+    def take_numbers(state):
+        volume, attachment = machine.execute(state, new_volume("b")), attach(state, "a")
+        state.counters.next_pool_id += 1
+        pool_id = state.counters.next_pool_id
+        return volume.volume_id, volume.version, attachment.attachment_id, attachment.epoch, pool_id
+
+    scene.backup.volume_ids[1] = VolumeIds(1, 4096, next_id=2, left=100)
+    attach(scene.backup, "a")
+    states = scene.backup, scene.restored()[0], scene.restored(NOW_MS + 5000)[0]
+    for lost, first, second in zip(*map(take_numbers, states), strict=True):
+        assert lost < first < second < 2**53
+
+
+def test_a_wrong_clock_version_or_cluster_is_refused(scene):
+    scene.features = 1 << 20
+    with pytest.raises(RefusedError, match="bit 20"):
+        scene.restored()
+    scene.delete(FIRST, 1000 * NOW_MS + 1)
+    with pytest.raises(RefusedError, match="clock"):
+        scene.restored()
+    scene.up = []
+    with pytest.raises(RefusedError, match="No chunkserver"):
+        scene.restored()
+
+
+def test_a_feature_that_a_store_has_enabled_is_required(scene):
+    scene.features = 3
+    assert scene.restored()[0].agreement == Agreement(required=3)
+
+
+def test_an_interrupted_restore_has_no_cluster_and_leaves_nothing_behind(scene):
+    small, state = scene.restored()[0], MetaState()
+    for number in range(1000):
+        scene.do(new_volume(f"v{number}"))
+    *parts, _ = commands_of(scene.restored()[0])
+    for command in parts:
+        machine.execute(state, command)
+    state = restore([dump(state)])
+    assert state.volumes
+    assert state.cluster is None
+    for command in (*commands_of(small), *parts):
+        machine.execute(state, command)
+    assert dump(state) == dump(small)
+
+
+@pytest.mark.parametrize("voters", [(A, B, C, D), (D, A, B), (A,), (A, B, STRANGER)])
+def test_the_table_has_the_voters_and_no_other_live_store(scene, voters):
+    scene.voters[FIRST] = voters
+    state, kinds = scene.restored()
+    members = state.members_of(state.copysets[FIRST])
+    assert {s for s in members if not state.chunkservers[s].is_removed} == set(voters)
+    assert len(state.copysets[FIRST].replicas) == 3
+    moves = [(move.step, move.target) for move in state.moves.values()]
+    assert moves == [(MoveStep.REMOVE, D)] * (len(voters) == 4)
+    assert ("chunkserver_missing" in kinds) == (STRANGER in voters)
+    assert Maps().encode(state, state.volumes[1], attach(state, "a")).encoded
+
+
+def test_only_a_genesis_that_is_still_needed_is_sent(scene):
+    assert scene.restored()[0].pools[1].unformed == ()
+    scene.voters, scene.contents = dict.fromkeys(scene.voters, (A,)), {}
+    state, kinds = scene.restored()
+    assert (state.pools[1].unformed, kinds) == ((B, C), [])
+
+
+def test_an_unknown_growth_that_is_half_formed_is_left_out(scene):
+    scene.voters[FIRST + COUNT + 5] = (A,)
+    state, kinds = scene.restored()
+    assert (len(state.copysets), kinds) == (COUNT, ["copysets_left_out"])
+
+
+def test_a_copyset_without_a_leader_may_hold_anything(scene):
+    del scene.contents[home(PLACE)]
+    with pytest.raises(RefusedError, match="has no leader"):
+        scene.restored()
+    scene.voters = dict.fromkeys(scene.voters, (A, D, B)) | {home(PLACE): (A, B, C)}
+    scene.up = [A, D]
+    state, kinds = scene.restored()
+    assert "copysets_without_leader" in kinds
+    assert state.copysets[home(PLACE)].replicas == (A, B, C)
+    assert (state.volumes[1].content, state.unfenced_volumes()) == (VolumeContent.UNKNOWN, [1])
+
+
+def test_a_deletion_that_reached_one_copyset_is_finished(scene):
+    scene.write(home(9), 9)
+    scene.delete(home(9, 1), 9)
+    scene.delete(home(PLACE), 1)
+    state, _ = scene.restored()
+    assert (state.volumes, set(state.deletions)) == ({}, {1, 9})
+
+
+def test_a_pending_snapshot_stays_only_with_all_its_cuts(scene):
+    scene.do(layers.BeginSnapshots(5, 1, (layers.NewSnapshot("a", 0, "s"),)))
+    scene.cut(home(PLACE), 2, scene.backup.counters.version)
+    assert 2 in scene.restored()[0].deletions
+    scene.cut(home(PLACE, 1), 2, scene.backup.counters.version)
+    state, _ = scene.restored()
+    assert state.find_volume("a@s", 0).volume_id == state.lineage.parent_of(1) == 2
+
+
+def test_a_later_snapshot_clone_or_rollback_that_reached_one_copyset(scene):
+    scene.write(home(PLACE, 1), 1, REGION_CHUNKS)
+    scene.cut(home(PLACE), 2, 100)
+    assert scene.restored()[0].volumes[2].snapshot.damaged
+    scene.cut(home(PLACE, 1), 2, 100)
+    scene.branch(home(PLACE), 3, 1, 101)
+    scene.branch(home(PLACE), 1, 1, 102)
+    state, kinds = scene.restored()
+    assert kinds == ["snapshot_recovered", "volume_recovered", "rollback_unfinished"]
+    assert (state.snapshots.branching, state.volumes[3].branch.serial) == ({3}, 101)
+    assert state.lineage.child_count(2) == 2
+
+
+def test_a_deleted_snapshot_that_two_volumes_share_stays_in_the_tree(scene):
+    scene.cut(home(PLACE), 0, 100)
+    scene.branch(home(PLACE), 3, 1, 101)
+    state, _ = scene.restored()
+    assert state.lineage.parent_of(1) == state.lineage.parent_of(3) != 0
+    machine.execute(state, cmd.DeleteVolume(b"", "recovered-3", 0, False))
+    assert not state.lineage.layers
+
+
+@pytest.mark.parametrize(("placement_id", "regions"), [(9, 3), (PLACE, 3), (777, 1)])
+def test_the_layout_of_a_new_volume_or_a_flattened_clone_is_found(scene, placement_id, regions):
+    scene.do(new_volume("recovered-9"))
+    homes = [home(placement_id, region) for region in range(regions)]
+    for region, copyset_id in enumerate(homes):
+        scene.write(copyset_id, 9, region * REGION_CHUNKS + 1)
+    volume = scene.restored()[0].find_volume("recovered-9-1", 0)
+    assert [home(volume.placement_id, region) for region in range(regions)] == homes
+    assert volume.size_bytes == ((regions - 1) * REGION_CHUNKS + 2) * CHUNK_BYTES
+
+
+def test_stripes_are_not_guessed(scene):
+    scene.write(home(9), 9)
+    scene.contents[home(9, 1)].fences[9] = Fence(7, 7, ())
+    assert "layout_assumed" in scene.restored()[1]
+    scene.write(home(9, 1), 9, chunk=1)
+    state, kinds = scene.restored()
+    assert (kinds, set(state.volumes), state.deletions) == (["layout_unknown"], {1}, {})
+
+
+async def test_a_forced_reconfiguration_spares_the_volumes_that_a_restore_skipped(scene):
+    state, _ = scene.restored()
+    state.agreement = Agreement(1, 1)
+    state.restoration = Restoration(b"", NOW_MS, 1000 * NOW_MS, ())
+    deleted_id = machine.execute(state, new_volume("b")).volume_id
+    machine.execute(state, cmd.DeleteVolume(b"", "b", 0, False))
+    store = AsyncMock()
+    store.layer_serials.return_value = {9: 5, deleted_id: 5}
+    store.delete_volume.return_value = CopysetOutcome((FIRST,), ())
+    await LostLayers(SimpleNamespace(state=state), store, store).repair(A, [FIRST], 60)
+    assert [call.args[2] for call in store.delete_volume.call_args_list] == [deleted_id]
+
+
+def test_a_load_of_the_backup_goes_on_until_its_base_is_deleted(scene):
+    content = Content("raw", "1", 4096)
+    remote = Remote("file:///image")
+    scene.do(cmd.LoadVolume(b"", volume=new_volume("b"), remote=remote, content=content))
+    state, _ = scene.restored()
+    assert state.load_of(2).is_active
+    assert state.volumes[2].is_branching
+    scene.delete(home(2), 3)
+    state, _ = scene.restored()
+    assert [each.state for each in state.transfers.ended.values()] == [TransferState.DONE]
+    assert not state.volumes[2].is_branching
+
+
+def test_a_later_load_fails_and_keeps_its_base(scene):
+    scene.contents[home(8)].layers[9] = SeenLayer(9, 0, 8, 9, loading=True, base_chunks=5)
+    scene.branch(home(8), 8, 9, 100)
+    state, kinds = scene.restored()
+    assert kinds == ["volume_recovered", "load_lost"]
+    assert state.volumes[8].size_bytes == 5 * CHUNK_BYTES
+    assert state.load_of(8).state is TransferState.FAILED
+    assert 9 not in {*state.deletions, *state.snapshots.hidden}
+
+
+def test_stale_permissions_and_orders_of_shares_and_exports_end(scene):
+    published = (Publication("node", AttachMode.EXCLUSIVE, True, 1),)
+    scene.backup.put_volume(replace(scene.do(new_volume("b")), publications=published))
+    scene.backup.put_export(Export(2, published=True))
+    claim = ShareDirectory(1, "claim", 4096, False, False, 1, deleting=True)
+    scene.backup.put_share(Share(1, 20490, directories=(claim,), server="node", generation=3))
+    state, _ = scene.restored()
+    share = state.shares[1]
+    assert (state.exports, state.published_to("node"), share.directories) == ({}, 0, ())
+    assert all(10**6 < number < 2**32 for number in (share.generation, share.next_directory_id))
