@@ -88,6 +88,10 @@ def of_export(metric, minutes, *values):
     return minutes, labels, *([series(f"curve_export_{metric}", each, **labels)] for each in values)
 
 
+def transfers(kind, state, count=1):
+    return [held("curve_cluster_transfers", count, kind=kind, state=state)]
+
+
 # For each alert: the minute at which it begins to fire, its labels, the series that make it fire,
 # and any number of sets of series that do not.
 CASES = {
@@ -200,6 +204,32 @@ CASES = {
     "CurveExportNotServed": of_export("serving", 2, "0x40", "1x40", "0 stale"),
     "CurveExportWithoutStandby": of_export("paths_up", 15, "1x40", "2x40"),
     "CurveExportMovesOften": of_export("failovers_total", 10, "0x9 6x40", "0x9 3x40"),
+    "CurveTransferFailed": (
+        5,
+        {"kind": "backup"},
+        transfers("backup", "failed"),
+        transfers("backup", "failed", 0) + transfers("backup", "running"),
+    ),
+    "CurveLoadStalled": (
+        5,
+        {},
+        transfers("load", "waiting"),
+        transfers("load", "running") + transfers("backup", "waiting"),
+        transfers("load", "queued", 0),
+    ),
+    "CurveBackupStalled": (
+        30,
+        {},
+        transfers("metadata", "waiting"),
+        transfers("backup", "queued") + transfers("load", "waiting"),
+        transfers("backup", "waiting", 0),
+    ),
+    "CurveBackupsOverdue": (
+        15,
+        {},
+        [held("curve_cluster_backups_overdue", 1)],
+        [held("curve_cluster_backups_overdue", 0)],
+    ),
 }
 
 

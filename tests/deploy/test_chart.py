@@ -18,6 +18,7 @@ CHART = Path(__file__).parents[2] / "deploy/helm/curve"
 CURVE_AS_DEFAULT = [{"name": "c", "default": True, "fsType": "xfs", "reclaimPolicy": "Delete"}]
 ZONES = [{"name": name, "nodeSelector": {"zone": name}} for name in "abc"]
 GATEWAYS = {"gateways": {"enabled": True}}
+BACKUPS = {"url": "s3://b/p?endpoint=http://s3:9000&region=r", "metadataEvery": "1h"}
 MONITORED = {"podMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}
 
 
@@ -95,6 +96,11 @@ def test_the_servers_claims_name_the_host_class_even_if_curve_is_the_default():
         ({"shares": {"directory": "/"}}, "directory"),
         ({"snapshots": {"metadata": {"enabled": True}}}, "needs snapshots.metadata.tlsSecret"),
         ({"snapshots": {"createClasses": "yes"}}, "createClasses"),
+        ({"metaserver": {"rescue": True, "restore": True}}, "but not both"),
+        ({"backups": {"metadataEvery": "1h"}}, "needs backups.url"),
+        ({"backups": {"url": "s3://key:secret@bucket"}}, "url"),
+        ({"backups": {"publicKey": "AGE-SECRET-KEY-1ABC"}}, "publicKey"),
+        ({"backups": {"classSecrets": [""]}}, "classSecrets"),
         ({"gateways": {"replicas": 0}}, "replicas"),
         ({"gateways": {"allowedNetworks": ["10.0.0.1"]}}, "allowedNetworks"),
         (
@@ -110,7 +116,7 @@ def test_refused_values(values, cause):
 
 
 def test_the_driver_is_told_which_claims_are_the_servers():
-    (variable,) = pods(render())["curve-csi-controller"]["containers"][0]["env"]
+    variable, _ = pods(render())["curve-csi-controller"]["containers"][0]["env"]
     assert variable["name"] == "CURVE_SERVER_CLAIMS"
     for claim in ("data-curve-metaserver-0", "log-curve-chunkserver-eu-1-12"):
         assert re.fullmatch(variable["value"], f"storage/{claim}")
@@ -138,6 +144,28 @@ def test_the_values_of_the_first_release_are_enough(tmp_path):
     key = ("StatefulSet", "curve-gateway")
     assert key not in objects
     assert render(GATEWAYS, chart=chart)[key] == render(GATEWAYS)[key]
+    old, new = (render({"backups": BACKUPS}, chart=c, apis=SNAPSHOT_APIS) for c in (chart, CHART))
+    for key in (("Deployment", "curve-worker"), ("VolumeSnapshotClass", "curve-backup")):
+        assert old[key] == new[key]
+    name = "curve-csi-controller"
+    assert pods(old)[name]["volumes"] == pods(new)[name]["volumes"]
+
+
+@pytest.mark.parametrize(
+    ("files", "flag"),
+    [((), "--restore"), (("wal.new", "awaiting-restore"), "--restore"), (("wal",), "")],
+)
+def test_a_restore_begins_only_empty_metaservers_and_creates_nothing(tmp_path, files, flag):
+    objects = render({"metaserver": {"restore": True, "joined": {"1": 1}}})
+    assert ("Job", "curve-pool") not in objects
+    assert objects["Deployment", "curve-csi-controller"]["spec"]["replicas"] == 0
+    script = objects["ConfigMap", "curve-config"]["data"]["metaserver.sh"]
+    script = script[script.index("first=") : script.index("# The token")] + 'printf %s "$first"'
+    for name in files:
+        (tmp_path / name).touch()
+    command = ["sh", "-ec", script.replace("/data/meta", str(tmp_path))]
+    pod = {"PATH": os.defpath, "ordinal": "1", "FOUNDING_RECORD": "record"}
+    assert subprocess.check_output(command, env=pod, text=True) == flag
 
 
 def test_bootstrap_has_no_effect_on_an_empty_metaserver():
@@ -158,7 +186,7 @@ def test_the_pool_is_refused_unless_its_replicas_are_apart(values, domain):
 def test_every_pod_takes_pull_secrets_tolerations_and_a_node_selector():
     place = {"nodeSelector": {"role": "storage"}, "tolerations": [{"key": "storage"}]}
     controller = {"controller" + key[0].upper() + key[1:]: value for key, value in place.items()}
-    values = dict.fromkeys(("metaserver", "chunkserver", "operator", "shares"), place)
+    values = dict.fromkeys(("metaserver", "chunkserver", "operator", "shares", "workers"), place)
     values["gateways"] = place | {"enabled": True}
     values |= {"csi": place | controller, "imagePullSecrets": ["one", {"name": "two"}]}
     for name, pod in pods(render(values)).items():
@@ -297,6 +325,54 @@ def test_only_the_driver_gets_io_uring_and_only_for_changed_blocks():
     assert (advertised["caCert"], port["targetPort"]) == ("UEVN", served["name"])
 
 
+@pytest.mark.parametrize("enabled", [True, False])
+def test_metaservers_start_a_worker_only_if_the_chart_runs_none(enabled):
+    found = pods(render({"workers": {"enabled": enabled}}))
+    variables = found["curve-metaserver"]["containers"][0]["env"]
+    assert ("curve-worker" in found) == enabled
+    assert ({"name": "CURVE_START_WORKER", "value": "false"} in variables) == enabled
+
+
+def test_a_repository_gives_a_snapshot_class_and_a_metadata_schedule():
+    objects = render({"backups": BACKUPS | {"rate": "5MiB"}}, apis=SNAPSHOT_APIS)
+    created = objects["VolumeSnapshotClass", "curve-backup"]
+    assert created["parameters"] == {"backupTo": BACKUPS["url"], "backupRate": "5MiB"}
+    assert created["deletionPolicy"] == "Retain"
+    flags = pods(objects)["curve-operator"]["containers"][0]["args"]
+    assert f"--metadata-to={BACKUPS['url']}" in flags
+    # Kubernetes would refuse an upgrade that changes the parameters of a StorageClass.
+    assert objects["StorageClass", "curve"] == render()["StorageClass", "curve"]
+
+
+def test_workers_and_the_controller_reach_a_repository_in_the_same_way():
+    volume = {"name": "nfs", "nfs": {"server": "filer", "path": "/"}}
+    mount = {"name": "nfs", "mountPath": "/backups"}
+    values = {"envSecret": "aws", "serviceAccountAnnotations": {"role": "r"}}
+    objects = render({"backups": values | {"volumes": [volume], "volumeMounts": [mount]}})
+    for name in ("curve-worker", "curve-csi-controller"):
+        pod = pods(objects)[name]
+        account = objects["ServiceAccount", pod["serviceAccountName"]]
+        assert account["metadata"]["annotations"] == {"role": "r"}
+        assert pod["containers"][0]["envFrom"][0]["secretRef"]["name"] == "aws"
+        assert volume in pod["volumes"]
+        assert mount in pod["containers"][0]["volumeMounts"]
+
+
+def test_the_sidecars_may_read_only_the_secrets_that_are_listed():
+    def readable(*secrets):
+        return {
+            each["metadata"].get("namespace"): (rule["verbs"], rule.get("resourceNames"))
+            for each in yaml.safe_load_all(template({"backups": {"classSecrets": secrets}}).stdout)
+            if each and "-csi-" in each["metadata"]["name"]
+            for rule in each.get("rules", [])
+            if "secrets" in rule["resources"]
+        }
+
+    assert readable() == {}
+    expected = {"storage": (["get"], ["a", "c"]), "team": (["get"], ["b"])}
+    assert readable("a", "team/b", "storage/c") == expected
+
+
 def alerts(rule_file):
     return {rule["alert"]: rule for group in rule_file["groups"] for rule in group["rules"]}
 
@@ -340,7 +416,7 @@ def test_the_pod_monitor_selects_the_servers_of_all_zones_by_a_port_that_they_ha
             if is_ours and labels[one_of["key"]] in one_of["values"] and endpoint["port"] in ports:
                 scraped.add(name)
     chunkservers = {f"curve-chunkserver-{zone}" for zone in "abc"}
-    assert scraped == {"curve-metaserver", "curve-gateway", *chunkservers}
+    assert scraped == {"curve-metaserver", "curve-gateway", "curve-worker", *chunkservers}
 
 
 def test_an_alert_can_be_left_out():

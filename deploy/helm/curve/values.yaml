@@ -44,6 +44,9 @@ metaserver:
   # Set it only while most metaservers have lost their disks and are restored from one that has
   # not. It stops the CSI controller.
   rescue: false
+  # Set it only while all metaservers have lost their disks and are restored from a backup of the
+  # metadata. It stops the CSI controller.
+  restore: false
   # Size of each metaserver's WAL.
   walBytes: 256MiB
   # Size of each metaserver's claim.
@@ -186,6 +189,59 @@ snapshots:
     # The certificate, in PEM, of the authority that has signed that Secret's certificate.
     caCert: ""
 
+backups:
+  # A repository such as `s3://bucket/prefix`. The chart then creates a VolumeSnapshotClass whose
+  # snapshots are also backed up there, under the conditions of `snapshots.createClasses`.
+  url: ""
+  # The public age key (`age1...`) with which these backups are encrypted. Empty: no encryption.
+  publicKey: ""
+  # The bytes per second that one backup of that class may use, such as `50MiB`. Empty: no limit.
+  rate: ""
+  # Name of that class.
+  className: curve-backup
+  # `Retain` keeps the snapshot and its backup when the VolumeSnapshot or its namespace is deleted.
+  # `Delete` deletes both.
+  deletionPolicy: Retain
+  # Back up the metaservers' state to `url` at this interval, such as `1h`. Empty: the chart leaves
+  # the cluster's schedule as it is.
+  metadataEvery: ""
+  # How many backups of the metadata are kept.
+  metadataKeep: 24
+  # A Secret whose keys become environment variables of the workers and the CSI controller, such as
+  # `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Restart these Pods after you change its content.
+  envSecret: ""
+  # A Secret whose key `privateKey` holds the private age keys. It needs to exist only while claims
+  # are created from encrypted backups.
+  keySecret: curve-backup-key
+  # The Secrets that your own classes name, as `NAME` or `NAMESPACE/NAME`. The sidecars may read
+  # only these.
+  classSecrets: []
+  # Annotations of the service accounts of the workers and the CSI controller, such as an IAM role.
+  serviceAccountAnnotations: {}
+  # Further volumes of these Pods, for a `file://` repository that all of them share or for a CA's
+  # certificate. They must not be Curve's own.
+  volumes: []
+  # The mounts of those volumes.
+  volumeMounts: []
+
+workers:
+  # Run the workers, which carry out backups and load volumes. With `false`, the leading metaserver
+  # starts one in its own Pod when needed, without the environment and the volumes of `backups`.
+  enabled: true
+  # Workers. With two, reads of a loading volume do not wait for a lost Pod to be replaced.
+  replicas: 1
+  # Backups that one worker runs at once.
+  backupsMax: 2
+  # Priority class of the workers.
+  priorityClassName: system-cluster-critical
+  # Resources of each worker.
+  resources:
+    requests: { cpu: 100m, memory: 400Mi }
+  # Nodes that may run workers.
+  nodeSelector: {}
+  # Tolerations of the workers. Empty: those of the metaservers.
+  tolerations: []
+
 shares:
   # Run share servers. They serve file system claims with ReadWriteMany, and the claims that are
   # directories of a share.
@@ -239,8 +295,8 @@ monitoring:
   # The `job` label that the PodMonitor sets and the alerts match. Empty: `curve/NAMESPACE/RELEASE`.
   job: ""
   podMonitor:
-    # Create a PodMonitor for the metaservers, chunkservers and gateways, and for the agents and
-    # share servers if they have a metrics port. It needs the Prometheus Operator; see
+    # Create a PodMonitor for the metaservers, chunkservers, workers and gateways, and for the agents
+    # and share servers if they have a metrics port. It needs the Prometheus Operator; see
     # docs/guides/monitoring.md.
     enabled: false
     # Time between scrapes, from `1s` to `30s`. The alerts do not allow a longer one.

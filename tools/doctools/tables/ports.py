@@ -18,6 +18,7 @@ _USES = {
     ("chunkserver", "http"): "`http_listen`: metrics and health checks",
     ("gateway", "nvme"): "`nvme_listen`: NVMe/TCP for hosts, with discovery",
     ("gateway", "http"): "`http_listen`: metrics and health checks",
+    ("worker", "http"): "`http_listen`: metrics and health checks",
     ("operator", "http"): "health checks of `curve-operator` (Kubernetes only)",
     ("controller", "metadata"): "changed blocks for backup programs, over TLS (Kubernetes only)",
     ("controller", "health"): "liveness probe of the CSI controller (Kubernetes only)",

@@ -301,3 +301,49 @@ groups:
           remedy: >-
             Read the gateways' logs. If they miss heartbeats under load, give them more CPU, or
             raise the metaservers' `gateway_failover_seconds`.
+
+  - name: curve-transfers
+    rules:
+      - alert: CurveTransferFailed
+        expr: |-
+          max by (job, kind) (
+            last_over_time(curve_cluster_transfers{job=~"curve.*", state="failed"}[90s])
+          ) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A {{ $labels.kind }} task has failed.
+          remedy: >-
+            `curve health` gives the cause. After a failed load, reads of the missing data fail.
+      - alert: CurveLoadStalled
+        expr: |-
+          max by (job) (
+            last_over_time(curve_cluster_transfers{job=~"curve.*", kind="load", state=~"queued|waiting"}[90s])
+          ) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: A volume is not being loaded, and reads of its missing data wait.
+          remedy: >-
+            `curve task list` gives the cause. Make the source reachable, or start a worker.
+      - alert: CurveBackupStalled
+        expr: |-
+          max by (job) (
+            last_over_time(curve_cluster_transfers{job=~"curve.*", kind!="load", state="waiting"}[90s])
+          ) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A backup keeps waiting for its repository or its snapshot.
+          remedy: >-
+            `curve task list` gives the cause. The backup continues by itself once that is removed.
+      - alert: CurveBackupsOverdue
+        expr: |-
+          max by (job) (last_over_time(curve_cluster_backups_overdue{job=~"curve.*"}[90s])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A schedule has not completed a backup in time.
+          remedy: >-
+            `curve health` names it. Check that a worker runs. If backups take longer than their
+            interval, raise their rate limit or add workers.

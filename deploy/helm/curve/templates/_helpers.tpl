@@ -36,6 +36,14 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- include "curve.uuid" (dict "root" .root "what" $what) -}}
 {{- end -}}
 
+{{/* "rescue" or "restore" while the metaservers are being recovered in that way; otherwise empty. */}}
+{{- define "curve.recovery" -}}
+{{- with .Values.metaserver -}}
+{{- if and .rescue .restore }}{{ fail "Set metaserver.rescue if a metaserver has survived, or metaserver.restore if none has, but not both" }}{{ end -}}
+{{- if .rescue }}rescue{{ else if .restore }}restore{{ end -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "curve.metaservers" -}}
 {{- $list := list -}}
 {{- range $i := until (int .Values.metaserver.replicas) -}}
@@ -199,6 +207,20 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- $gateways := dict "enabled" false "replicas" 2 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "250m" "memory" "256Mi")) -}}
 {{- range $key, $value := .Values.gateways }}{{ $_ := set $gateways $key $value }}{{ end -}}
 {{- toYaml $gateways -}}
+{{- end -}}
+
+{{/* The values of `workers` as YAML, with their defaults for the same reason. */}}
+{{- define "curve.workers" -}}
+{{- $workers := dict "enabled" true "replicas" 1 "backupsMax" 2 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "100m" "memory" "400Mi")) -}}
+{{- range $key, $value := .Values.workers }}{{ $_ := set $workers $key $value }}{{ end -}}
+{{- toYaml $workers -}}
+{{- end -}}
+
+{{/* The values of `backups` as YAML, with their defaults for the same reason. */}}
+{{- define "curve.backups" -}}
+{{- $backups := dict "className" "curve-backup" "deletionPolicy" "Retain" "publicKey" "" "metadataKeep" 24 "keySecret" "curve-backup-key" -}}
+{{- range $key, $value := .Values.backups }}{{ $_ := set $backups $key $value }}{{ end -}}
+{{- toYaml $backups -}}
 {{- end -}}
 
 {{/* The values of `snapshots` as YAML, with their defaults and their sidecars' images for the same reason. */}}

@@ -48,15 +48,15 @@ data:
     } > /run/curve/metaserver.toml
     mkdir -p /data/meta
     # How an empty directory begins (R1); wal.new is what a first start leaves that was cut off.
-    first={{ if .Values.metaserver.rescue }}--rescue{{ end }}
+    first={{ with include "curve.recovery" . }}--{{ . }}{{ end }}
     {{- range $ordinal, $times := .Values.metaserver.joined }}
-    {{- if and (int $times) (not $.Values.metaserver.rescue) }}
+    {{- if and (int $times) (not (include "curve.recovery" $)) }}
     [ "$ordinal" != {{ $ordinal }} ] || first=--join
     {{- end }}
     {{- end }}
-    if ls -A /data/meta | grep -qvx 'wal\.new'; then
+    if ls -A /data/meta | grep -qvx -e 'wal\.new' -e awaiting-restore; then
       first=
-    elif [ -n "${FOUNDING_RECORD:-}" ] && [ "$first" != --rescue ]; then
+    elif [ -n "${FOUNDING_RECORD:-}" ] && [ "$first" != --rescue ] && [ "$first" != --restore ]; then
       trap 'exit 143' TERM
       curve-operator await-founding --token-file /data/founding-token --record-file "$FOUNDING_RECORD" \
         --pod-ip "$POD_IP" --http-port 7301 &

@@ -1,13 +1,14 @@
 {{- $name := include "curve.name" . -}}
 {{- $snapshots := include "curve.snapshots" . | fromYaml -}}
+{{- $backups := include "curve.backups" . | fromYaml -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}-csi-controller
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
-  # The sidecars elect one that works. In a rescue none does: it would make volumes, and take others for theirs.
-  replicas: {{ .Values.metaserver.rescue | ternary 0 (int .Values.csi.controllerReplicas) }}
+  # The sidecars elect one that works. In a recovery none does: it would make volumes, and take others for theirs.
+  replicas: {{ include "curve.recovery" . | empty | ternary (int .Values.csi.controllerReplicas) 0 }}
   selector:
     matchLabels:
       app.kubernetes.io/instance: {{ .Release.Name }}
@@ -22,6 +23,7 @@ spec:
       priorityClassName: system-cluster-critical
       securityContext:
         {{- include "curve.user" . | nindent 8 }}
+        fsGroupChangePolicy: OnRootMismatch   # A repository on a volume has many files.
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
@@ -50,6 +52,12 @@ spec:
             # A store must never land on a Curve volume, whichever class is the default.
             - name: CURVE_SERVER_CLAIMS
               value: {{ printf "%s/(data|log)-%s-(metaserver|chunkserver)(-.+)?-[0-9]+" .Release.Namespace (regexQuoteMeta $name) | quote }}
+            - { name: CURVE_BACKUP_KEY_FILE, value: /etc/curve/backup-key/privateKey }
+          {{- with $backups.envSecret }}
+          envFrom:
+            # Volumes must still attach if this Secret is missing.
+            - secretRef: { name: {{ quote . }}, optional: true }
+          {{- end }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -71,6 +79,13 @@ spec:
             - { name: run, mountPath: /run/curve }
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
             - { name: secret, mountPath: /etc/curve/secret, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
+            {{- if $backups.keySecret }}
+            - { name: backup-key, mountPath: /etc/curve/backup-key, readOnly: true }
+            {{- end }}
+            {{- range $backups.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
         - name: provisioner
           image: {{ .Values.csi.sidecars.provisioner }}
           args:
@@ -153,6 +168,13 @@ spec:
         - { name: run, emptyDir: { medium: Memory } }
         - { name: config, configMap: { name: {{ $name }}-config } }
         - { name: secret, secret: { secretName: {{ .Values.existingSecret }} } }
+        - { name: tmp, emptyDir: {} }
+        {{- with $backups.keySecret }}
+        - { name: backup-key, secret: { secretName: {{ quote . }}, optional: true } }
+        {{- end }}
+        {{- range $backups.volumes }}
+        - {{ toJson . }}
+        {{- end }}
         {{- if $snapshots.metadata.enabled }}
         - { name: tls, secret: { secretName: {{ $snapshots.metadata.tlsSecret | quote }} } }
         {{- end }}

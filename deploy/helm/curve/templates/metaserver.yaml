@@ -94,6 +94,11 @@ spec:
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - { name: FOUNDING_RECORD, value: /etc/curve/founding/founders }
+            {{- if (include "curve.workers" . | fromYaml).enabled }}
+            - { name: CURVE_START_WORKER, value: "false" }
+            {{- else }}
+            - { name: TMPDIR, value: /run/curve }   # The worker that it starts needs one.
+            {{- end }}
             # For people: kubectl exec ... -- curve status
             - { name: CURVE_METASERVERS, value: "127.0.0.1:7101" }
             - { name: CURVE_SECRET_FILE, value: /run/curve/secret }

@@ -23,7 +23,7 @@ spec:
       app.kubernetes.io/name: curve
       app.kubernetes.io/instance: {{ .Release.Name | quote }}
     matchExpressions:
-      - { key: app.kubernetes.io/component, operator: In, values: [metaserver, chunkserver, agent, share-server, gateway] }
+      - { key: app.kubernetes.io/component, operator: In, values: [metaserver, chunkserver, agent, share-server, gateway, worker] }
   podMetricsEndpoints:
     - port: http
       interval: {{ $interval }}

@@ -1,5 +1,5 @@
 {{- $name := include "curve.name" . -}}
-{{- if and .Values.pool.create (not .Values.metaserver.rescue) }}
+{{- if and .Values.pool.create (not (include "curve.recovery" .)) }}
 # Helm waits for this Job, so an installation is done when volumes can be created.
 apiVersion: batch/v1
 kind: Job

@@ -1,10 +1,14 @@
 {{- $name := include "curve.name" . -}}
 {{- $snapshots := include "curve.snapshots" . | fromYaml -}}
+{{- $backups := include "curve.backups" . | fromYaml -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}-csi-controller
   labels: {{- include "curve.labels" . | nindent 4 }}
+  {{- with $backups.serviceAccountAnnotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 ---
 # What the sidecars need; the driver itself talks to no Kubernetes API.
 apiVersion: rbac.authorization.k8s.io/v1
