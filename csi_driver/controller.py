@@ -10,13 +10,23 @@ from __future__ import annotations
 
 import contextlib
 import re
+from functools import partial
+from pathlib import Path
 from typing import Any
 
+from csi_driver.backups import loads, remote
 from csi_driver.capabilities import parse_access, parse_accesses, wants_share
 from csi_driver.capacity import BYTES_MAX, MIB, size_for
 from csi_driver.expansion import expand_volume
 from csi_driver.failures import CsiError, aborted, exhausted, invalid, not_found
-from csi_driver.handle import Handle, ShareHandle, Transport, parse_handle, parse_share_handle
+from csi_driver.handle import (
+    Handle,
+    ShareHandle,
+    Transport,
+    parse_backup_handle,
+    parse_handle,
+    parse_share_handle,
+)
 from csi_driver.listing import describe_volume, list_volumes
 from csi_driver.nvme.publishing import publish_through_gateways
 from csi_driver.parameters import parse_parameters, parse_transport
@@ -56,9 +66,16 @@ _CAPABILITIES = (
 
 
 class Controller(SnapshotController):
-    def __init__(self, client: AsyncMetaClient, topology_key: str, server_claims: str = "") -> None:
+    def __init__(
+        self,
+        client: AsyncMetaClient,
+        topology_key: str,
+        server_claims: str = "",
+        backup_key_file: Path | None = None,
+    ) -> None:
         super().__init__(client)
         self._server_claims = re.compile(server_claims)
+        self._backup_key_file = backup_key_file
         self._pools = Pools(client)
         self._shares = ShareController(client, self._pools)
         self._topology_key = topology_key
@@ -72,8 +89,14 @@ class Controller(SnapshotController):
         name = volume_name(wanted.name)
         with self._in_flight.holding(f"volume {wanted.name}"):
             topology = await self._topology(wanted)
+            backup, image = wanted.parameters.schedules.backup, wanted.parameters.image
+            if backup and not await self._volume_named(name):
+                await remote.prepare(backup, for_schedule=True)
             if wanted.source:
                 wanted = await self._clone(name, request)
+            elif image and not await self._volume_named(name):
+                load = await loads.of_image(image, request.secrets)
+                await loads.create(self._client, name, wanted, load)
             if wanted.is_share:
                 answer = await self._shares.create(wanted)
             else:
@@ -91,11 +114,21 @@ class Controller(SnapshotController):
         """Creates the copy unless its name is in use. A repeated call needs no source, which may
         be deleted by then. Returns what the request means for this kind of source.
         """
-        existing = await self._volume_named(name)
-        like = existing or await clones.need_source(self._client, request.volume_content_source)
-        wanted = parse_request(request, self._topology_key, self._server_claims, like)
-        if existing is None:
-            await clones.create_clone(self._client, name, wanted, like)
+        request_like = partial(parse_request, request, self._topology_key, self._server_claims)
+        if existing := await self._volume_named(name):
+            return request_like(existing)
+        backup = parse_backup_handle(request.volume_content_source.snapshot.snapshot_id)
+        if backup is None:
+            source = await clones.need_source(self._client, request.volume_content_source)
+        elif snapshot := await loads.local_snapshot(self._client, backup, request.secrets):
+            source = await clones.view_of(self._client, snapshot)
+        else:
+            load = await loads.of_backup(backup, request.secrets, self._backup_key_file)
+            wanted = request_like(loads.view_of(load, backup.name))
+            await loads.create(self._client, name, wanted, load)
+            return wanted
+        wanted = request_like(source)
+        await clones.create_clone(self._client, name, wanted, source)
         return wanted
 
     async def _create(self, name: str, wanted: VolumeRequest) -> pb.Volume:

@@ -3,8 +3,10 @@
 `curve-<volume id>-<volume uuid>`; for a share `curve-share-<volume id>-<volume uuid>`, and for one
 of its directories that with `-<directory id>`. A volume that nodes attach through gateways has
 `curve-nvme-<volume id>-<volume uuid>`, because calls such as NodeUnstageVolume carry only the id.
-A snapshot has `curve-snapshot-<snapshot id>-<snapshot uuid>`. The ids are part of PersistentVolumes
-and VolumeSnapshotContents, so they never change. Any thread.
+A snapshot has `curve-snapshot-<snapshot id>-<snapshot uuid>-<time>`, because a chart that is
+installed again repeats numbers and UUIDs. One with a backup has `<repository URL>#VOLUME@NAME`,
+which any cluster can use. The ids are part of PersistentVolumes and VolumeSnapshotContents, so they
+never change. Any thread.
 """
 
 from __future__ import annotations
@@ -13,11 +15,14 @@ import re
 from dataclasses import dataclass
 from enum import StrEnum
 
+from csi_driver.backups.parameters import repository_url
+from csi_driver.failures import invalid
+
 _NUMBER = r"([1-9][0-9]{0,18})"
 _UUID = r"([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})"
 _FORM = re.compile(f"curve-(nvme-)?{_NUMBER}-{_UUID}")
 _SHARE_FORM = re.compile(f"curve-share-{_NUMBER}-{_UUID}(?:-{_NUMBER})?")
-_SNAPSHOT_FORM = re.compile(f"curve-snapshot-{_NUMBER}-{_UUID}")
+_SNAPSHOT_FORM = re.compile(f"curve-snapshot-{_NUMBER}-{_UUID}(?:-{_NUMBER})?")
 
 
 class Transport(StrEnum):
@@ -67,12 +72,36 @@ def parse_share_handle(text: str) -> ShareHandle | None:
 class SnapshotHandle:
     snapshot_id: int
     uuid: str
+    created_at_ms: int = 0  # 0: any; an id that is written by hand may leave it out
 
     def __str__(self) -> str:
-        return f"curve-snapshot-{self.snapshot_id}-{self.uuid}"
+        time = f"-{self.created_at_ms}" if self.created_at_ms else ""
+        return f"curve-snapshot-{self.snapshot_id}-{self.uuid}{time}"
 
 
 def parse_snapshot_handle(text: str) -> SnapshotHandle | None:
     """None unless it is the id of a snapshot."""
     found = _SNAPSHOT_FORM.fullmatch(text)
-    return SnapshotHandle(int(found[1]), found[2]) if found else None
+    return SnapshotHandle(int(found[1]), found[2], int(found[3] or 0)) if found else None
+
+
+@dataclass(frozen=True, slots=True)
+class BackupHandle:
+    url: str  # in its normal form, which has no "#"
+    name: str  # VOLUME@NAME
+
+    def __str__(self) -> str:
+        return f"{self.url}#{self.name}"
+
+
+def parse_backup_handle(text: str) -> BackupHandle | None:
+    """None unless it has a URL. People write these ids, so a malformed one raises CsiError."""
+    if "://" not in text:
+        return None
+    url, _, name = text.strip().rpartition("#")
+    if not url or not re.fullmatch("[^@]+@[^@]+", name):
+        raise invalid(
+            "The snapshotHandle of a backup is URL#VOLUME@NAME, like s3://bucket/prefix#data@monday."
+            " `curve backup list` shows the names."
+        )
+    return BackupHandle(repository_url("The first part of the snapshotHandle", url), name)

@@ -74,7 +74,9 @@ async def serve(settings: CsiSettings, secret: bytes, stop: asyncio.Event) -> No
     agent = AsyncAgentClient(settings.agent_socket)
     funnel = Funnel(settings.call_seconds, registry)
     server = make_server(funnel)
-    controller = Controller(client, settings.topology_key, settings.server_claims)
+    controller = Controller(
+        client, settings.topology_key, settings.server_claims, settings.backup_key_file
+    )
     identity = Identity(settings.driver_name)
     tending: list[asyncio.Task[None]] = []
     try:

@@ -15,6 +15,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from fractions import Fraction
 
+from csi_driver.backups.parameters import (
+    SNAPSHOT_MEANINGS,
+    SourceImage,
+    parse_backup_class,
+    parse_source_image,
+)
 from csi_driver.capabilities import parse_file_system
 from csi_driver.failures import invalid
 from csi_driver.handle import Transport
@@ -81,6 +87,7 @@ class Parameters:
     directory: DirectoryClass | None = None
     transport: Transport = Transport.AGENT
     schedules: Schedules = field(default_factory=Schedules)
+    image: SourceImage | None = None
 
     def context(self) -> dict[str, str]:
         """What nodes are told (volume_context); the same for ever."""
@@ -108,6 +115,7 @@ class Parameters:
             "accessibleFrom": "pool-zones" if self.pool_zones_only else "anywhere",
             **self.context(),
             **self.schedules.normal(),
+            **(self.image.normal() if self.image else {}),
         }
 
 
@@ -146,6 +154,12 @@ MEANINGS = {
     "Required with `snapshotEvery`.",
     "snapshotOnDelete": "`delete` (default) deletes the scheduled snapshots with their volume. "
     "`keep`, or `retain`, leaves them.",
+    **SNAPSHOT_MEANINGS,
+    "backupKeep": "How many backups each schedule keeps, such as `30`. In a list such as `0, 30`, "
+    "a schedule with 0 takes no backups. Default: `snapshotKeep`.",
+    "sourceImage": "New volumes begin with the content of this [image](#images), an `http://`, "
+    "`https://` or `s3://` URL.",
+    "sourceImageFormat": "`raw` or `qcow2`. Default: detected from the image's first bytes.",
     "share": "Claims become directories of the share with this name. The parameters above then "
     "describe that share.",
     "shareSize": "The size with which the first claim creates `share`. Without it, the share must "
@@ -158,8 +172,10 @@ MEANINGS = {
 _KEYS = frozenset(MEANINGS)
 
 
-def parse_parameters(given: Mapping[str, str]) -> Parameters:
-    """Raises CsiError (INVALID_ARGUMENT)."""
+def parse_parameters(
+    given: Mapping[str, str], secrets: Mapping[str, str] | None = None
+) -> Parameters:
+    """`secrets` are for the backups of schedules. Raises CsiError (INVALID_ARGUMENT)."""
     ours = {key: text for key, text in given.items() if not key.startswith(KUBERNETES_PREFIX)}
     # The external-provisioner takes this key in any letter case, and passes it on as it is.
     file_systems = {ours.pop(key).lower() for key in list(ours) if key.lower() == "fstype"} - {""}
@@ -181,7 +197,8 @@ def parse_parameters(given: Mapping[str, str]) -> Parameters:
         mkfs_options=split_mkfs_options(ours.get("mkfsOptions", "")),
         directory=_directory_class(ours),
         transport=parse_transport(ours),
-        schedules=parse_schedules(ours),
+        schedules=parse_schedules(ours, parse_backup_class(ours, secrets or {})),
+        image=parse_source_image(ours),
     )
 
 

@@ -112,6 +112,8 @@ class Funnel(grpc.aio.ServerInterceptor):
         seconds = time.monotonic() - began
         self._metrics.answered(method, outcome, seconds)
         subject = next(filter(None, (getattr(request, field, "") for field in _SUBJECTS)), "")
+        if "://" in subject:  # a handle that was written by hand may have a password in its URL
+            subject = subject.rpartition("#")[2] if "#" in subject else "a backup"
         fields = {"volume": subject, "outcome": outcome, "ms": round(seconds * 1000, 1)}
         if message:
             fields["error"] = message

@@ -67,6 +67,11 @@ class CsiSettings(ServiceSettings):
         "servers. The driver refuses these, so that no store lands on a Curve "
         "volume. It needs the provisioner's --extra-create-metadata.",
     )
+    backup_key_file: UserPath | None = Field(
+        None,
+        description="File with the private age keys for claims from encrypted backups. It is read "
+        "for each such claim, and may be missing at other times.",
+    )
 
     @field_validator("server_claims")
     @classmethod

@@ -168,7 +168,8 @@ class Staging:
         if wanted == "ext4" and not on_headroom:
             await self._grow_unmounted(device.device)
         if known is None:
-            await self._mounter.allocate_log(device.device, wanted)
+            if not volume.load_id:  # the Pod would wait for the whole journal of an image
+                await self._mounter.allocate_log(device.device, wanted)
             await self._mark(volume, _CONTENT_OF[wanted])
 
     async def _grow_unmounted(self, device: str) -> None:

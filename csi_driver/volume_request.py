@@ -129,7 +129,7 @@ def parse_request(
         )
     requirement = request.accessibility_requirements
     zones = [topology.segments.get(topology_key) for topology in requirement.requisite]
-    parameters = parse_parameters(given)
+    parameters = parse_parameters(given, request.secrets)
     is_share = parameters.directory is not None or wants_share(request.volume_capabilities)
     if like is not None:
         mounts = [each.mount for each in request.volume_capabilities if each.HasField("mount")]
@@ -137,6 +137,11 @@ def parse_request(
         is_named = parameters.file_system or any(mount.fs_type for mount in mounts)
         if mounts and not is_named and not is_share and like.content == pb.VOLUME_CONTENT_XFS:
             parameters = replace(parameters, file_system="xfs")
+    if is_share and parameters.image and not source:
+        raise invalid(
+            "A share cannot be created from a sourceImage. Use ReadWriteOnce, ReadOnlyMany or "
+            "volumeMode Block, and a StorageClass without the parameter 'share'."
+        )
     if is_share:
         parameters = _for_share(parameters, request)
     accesses = parse_accesses(
@@ -197,7 +202,7 @@ def content_source_of(volume: pb.Volume | share_pb2.Share) -> csi.VolumeContentS
     source = volume.labels.get(LABEL_SOURCE)
     if not source:
         return None
-    if parse_snapshot_handle(source):
+    if parse_snapshot_handle(source) or "://" in source:
         return csi.VolumeContentSource(snapshot={"snapshot_id": source})
     return csi.VolumeContentSource(volume={"volume_id": source})
 

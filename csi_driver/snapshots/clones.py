@@ -1,8 +1,9 @@
 """CreateVolume with a content source: finds the source, checks that it suits, and clones it.
 
-A clone shares its blocks with the source, so it has the source's pool, stripes and content. A
-request that contradicts one of them is refused here, where the claim's events show why, and not
-when a Pod starts. Every coroutine raises CsiError and CurveError. Thread: the asyncio loop.
+A clone has its source's stripes and content; in another pool it is a copy that loads in the
+background. A request that contradicts the source is refused here, where the claim's events show
+why, and not when a Pod starts. Every coroutine raises CsiError and CurveError. Thread: the asyncio
+loop.
 """
 
 from __future__ import annotations
@@ -11,13 +12,13 @@ import contextlib
 
 from csi_driver.capacity import clone_size
 from csi_driver.failures import aborted, invalid
-from csi_driver.pools import DEFAULT_POOL
+from csi_driver.pools import DEFAULT_POOL, Pools
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.snapshots.records import call, need_snapshot, need_source_volume
 from csi_driver.volume_request import VolumeRequest
 from curve_py.errors import ExistsError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.proto import snapshot_pb2
+from curve_py.proto import snapshot_pb2, transfer_pb2
 from curve_py.service.meta_client import AsyncMetaClient
 
 _FILE_SYSTEMS = {pb.VOLUME_CONTENT_EXT4: "ext4", pb.VOLUME_CONTENT_XFS: "xfs"}
@@ -27,7 +28,10 @@ async def need_source(client: AsyncMetaClient, source: csi.VolumeContentSource) 
     """Returns a snapshot in the form of a volume, which has its layout and content."""
     if source.HasField("volume"):
         return await need_source_volume(client, source.volume.volume_id)
-    snapshot = await need_snapshot(client, source.snapshot.snapshot_id)
+    return await view_of(client, await need_snapshot(client, source.snapshot.snapshot_id))
+
+
+async def view_of(client: AsyncMetaClient, snapshot: snapshot_pb2.Snapshot) -> pb.Volume:
     view: pb.Volume = await client.call("GetVolume", pb.GetVolumeRequest(volume_id=snapshot.id))
     view.is_share = snapshot.of_share
     return view
@@ -37,14 +41,19 @@ async def create_clone(
     client: AsyncMetaClient, name: str, wanted: VolumeRequest, source: pb.Volume
 ) -> None:
     """Does nothing if the name is in use. The caller then compares that volume with its request."""
-    _check_kind(wanted, source)
-    _check_placement(wanted, source)
-    # The least size of a file system matters only if the source has none yet.
-    to_format = wanted.file_system if source.content == pb.VOLUME_CONTENT_NEW else ""
+    size_bytes = size_of_copy(wanted, source)
+    _check_stripes(wanted, source)
+    pool = wanted.parameters.pool or DEFAULT_POOL
+    if pool != source.pool_name:
+        await Pools(client).find(pool)
+        # Older metaservers would ignore the pool. They do not know this call.
+        question = transfer_pb2.ListTransfersRequest(volume_id=source.id)
+        await call(client, "ListTransfers", question, feature="copies into another pool")
     request = snapshot_pb2.CloneVolumeRequest(
         source_id=source.id,
         name=name,
-        size_bytes=clone_size(wanted.capacity, to_format, source.size_bytes),
+        size_bytes=size_bytes,
+        pool_name="" if pool == source.pool_name else pool,
         labels=wanted.labels(),
         schedules=wanted.parameters.schedules.messages(),
     )
@@ -52,9 +61,17 @@ async def create_clone(
         await call(client, "CloneVolume", request)
 
 
+def size_of_copy(wanted: VolumeRequest, source: pb.Volume) -> int:
+    """Raises CsiError if the request cannot be served with the source's content."""
+    _check_kind(wanted, source)
+    # The least size of a file system matters only if the source has none yet.
+    to_format = wanted.file_system if source.content == pb.VOLUME_CONTENT_NEW else ""
+    return clone_size(wanted.capacity, to_format, source.size_bytes)
+
+
 def check_is_to_be_empty(wanted: VolumeRequest) -> None:
     """Called before an empty volume is created, which must never stand in for a missing clone."""
-    if wanted.source:
+    if wanted.source or wanted.parameters.image:
         raise aborted(f"Volume {wanted.name} is just being cloned or deleted; try again.")
 
 
@@ -86,14 +103,8 @@ def _check_kind(wanted: VolumeRequest, source: pb.Volume) -> None:
         )
 
 
-def _check_placement(wanted: VolumeRequest, source: pb.Volume) -> None:
+def _check_stripes(wanted: VolumeRequest, source: pb.Volume) -> None:
     parameters = wanted.parameters
-    pool = parameters.pool or DEFAULT_POOL
-    if pool != source.pool_name:
-        raise invalid(
-            f"The source '{source.name}' is in pool '{source.pool_name}', so its copy cannot be in "
-            f"pool '{pool}'. Use a StorageClass with the parameter pool: {source.pool_name}."
-        )
     for key, asked, actual in (
         ("stripeUnit", parameters.stripe_unit_bytes, source.stripe_unit_bytes),
         ("stripeCount", parameters.stripe_count, source.stripe_count),

@@ -1,7 +1,8 @@
 """Reads and deletes the metaservers' records of snapshots, and describes them to Kubernetes.
 
 Invariant: a CSI id finds a snapshot or a volume only if the UUID matches, so an id of another
-cluster finds nothing. Every coroutine raises CsiError and CurveError. Thread: the asyncio loop.
+cluster finds nothing. The id of a backup finds only the snapshot that this driver took for it.
+Every coroutine raises CsiError and CurveError. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -11,9 +12,11 @@ from typing import Any
 
 from csi_driver.failures import invalid, not_found
 from csi_driver.handle import (
+    BackupHandle,
     Handle,
     ShareHandle,
     SnapshotHandle,
+    parse_backup_handle,
     parse_handle,
     parse_share_handle,
     parse_snapshot_handle,
@@ -27,14 +30,19 @@ from curve_py.proto import snapshot_pb2 as pb
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient
 
 GROUP_PREFIX = "curve-group-"  # the CSI id of a group is this and the group's name
+LABEL_BACKUP = "csi.backup"  # the URL of the repository that the snapshot's class names
 _OWN_HOLDER_END = " curve-csi"
 
 
 async def call(
-    client: AsyncMetaClient, method: str, request: Any, seconds: float = DEFAULT_TIMEOUT_SECONDS
+    client: AsyncMetaClient,
+    method: str,
+    request: Any,
+    seconds: float = DEFAULT_TIMEOUT_SECONDS,
+    feature: str = "snapshots",
 ) -> Any:
-    """A call about snapshots, which older metaservers lack."""
-    return await run_async(client, feature_call("snapshots", method, request, seconds))
+    """A call about a feature that older metaservers lack."""
+    return await run_async(client, feature_call(feature, method, request, seconds))
 
 
 async def find_volume(
@@ -67,15 +75,30 @@ async def need_source_volume(client: AsyncMetaClient, volume_id: str) -> meta_pb
 
 async def find_snapshot(client: AsyncMetaClient, snapshot_id: str) -> pb.Snapshot | None:
     """By its CSI id."""
+    if backup := parse_backup_handle(snapshot_id):
+        snapshot = await snapshot_named(client, backup.name)
+        return snapshot if snapshot and snapshot.labels.get(LABEL_BACKUP) == backup.url else None
     handle = parse_snapshot_handle(snapshot_id)
     if handle is None:
         return None
-    request = pb.GetSnapshotRequest(snapshot_id=handle.snapshot_id)
+    snapshot = await _get_snapshot(client, pb.GetSnapshotRequest(snapshot_id=handle.snapshot_id))
+    if snapshot is None or snapshot.uuid != handle.uuid:
+        return None
+    return snapshot if handle.created_at_ms in (0, snapshot.created_at_ms) else None
+
+
+async def snapshot_named(client: AsyncMetaClient, name: str) -> pb.Snapshot | None:
+    return await _get_snapshot(client, pb.GetSnapshotRequest(name=name))
+
+
+async def _get_snapshot(
+    client: AsyncMetaClient, request: pb.GetSnapshotRequest
+) -> pb.Snapshot | None:
     try:
         snapshot: pb.Snapshot = await call(client, "GetSnapshot", request)
     except (NotFoundError, InvalidError):
         return None
-    return snapshot if snapshot.uuid == handle.uuid else None
+    return snapshot
 
 
 async def need_snapshot(client: AsyncMetaClient, snapshot_id: str) -> pb.Snapshot:
@@ -119,7 +142,9 @@ async def delete_snapshot(client: AsyncMetaClient, snapshot: pb.Snapshot) -> Non
 
 
 def id_of(snapshot: pb.Snapshot) -> str:
-    return str(SnapshotHandle(snapshot.id, snapshot.uuid))
+    if LABEL_NAME in snapshot.labels and (url := snapshot.labels.get(LABEL_BACKUP)):
+        return str(BackupHandle(url, snapshot.name))
+    return str(SnapshotHandle(snapshot.id, snapshot.uuid, snapshot.created_at_ms))
 
 
 def group_id_of(snapshot: pb.Snapshot) -> str:

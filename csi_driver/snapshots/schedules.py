@@ -6,6 +6,7 @@ otherwise use space for ever after their claim is gone. Thread: the asyncio loop
 
 from __future__ import annotations
 
+from csi_driver.backups import transfers
 from csi_driver.handle import parse_handle, parse_share_handle
 from csi_driver.snapshots.records import call, delete_snapshot, list_snapshots
 from csi_driver.snapshots.schedule_parameters import DELETED_WITH_VOLUME, Schedules
@@ -34,4 +35,5 @@ async def delete_scheduled_snapshots(client: AsyncMetaClient, volume_id: str) ->
     for snapshot in snapshots:
         is_orphan = snapshot.volume_deleted and snapshot.volume_uuid == handle.uuid
         if is_orphan and snapshot.schedule.startswith(DELETED_WITH_VOLUME):
+            await transfers.cancel(client, snapshot)
             await delete_snapshot(client, snapshot)

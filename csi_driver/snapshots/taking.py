@@ -9,12 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from csi_driver.backups.parameters import SNAPSHOT_MEANINGS
 from csi_driver.failures import aborted, already_exists, invalid
 from csi_driver.handle import parse_handle, parse_share_handle
 from csi_driver.parameters import KUBERNETES_PREFIX
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.snapshots.records import (
     GROUP_PREFIX,
+    LABEL_BACKUP,
     call,
     describe_snapshot,
     list_snapshots,
@@ -37,16 +39,14 @@ async def take_snapshots(
     parameters: Mapping[str, str],
     *,
     as_group: bool,
+    backup_url: str = "",
 ) -> list[csi.Snapshot]:
     """Returns one snapshot for each of the CSI ids. Raises CsiError, CurveError."""
-    if not name or len(name) > NAME_CHARACTERS_MAX:
-        raise invalid(f"A snapshot needs a name of 1 to {NAME_CHARACTERS_MAX} characters.")
-    if not volume_ids or not all(volume_ids):
-        raise invalid("The request names no source volume.")
-    labels = _labels(name, parameters)
+    check_request(name, volume_ids, parameters, as_group=as_group)
+    labels = _labels(name, parameters) | ({LABEL_BACKUP: backup_url} if backup_url else {})
     group = volume_name(name, _ID_CHARACTERS_MAX - len(GROUP_PREFIX)) if as_group else ""
     short_name = group or volume_name(name)
-    taken = await _taken_before(client, name, short_name, group)
+    taken = await taken_before(client, name, short_name, group)
     if not taken:
         request = pb.CreateSnapshotsRequest(labels=labels, group=group)
         for volume_id in volume_ids:
@@ -57,10 +57,31 @@ async def take_snapshots(
     wanted = {_identity_of(volume_id): volume_id for volume_id in volume_ids}
     if by_volume.keys() != wanted.keys():
         raise already_exists(f"Snapshot {name} exists, but not of the volumes that are asked for.")
+    if any(each.labels.get(LABEL_BACKUP, "") != backup_url for each in taken):
+        raise already_exists(f"Snapshot {name} exists, with another backupTo.")
     return [describe_snapshot(by_volume[key], volume_id) for key, volume_id in wanted.items()]
 
 
-async def _taken_before(
+def check_request(
+    name: str, volume_ids: Sequence[str], parameters: Mapping[str, str], *, as_group: bool
+) -> None:
+    """Raises CsiError (INVALID_ARGUMENT)."""
+    if not name or len(name) > NAME_CHARACTERS_MAX:
+        raise invalid(f"A snapshot needs a name of 1 to {NAME_CHARACTERS_MAX} characters.")
+    if not volume_ids or not all(volume_ids):
+        raise invalid("The request names no source volume.")
+    for key in sorted(key for key in parameters if not key.startswith(KUBERNETES_PREFIX)):
+        if as_group:
+            raise invalid(
+                f"A VolumeGroupSnapshotClass takes no parameters, so remove '{key}'. To back up a "
+                "group, run `curve backup create` for each of its snapshots."
+            )
+        if key not in SNAPSHOT_MEANINGS:
+            known = ", ".join(SNAPSHOT_MEANINGS)
+            raise invalid(f"The parameter '{key}' is not known; a snapshot class has {known}.")
+
+
+async def taken_before(
     client: AsyncMetaClient, name: str, short_name: str, group: str
 ) -> list[pb.Snapshot]:
     found = await list_snapshots(client, short_name=short_name)
@@ -74,7 +95,7 @@ async def _take(
         return list((await call(client, "CreateSnapshots", request)).snapshots)
     except ExistsError:
         short_name = request.snapshots[0].name
-        if taken := await _taken_before(client, name, short_name, request.group):
+        if taken := await taken_before(client, name, short_name, request.group):
             return taken  # another controller was quicker
         volume_ids = {each.volume_id for each in request.snapshots}
         namesakes = await list_snapshots(client, short_name=short_name)
@@ -96,8 +117,6 @@ def _identity_of(volume_id: str) -> tuple[int, str]:
 
 
 def _labels(name: str, parameters: Mapping[str, str]) -> dict[str, str]:
-    for key in sorted(key for key in parameters if not key.startswith(KUBERNETES_PREFIX)):
-        raise invalid(f"The parameter '{key}' is not known: a snapshot class takes no parameters.")
     keys = (
         f"{KUBERNETES_PREFIX}{kind}/{part}"
         for kind in ("volumesnapshot", "volumegroupsnapshot")

@@ -58,7 +58,7 @@ def block_capability(mode: int = Mode.SINGLE_NODE_WRITER) -> csi.VolumeCapabilit
 
 
 def content_source(source: str) -> csi.VolumeContentSource:
-    if source.startswith("curve-snapshot-"):
+    if source.startswith("curve-snapshot-") or "://" in source:
         return csi.VolumeContentSource(snapshot={"snapshot_id": source})
     return csi.VolumeContentSource(volume={"volume_id": source})
 
@@ -73,6 +73,21 @@ def refusal(status, function, *arguments, **keywords):
         code, message = grpc.StatusCode.OK, answer
     assert code is status, (code, message)
     return message
+
+
+def write_synced(path, data, offset=0):
+    file = os.open(path, os.O_WRONLY | os.O_CREAT)
+    try:
+        os.pwrite(file, data, offset)
+        os.fsync(file)
+    finally:
+        os.close(file)
+
+
+def remove(node, *volume_ids):
+    for volume_id in volume_ids:
+        node.end_use(volume_id)
+        node.delete(volume_id)
 
 
 def eventually(what: Callable[[], bool], seconds: float = 60.0) -> None:
@@ -240,6 +255,7 @@ class CsiNode:
         capability: csi.VolumeCapability,
         size_bytes: int = GIB,
         source: str = "",
+        secrets: dict[str, str] | None = None,
         **parameters: str,
     ) -> str:
         """`source` is the CSI id of a snapshot or a volume."""
@@ -250,6 +266,7 @@ class CsiNode:
                 capacity_range=csi.CapacityRange(required_bytes=size_bytes),
                 volume_capabilities=[capability],
                 parameters=parameters,
+                secrets=secrets,
                 volume_content_source=content_source(source) if source else None,
             ),
         )
@@ -376,17 +393,27 @@ class CsiNode:
     def delete(self, volume_id: str) -> None:
         self.call("DeleteVolume", csi.DeleteVolumeRequest(volume_id=volume_id))
 
-    def snapshot(self, name: str, volume_id: str, **parameters: str) -> str:
+    def ask_snapshot(self, name: str, volume_id: str, secrets=None, **parameters) -> csi.Snapshot:
         request = csi.CreateSnapshotRequest(
-            name=name, source_volume_id=volume_id, parameters=parameters
+            name=name, source_volume_id=volume_id, parameters=parameters, secrets=secrets
         )
-        snapshot = self.call("CreateSnapshot", request).snapshot
+        return self.call("CreateSnapshot", request).snapshot
+
+    def back_up(self, *arguments, **parameters) -> str:
+        """Repeats `ask_snapshot` until the snapshot is ready, as the snapshotter does."""
+        eventually(lambda: self.ask_snapshot(*arguments, **parameters).ready_to_use)
+        return self.ask_snapshot(*arguments, **parameters).snapshot_id
+
+    def snapshot(self, name: str, volume_id: str, **parameters: str) -> str:
+        snapshot = self.ask_snapshot(name, volume_id, **parameters)
         assert snapshot.ready_to_use
         assert snapshot.source_volume_id == volume_id
         return str(snapshot.snapshot_id)
 
-    def delete_snapshot(self, snapshot_id: str) -> None:
-        self.call("DeleteSnapshot", csi.DeleteSnapshotRequest(snapshot_id=snapshot_id))
+    def delete_snapshot(self, snapshot_id: str, secrets=None) -> None:
+        self.call(
+            "DeleteSnapshot", csi.DeleteSnapshotRequest(snapshot_id=snapshot_id, secrets=secrets)
+        )
 
     def snapshots(self, **fields: Any) -> list[csi.Snapshot]:
         """All pages of ListSnapshots."""

@@ -174,6 +174,26 @@ def test_a_share_is_restored_and_cloned_beside_itself(shares, driver):
     driver.delete_snapshot(snapshot)
 
 
+def test_a_share_is_restored_from_its_backup(shares, driver, tmp_path):
+    def client(volume_id):
+        driver.publish(volume_id, MANY)
+        return client_of(shares, driver, shares.served(record(shares, volume_id)))
+
+    source = driver.create("saved", MANY, MIB)
+    with client(source) as original:
+        original.write_file("file", b"saved")
+    handle = driver.back_up("offsite", source, backupTo=f"file://{tmp_path}")
+    shares.curve("snapshot", "delete", "saved@offsite")
+    assert [each.source_volume_id for each in driver.snapshots(snapshot_id=handle)] == [source]
+    restored = driver.create("loaded", MANY, 640 * MIB, handle)
+    with client(restored) as other:
+        assert other.read_file("file") == b"saved"
+    eventually(lambda: record(shares, restored).report.total_bytes > 500 * MIB)
+    for volume_id in (source, restored):
+        driver.unpublish(volume_id)
+        driver.delete(volume_id)
+
+
 def test_concurrent_claims_become_directories_of_one_share(shares, driver):
     names = ["plain", "../../etc", "a/b", ".", "x\ny"]
     parameters = {**HOMES, "share": "concurrent"}

@@ -20,6 +20,8 @@ from csi_harness import (
     eventually,
     mount_capability,
     refusal,
+    remove,
+    write_synced,
 )
 
 from csi_driver.proto import csi_pb2 as csi
@@ -37,24 +39,9 @@ def library(cluster):
         yield connected
 
 
-def write_synced(path, data, offset=0):
-    file = os.open(path, os.O_WRONLY | os.O_CREAT)
-    try:
-        os.pwrite(file, data, offset)
-        os.fsync(file)
-    finally:
-        os.close(file)
-
-
 def file_system_bytes(path):
     found = os.statvfs(path)
     return found.f_blocks * found.f_frsize
-
-
-def remove(node, *volume_ids):
-    for volume_id in volume_ids:
-        node.end_use(volume_id)
-        node.delete(volume_id)
 
 
 @pytest.mark.parametrize("kind", ["ext4", "xfs"])
@@ -128,7 +115,7 @@ def test_a_source_that_does_not_suit_is_refused_with_the_remedy(node, library):
         (mount_capability("xfs"), snapshot, {}, "with the file system ext4"),
         (many, snapshot, {}, "Use ReadWriteOnce"),
         (EXT4, raw, {}, "volumeMode Block"),
-        (EXT4, snapshot, {"pool": "fast"}, "pool: default"),
+        (EXT4, snapshot, {"pool": "fast"}, "no pool 'fast'"),
         (EXT4, ext4, {"stripeCount": "4"}, "stripeCount"),
     ]:
         call = (node.create, "copy", capability, MIB, source)
@@ -316,3 +303,16 @@ def test_a_class_gives_schedules_whose_snapshots_go_with_the_volume(node, librar
     assert left
     for snapshot_id in (asked_for, *left):
         node.delete_snapshot(snapshot_id)
+
+
+def test_an_id_of_an_earlier_installation_finds_no_snapshot(node):
+    """A chart that is installed again repeats the cluster's id, and so numbers and UUIDs."""
+    volume = node.create("reinstalled", BLOCK, MIB)
+    snapshot = node.snapshot("later", volume)
+    by_hand, _, time_ms = snapshot.rpartition("-")
+    earlier = f"{by_hand}-{int(time_ms) - 1}"
+    refusal(Status.NOT_FOUND, node.create, "of-the-earlier", BLOCK, MIB, earlier)
+    node.delete_snapshot(earlier)
+    assert [each.snapshot_id for each in node.snapshots(snapshot_id=by_hand)] == [snapshot]
+    node.delete_snapshot(snapshot)
+    node.delete(volume)

@@ -1,12 +1,20 @@
-"""The parameters of a StorageClass, from the table by which the CSI driver accepts them."""
+"""The parameters of the classes, from the tables by which the CSI driver accepts them."""
 
 from __future__ import annotations
 
+from csi_driver.backups.parameters import SNAPSHOT_MEANINGS
 from csi_driver.parameters import MEANINGS
 
 from doctools.markdown import code, prose, table
 
 
 def blocks() -> dict[str, str]:
-    rows = ((code(key), prose(meaning)) for key, meaning in MEANINGS.items())
-    return {"csi/parameters": table(("parameter", "meaning"), rows)}
+    return {
+        "csi/parameters": _table(MEANINGS),
+        "csi/snapshot-parameters": _table(SNAPSHOT_MEANINGS),
+    }
+
+
+def _table(meanings: dict[str, str]) -> str:
+    rows = ((code(key), prose(meaning)) for key, meaning in meanings.items())
+    return table(("parameter", "meaning"), rows)

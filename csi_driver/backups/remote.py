@@ -1,0 +1,70 @@
+"""The controller's own calls to repositories and image servers.
+
+They block, so they run in threads of their own, where a silent server delays no other kind of call.
+The coroutines belong to the asyncio loop, and raise CsiError and CurveError.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import TypeVar
+
+from csi_driver.backups.parameters import BackupClass
+from csi_driver.failures import failed_precondition
+from csi_driver.handle import BackupHandle
+from curve_py.backup.documents import Description
+from curve_py.backup.repository import Repository
+from curve_py.backup.requests import backup_target
+from curve_py.errors import NotFoundError, UnavailableError
+from curve_py.proto.transfer_pb2 import TransferSecrets
+
+_Result = TypeVar("_Result")
+_THREADS = ThreadPoolExecutor(8, "remote")
+
+
+async def run(work: Callable[[], _Result]) -> _Result:
+    """After UNAVAILABLE the snapshotter assumes that a snapshot is being taken, and blocks the
+    deletion of its VolumeSnapshot. A mistyped endpoint must not do that. It retries either status.
+    """
+    try:
+        return await asyncio.get_running_loop().run_in_executor(_THREADS, work)
+    except UnavailableError as error:
+        raise failed_precondition(str(error)) from None
+
+
+async def prepare(backup: BackupClass, *, for_schedule: bool = False) -> None:
+    """Checks the URL and the credentials, and creates the repository if it is missing."""
+    must_last = for_schedule and bool(backup.credentials.access_key_id)
+    await run(lambda: backup_target(backup.url, backup.credentials, keep=int(must_last)))
+
+
+async def find_complete(handle: BackupHandle, credentials: TransferSecrets) -> Description | None:
+    def find() -> Description | None:
+        repository = Repository(handle.url, credentials)
+        try:
+            backup = repository.find(handle.name)
+            return repository.manifest(backup).snapshot if backup.is_complete else None
+        except NotFoundError:
+            return None
+
+    return await run(find)
+
+
+async def delete(handle: BackupHandle, credentials: TransferSecrets, identity: str) -> None:
+    """Also deletes incomplete attempts. With `identity`, it spares backups of other snapshots."""
+
+    def delete_attempts() -> None:
+        repository = Repository(handle.url, credentials)
+        attempts = repository.backups(handle.name)
+        if identity:
+            manifests = ((each, repository.readable_manifest(each)) for each in attempts)
+            attempts = [each for each, m in manifests if not m or m.snapshot.identity == identity]
+        elif attempts:
+            repository.find(handle.name)  # it refuses an ambiguous name
+        for backup in attempts:
+            repository.check_unread(backup)
+        repository.delete(attempts)
+
+    await run(delete_attempts)
