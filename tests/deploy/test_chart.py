@@ -18,7 +18,7 @@ CHART = Path(__file__).parents[2] / "deploy/helm/curve"
 CURVE_AS_DEFAULT = [{"name": "c", "default": True, "fsType": "xfs", "reclaimPolicy": "Delete"}]
 ZONES = [{"name": name, "nodeSelector": {"zone": name}} for name in "abc"]
 GATEWAYS = {"gateways": {"enabled": True}}
-BACKUPS = {"url": "s3://b/p?endpoint=http://s3:9000&region=r", "metadataEvery": "1h"}
+BACKUPS = {"url": "s3://b/p?endpoint=http://s3:9000&region=r"}
 MONITORED = {"podMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}
 
 
@@ -97,7 +97,6 @@ def test_the_servers_claims_name_the_host_class_even_if_curve_is_the_default():
         ({"snapshots": {"metadata": {"enabled": True}}}, "needs snapshots.metadata.tlsSecret"),
         ({"snapshots": {"createClasses": "yes"}}, "createClasses"),
         ({"metaserver": {"rescue": True, "restore": True}}, "but not both"),
-        ({"backups": {"metadataEvery": "1h"}}, "needs backups.url"),
         ({"backups": {"url": "s3://key:secret@bucket"}}, "url"),
         ({"backups": {"publicKey": "AGE-SECRET-KEY-1ABC"}}, "publicKey"),
         ({"backups": {"classSecrets": [""]}}, "classSecrets"),
@@ -333,13 +332,11 @@ def test_metaservers_start_a_worker_only_if_the_chart_runs_none(enabled):
     assert ({"name": "CURVE_START_WORKER", "value": "false"} in variables) == enabled
 
 
-def test_a_repository_gives_a_snapshot_class_and_a_metadata_schedule():
+def test_a_repository_gives_a_snapshot_class():
     objects = render({"backups": BACKUPS | {"rate": "5MiB"}}, apis=SNAPSHOT_APIS)
     created = objects["VolumeSnapshotClass", "curve-backup"]
     assert created["parameters"] == {"backupTo": BACKUPS["url"], "backupRate": "5MiB"}
     assert created["deletionPolicy"] == "Retain"
-    flags = pods(objects)["curve-operator"]["containers"][0]["args"]
-    assert f"--metadata-to={BACKUPS['url']}" in flags
     # Kubernetes would refuse an upgrade that changes the parameters of a StorageClass.
     assert objects["StorageClass", "curve"] == render()["StorageClass", "curve"]
 

@@ -202,11 +202,6 @@ backups:
   # `Retain` keeps the snapshot and its backup when the VolumeSnapshot or its namespace is deleted.
   # `Delete` deletes both.
   deletionPolicy: Retain
-  # Back up the metaservers' state to `url` at this interval, such as `1h`. Empty: the chart leaves
-  # the cluster's schedule as it is.
-  metadataEvery: ""
-  # How many backups of the metadata are kept.
-  metadataKeep: 24
   # A Secret whose keys become environment variables of the workers and the CSI controller, such as
   # `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Restart these Pods after you change its content.
   envSecret: ""
@@ -230,7 +225,7 @@ workers:
   enabled: true
   # Workers. With two, reads of a loading volume do not wait for a lost Pod to be replaced.
   replicas: 1
-  # Backups that one worker runs at once.
+  # Backups that one worker runs at once, from 1 to 32. Each needs about 100 MiB of memory.
   backupsMax: 2
   # Priority class of the workers.
   priorityClassName: system-cluster-critical

@@ -218,7 +218,7 @@ tolerations: {{- toYaml . | nindent 2 }}
 
 {{/* The values of `backups` as YAML, with their defaults for the same reason. */}}
 {{- define "curve.backups" -}}
-{{- $backups := dict "className" "curve-backup" "deletionPolicy" "Retain" "publicKey" "" "metadataKeep" 24 "keySecret" "curve-backup-key" -}}
+{{- $backups := dict "className" "curve-backup" "deletionPolicy" "Retain" "keySecret" "curve-backup-key" -}}
 {{- range $key, $value := .Values.backups }}{{ $_ := set $backups $key $value }}{{ end -}}
 {{- toYaml $backups -}}
 {{- end -}}

@@ -132,6 +132,7 @@ spec:
             - --leader-election
             - --extra-create-metadata
             - --timeout=120s
+            - --retry-interval-max=1m   # It also polls for the end of a backup at this interval.
             {{- if $snapshots.groups }}
             - --feature-gates=CSIVolumeGroupSnapshot=true
             {{- end }}

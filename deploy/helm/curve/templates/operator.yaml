@@ -1,5 +1,4 @@
 {{- $name := include "curve.name" . -}}
-{{- $backups := include "curve.backups" . | fromYaml -}}
 # Creates the secret, provisions host directories, lets the cluster form once, and restarts the
 # servers after an upgrade (csi_driver/operator). No I/O depends on it.
 apiVersion: apps/v1
@@ -47,12 +46,6 @@ spec:
             {{- with .Values.hostDirectory }}
             - --host-class={{ include "curve.hostClass" $ }}
             - {{ printf "--host-directory=%s" (clean .) | quote }}
-            {{- end }}
-            {{- if and $backups.metadataEvery (not (include "curve.recovery" .)) }}
-            - --metadata-every={{ $backups.metadataEvery }}
-            - --metadata-keep={{ int $backups.metadataKeep }}
-            - {{ printf "--metadata-to=%s" $backups.url | quote }}
-            - --metadata-public-key={{ $backups.publicKey }}
             {{- end }}
             - --pod-ip=$(POD_IP)
             - --http-port=7701
