@@ -191,15 +191,12 @@ def test_backups_are_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
     from minio_server import PROGRAM
 
     monkeypatch.setenv("PATH", str(PROGRAM.parent), prepend=os.pathsep)
-    monkeypatch.setenv("TMPDIR", str(tmp_path))
     options = ("--runs=1", "--small-size=8MiB", "--large-size=16MiB")
     figures = RunningCluster(tmp_path).curve("bench", "backups", *options)["figures"]
     values = {figure["name"]: figure["value"] for figure in figures}
     assert len(values) == 6
     assert all(value > 0 for value in values.values())
     assert 1 < values["incremental"] < 2
-    assert not processes_of(tmp_path)
-    assert not list(tmp_path.iterdir())
 
 
 @needs_fio

@@ -226,7 +226,8 @@ def test_qemu_is_started_again_after_it_was_killed(tmp_path):
         image.read(0, 1)
         (child,) = qemu_children(os.getpid())
         os.kill(child, signal.SIGKILL)
-        os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
+        with suppress(ChildProcessError):  # the source may have reaped it
+            os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
         with suppress(UnavailableError):
             image.read(0, 1)
         assert image.read(0, 99) == content[:99]
