@@ -139,10 +139,19 @@ class StorePeer final : public RaftPeer {
   VolumeId name() { return in_.near(kVolume + in_.byte() % 4); }
   copyset::LayerId layer() { return in_.byte() & 1 ? name() : serial() | copyset::kNewLayerBit; }
 
-  // One of the eight types of entries that need the feature "layers".
+  copyset::NameCommand load_command() {
+    return {.type = copyset::CommandType::kLoad,
+            .base_chunks = static_cast<uint32_t>(in_.near(1)),
+            .volume = name(),
+            .snapshot = name(),
+            .serial = serial()};
+  }
+
+  // One of the nine types of entries that need the feature "layers".
   std::vector<std::byte> layer_command(std::vector<std::byte>& payload) {
     using copyset::CommandType;
     const uint8_t kind = in_.byte();
+    if (kind >= 224) return bytes_of(load_command());
     const auto type =
         static_cast<CommandType>(static_cast<int>(CommandType::kLayerWrite) + kind % 8);
     if (type >= CommandType::kJoinDown)
@@ -216,6 +225,7 @@ class StorePeer final : public RaftPeer {
       if (body.block != sync_.block) {  // unused in this reply, so it chooses a table of layers
         const copyset::NameCommand cut{.volume = kVolume, .snapshot = name(), .serial = serial()};
         copyset::Layers layers;
+        if (body.block & 2) (void)layers.load(load_command(), fences);
         (void)layers.cut({&cut, 1}, fences);
         layers.encode(writer);
       }

@@ -8,8 +8,7 @@
 //    used again.
 //  - The layer that a volume names, its head, has no child.
 //  - A volume's serial only rises, so a late cut or branch changes nothing.
-//  - A loading base is a root that the loader's hidden volume names. It has at most one child
-//  (R17).
+//  - A loading base is a root with at most one child. The loader's hidden volume names it (R17).
 // Thread: the loop's.
 #pragma once
 
