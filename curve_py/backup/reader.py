@@ -120,6 +120,8 @@ class BackupReader:
     def _needing(self, key: str) -> Iterator[None]:
         try:
             yield
+        except CorruptError:
+            raise documents.corrupt(key) from None
         except NotFoundError:
             with missing_as_away():
                 self._repository.check_present()

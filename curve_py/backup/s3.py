@@ -12,6 +12,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import boto3
+import botocore.loaders
+import botocore.session
 import urllib3
 from botocore import exceptions
 from botocore.config import Config
@@ -52,6 +54,8 @@ _CONFIG = Config(
     request_checksum_calculation="when_required",
     response_checksum_validation="when_required",
 )
+# Parsing the description of the S3 API takes time and memory, so all connections share it.
+_LOADER = botocore.loaders.create_loader()
 
 
 class Bucket:
@@ -65,12 +69,15 @@ class Bucket:
         self.secrets = TransferSecrets()
         given = secrets or self.secrets
         with self.errors():
+            core = botocore.session.get_session()
             session = boto3.Session(
                 given.access_key_id or None,
                 given.secret_access_key or None,
                 given.session_token or None,
                 location.region or None,
+                core,
             )
+            core.register_component("data_loader", _LOADER)
             self.client: S3Client = session.client(
                 "s3", endpoint_url=location.endpoint or None, config=_CONFIG
             )

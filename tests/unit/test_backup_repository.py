@@ -6,6 +6,7 @@ The snapshots are held in memory, so that a test can act between any two steps o
 import itertools
 import random
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -345,3 +346,15 @@ def test_key_files(tmp_path):
         path.write_bytes(content)
         with pytest.raises(InvalidError, match="keygen"):
             read_key(path)
+
+
+@pytest.mark.parametrize("kind", ["plain", "encrypted"])
+def test_stored_backups_of_format_1_still_open(tmp_path, kind):
+    """When this fails, change the code and not the archive."""
+    shutil.unpack_archive(Path(__file__).with_name("backups-format-1.tar.xz"), tmp_path)
+    history, key = History(tmp_path / kind), read_key(tmp_path / "test.key")
+    for values in ({0: 1, 1: 2, 2: 3, FAR: 4}, {0: 1, 1: 5, FAR: 4}):
+        snapshot = history.snapshot()
+        snapshot.blocks = {block: bytes([value]) * BLOCK for block, value in values.items()}
+        history.check(snapshot, key)
+        history.catalog.delete(snapshot.name)
