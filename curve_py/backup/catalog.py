@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import os
 import tempfile
+import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -25,6 +26,7 @@ from curve_py.types import BLOCK_BYTES
 from curve_py.user_files import expand_home
 
 Progress = Callable[[int, int], None]  # bytes that are done, and their total
+_MARK_TRIES, _MARK_PAUSE_SECONDS = 10, 0.2
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,11 +65,19 @@ class BackupCatalog:
         """Deletes the backup and frees what no other backup uses. A backup from which a volume is
         being loaded is deleted only with `force`.
         """
-        self._repository.find(name)  # it refuses a name that is unknown or ambiguous
-        attempts = self._repository.backups(name)
-        for backup in () if force else attempts:
-            self._repository.check_unread(backup)
-        self._repository.delete(attempts)
+        repository = self._repository
+        # A worker removes its mark a moment after the load is done.
+        for tries_left in reversed(range(_MARK_TRIES)):
+            attempts = repository.attempts(repository.find(name))
+            try:
+                for backup in () if force else attempts:
+                    repository.check_unread(backup)
+                break
+            except ConflictError:
+                if not tries_left:
+                    raise
+                time.sleep(_MARK_PAUSE_SECONDS)
+        repository.delete(attempts)
 
     def verify(
         self,

@@ -30,6 +30,7 @@ class Order:
     cluster_secret: bytes
     recipient: str = ""
     schedule: str = ""
+    not_before_ms: int = 0  # a backup that was complete before this time does not count
 
     def can_extend(self, manifest: Manifest) -> bool:
         """Whether the backup is encrypted as ordered. The tag keeps an intruder in the bucket from
@@ -76,15 +77,22 @@ def begin(repository: Repository, order: Order) -> tuple[Backup, Manifest]:
 
 
 def save(repository: Repository, backup: Backup, manifest: Manifest, file: str = PROGRESS) -> None:
+    repository.check_present()  # a directory may have been unmounted
     manifest.written_at_ms = time.time_ns() // 1_000_000
     repository.objects.put(backup.key(file), manifest.encode(), replace=file != COMPLETE)
 
 
 def complete(repository: Repository, backup: Backup, manifest: Manifest) -> None:
-    """All objects of the manifest are stored."""
+    """Raises BusyError if the backup has to start again."""
     manifest.next_window = None
-    save(repository, backup, manifest, COMPLETE)
-    repository.objects.delete(backup.key(PROGRESS))
+    if _has_objects(repository, backup, manifest):
+        save(repository, backup, manifest, COMPLETE)
+        repository.objects.delete(backup.key(PROGRESS))
+    elif any(
+        each.files & {BEGUN, COMPLETE} == {BEGUN} for each in repository.backups(backup.unique_name)
+    ):
+        repository.delete([backup])
+        raise BusyError(f"Objects of backup '{backup.name}' have vanished, so it starts again.")
     attempts = [
         each
         for each in repository.backups(backup.name)
@@ -111,15 +119,24 @@ def _earlier_attempt(
     named = [b for b in known if b.name == order.snapshot.name and DELETING not in b.files]
     for backup in sorted(named, key=lambda each: (each.is_complete, each), reverse=True):
         manifest = repository.readable_manifest(backup)
-        is_same = manifest is not None and manifest.snapshot.identity == order.snapshot.identity
-        if manifest is not None and is_same and order.can_extend(manifest):
+        if manifest is None or manifest.snapshot.identity != order.snapshot.identity:
+            flaw = "is of another snapshot, or corrupt"
+        elif not order.can_extend(manifest):
+            flaw = "is encrypted differently"
+        elif not backup.is_complete:
             has_base = order.bases.get(manifest.base, "") == manifest.base_identity
-            if backup.is_complete or (has_base and backup.files >= {BEGUN, PROGRESS}):
+            if has_base and backup.files >= {BEGUN, PROGRESS}:
                 return backup, manifest
-        elif backup.is_complete:
-            how = "is encrypted differently" if is_same else "is of another snapshot, or corrupt"
+            continue
+        elif manifest.written_at_ms < order.not_before_ms:
+            flaw = "a full backup does not replace"
+        elif not _has_objects(repository, backup, manifest):
+            flaw = "is damaged"
+        else:
+            return backup, manifest
+        if backup.is_complete:
             raise ExistsError(
-                f"{repository.url} has a backup '{backup.name}' already, which {how}.",
+                f"{repository.url} has a backup '{backup.name}' already, which {flaw}.",
                 "Delete that backup, or use another snapshot name or another prefix.",
             )
     return None

@@ -7,6 +7,7 @@ begins after that. Calls block and raise CurveError. Several threads may share a
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import secrets as random
 from collections.abc import Iterator
@@ -14,12 +15,14 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from curve_py.backup.location import Location, parse_location
-from curve_py.errors import ConflictError, NotFoundError, UnsupportedError
+from curve_py.errors import ConflictError, NotFoundError, UnavailableError, UnsupportedError
 from curve_py.files import sync_folder
 from curve_py.host_errors import explain
 from curve_py.proto.transfer_pb2 import TransferSecrets
 
 OBJECT_BYTES_MAX = 1024**3
+# What a network or FUSE file system answers while its server is away.
+_AWAY = (errno.EIO, errno.ESTALE, errno.ENOTCONN, errno.ETIMEDOUT, errno.EHOSTDOWN)
 
 
 class Objects(Protocol):
@@ -104,6 +107,9 @@ class _InDirectory:
         except FileNotFoundError:
             raise NotFoundError(f"{self._root / key} is missing.") from None
         except OSError as error:
+            if error.errno in _AWAY:
+                message = f"{self._root / key} cannot be reached: {error.strerror}."
+                raise UnavailableError(message, "Check its file system and mount.") from None
             error.filename = error.filename or str(self._root / key)
             raise explain(error) from None
 

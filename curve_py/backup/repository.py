@@ -16,7 +16,6 @@ import contextlib
 import json
 import re
 import socket
-import time
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -32,7 +31,6 @@ MARKER = "curve-repository.json"
 BEGUN, PROGRESS, COMPLETE = "begun.json.zst", "progress.json.zst", "complete.json.zst"
 DELETING = "deleting"
 READER = "reader-"
-READER_SECONDS = 24 * 3600  # for which the mark of a reader counts
 
 _NAME = r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}"
 _KEY = re.compile(rf"backups/({_NAME})/({ID_PATTERN})@({_NAME})/([^/]+)")
@@ -136,6 +134,17 @@ class Repository:
             )
         return (complete or found)[-1]
 
+    def attempts(self, backup: Backup) -> list[Backup]:
+        """The backup, and the unfinished or repeated ones of the same snapshot."""
+        own = self.readable_manifest(backup)
+
+        def is_same(other: Backup) -> bool:
+            found = self.readable_manifest(other)
+            return bool(own and found and found.snapshot.identity == own.snapshot.identity)
+
+        others = (each for each in self.backups(backup.name) if each.backup_id != backup.backup_id)
+        return [backup, *filter(is_same, others)]
+
     def manifest(self, backup: Backup, file: str = "") -> Manifest:
         """By default the newest one that the backup has."""
         file = file or next((each for each in (COMPLETE, PROGRESS) if each in backup.files), BEGUN)
@@ -156,22 +165,20 @@ class Repository:
     # --- Readers --------------------------------------------------------------------------------
 
     def mark_reader(self, backup: Backup, reader: str) -> None:
-        """Keeps the backup from being deleted for READER_SECONDS."""
-        self.objects.put(backup.key(READER + reader), b"%d" % time.time())
+        """Keeps the backup from being deleted. `reader` is TIME@VOLUME."""
+        self.objects.put(backup.key(READER + reader), b"")
 
     def unmark_reader(self, backup: Backup, reader: str) -> None:
         self.objects.delete(backup.key(READER + reader))
 
     def check_unread(self, backup: Backup) -> None:
         """Raises ConflictError if a volume is being loaded from the backup."""
-        for file in sorted(file for file in backup.files if file.startswith(READER)):
-            with contextlib.suppress(NotFoundError, ValueError):
-                if time.time() < int(self.objects.get(backup.key(file))) + READER_SECONDS:
-                    raise ConflictError(
-                        f"Volume '{file.partition('@')[2]}' is still being loaded from backup "
-                        f"'{backup.name}', and would lose data without it.",
-                        "Wait for the load (curve task list). If that volume is gone, use --force.",
-                    )
+        if readers := sorted(file for file in backup.files if file.startswith(READER)):
+            raise ConflictError(
+                f"Volume '{readers[0].partition('@')[2]}' is still being loaded from backup "
+                f"'{backup.name}', and would lose data without it.",
+                "Wait for the load (curve task list). If that volume is gone, use --force.",
+            )
 
     # --- Deleting -------------------------------------------------------------------------------
 

@@ -7,9 +7,11 @@ import time
 
 from curve_py.backup.keys import parse_key
 from curve_py.backup.reader import BackupReader, missing_as_away
-from curve_py.backup.repository import READER_SECONDS, Repository, check_complete
+from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import CurveError
 from curve_py.proto import transfer_pb2 as pb
+
+_MARK_AGAIN_SECONDS = 30.0
 
 
 class BackupSource(BackupReader):
@@ -21,6 +23,7 @@ class BackupSource(BackupReader):
         data_key = parse_key(source.secrets.data_key) if source.secrets.data_key else None
         super().__init__(repository, backup, repository.manifest(backup), data_key)
         self._reader = f"{transfer.started_at_ms}@{transfer.name}"
+        self._is_marked = False
         self._next_mark = 0.0
         self._mark()
 
@@ -29,10 +32,12 @@ class BackupSource(BackupReader):
         return super().read(offset, size)
 
     def _mark(self) -> None:
-        if time.monotonic() >= self._next_mark:
-            self._next_mark = time.monotonic() + READER_SECONDS / 24
-            with contextlib.suppress(CurveError):  # a restore needs no right to write
+        """A failure does not stop the restore, because the repository may be read-only or full."""
+        if not self._is_marked and time.monotonic() >= self._next_mark:
+            self._next_mark = time.monotonic() + _MARK_AGAIN_SECONDS
+            with contextlib.suppress(CurveError):
                 self._repository.mark_reader(self._backup, self._reader)
+                self._is_marked = True
 
     def release(self) -> None:
         """No worker will read the backup for this load again."""

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import contextlib
+import threading
 
 from curve_py.backup import chains, metadata
 from curve_py.backup.documents import Description, Manifest, identity_of
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Backup, Repository
 from curve_py.backup.writer import BackupWriter
-from curve_py.client import SnapshotInfo, Volume
+from curve_py.client import Cluster, SnapshotInfo, Volume
 from curve_py.client.records import volume_info
 from curve_py.client.snapshot_diff import check_opened
-from curve_py.errors import BusyError, ConflictError, NotFoundError
-from curve_py.proto import meta_pb2, snapshot_pb2
+from curve_py.errors import BusyError, ConflictError, CorruptError, NotFoundError
+from curve_py.proto import meta_pb2, snapshot_pb2, transfer_pb2
 from curve_py.worker.job import Job
 
 
@@ -25,6 +26,15 @@ class MetadataJob(Job):
 
 
 class BackupJob(Job):
+    def __init__(
+        self,
+        cluster: Cluster,
+        assignment: transfer_pb2.TransferAssignment,
+        turns: threading.Semaphore,
+    ) -> None:
+        super().__init__(cluster, assignment)
+        self._turns = turns
+
     def _attempt(self) -> None:
         target = self._assignment.target
         repository = Repository(target.url, target.secrets)
@@ -40,12 +50,16 @@ class BackupJob(Job):
             if not (each.damaged or self._assignment.full)
         }
         schedule = self._transfer.schedule
-        order = chains.Order(described, bases, self._cluster.secret, target.recipient, schedule)
+        not_before_ms = self._transfer.started_at_ms if self._assignment.full else 0
+        order = chains.Order(
+            described, bases, self._cluster.secret, target.recipient, schedule, not_before_ms
+        )
         backup, manifest = chains.begin(repository, order)
         if not backup.is_complete:
             self._copy(repository, backup, manifest, family)
         self._report_progress(manifest, manifest.read_bytes)
         if schedule:
+            self._throttle.admit()
             repository.delete(expired(repository, backup, manifest, target.keep))
 
     def _copy(
@@ -55,7 +69,8 @@ class BackupJob(Job):
         manifest: Manifest,
         family: dict[str, SnapshotInfo],
     ) -> None:
-        with contextlib.ExitStack() as stack:
+        with self._turns, contextlib.ExitStack() as stack:
+            self._throttle.admit()
 
             def attach(name: str) -> Volume:
                 try:
@@ -121,6 +136,14 @@ def expired(repository: Repository, newest: Backup, manifest: Manifest, keep: in
     for backup, each in zip(older, in_order(repository.readable_manifest, older), strict=True):
         if backup.state == "deleting":
             found.append(backup)
+        elif (
+            each is None and backup.is_complete and backup in repository.backups(backup.unique_name)
+        ):
+            raise CorruptError(
+                f"Backup '{newest.name}' is complete, but no older one was deleted, because "
+                f"'{backup.name}' is damaged.",
+                f"Run `curve backup delete {backup.unique_name}`.",
+            )
         elif each is not None and each.schedule and origin(each) == origin(manifest):
             kept += backup.is_complete
             if kept > keep or not backup.is_complete:

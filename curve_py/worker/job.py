@@ -37,6 +37,7 @@ class Job(ABC):
             assignment.target.bytes_per_second or assignment.source.bytes_per_second
         )
         self._is_cancelled = False
+        self._dismissed = threading.Event()
         self._lock = threading.Lock()
         self._report: dict[str, Any] = {"transfer_id": self._transfer.id, "run": assignment.run}
         self.thread = threading.Thread(target=self._run, daemon=True)
@@ -48,6 +49,7 @@ class Job(ABC):
     def stop(self, *, cancelled: bool = False) -> None:
         """Does not wait. Without `cancelled`, another worker may continue the transfer."""
         self._is_cancelled = cancelled
+        self._dismissed.set()
         self._throttle.stopped.set()
 
     @abstractmethod
@@ -75,6 +77,7 @@ class Job(ABC):
                 self._throttle.stopped.set()
             self._throttle.stopped.wait(pause)
             pause = min(2 * pause, _PAUSE_SECONDS_MAX)
+        self._dismissed.wait()  # until then, the leader may not have committed the result
         with self._reporting_errors():
             self._close()
 

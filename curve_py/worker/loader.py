@@ -17,6 +17,7 @@ from functools import partial
 
 from curve_py.backup.parallel import in_order
 from curve_py.client import Cluster, Volume
+from curve_py.client.full_pool import pool_number
 from curve_py.errors import ErrorKind, FencedError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.sources.source import WINDOW_BYTES, Range, Source
@@ -29,8 +30,9 @@ _READ_AHEAD_WINDOWS = 4
 _QUEUED_WINDOWS_MAX = 256
 _REMEMBERED_WINDOWS_MAX = 65536
 _GIVE_WAY_SECONDS = 0.5
-# All loads of a process share these, which bounds its memory.
-_background_steps = threading.Semaphore(8)
+# These bound the memory of the process. Each pool has its own, because a write can wait for ever.
+_steps_of_pool: dict[str, threading.Semaphore] = {}
+_POOL_STEPS_MAX = 8
 
 
 class LoadJob(Job):
@@ -99,7 +101,6 @@ class LoadJob(Job):
             raise
         self._throttle.admit()
         self._advance(done_bytes=size_bytes)
-        self._release_source()
 
     def _steps(self, ranges: Iterable[Range]) -> Iterator[Range]:
         """Runs of the windows that the ranges touch."""
@@ -123,7 +124,9 @@ class LoadJob(Job):
         self._throttle.admit(size)
         with self._demand:
             self._demand.wait_for(lambda: not self._queued, _GIVE_WAY_SECONDS)
-        with _background_steps:
+        pool = pool_number(base.attachment)
+        with _steps_of_pool.setdefault(pool, threading.Semaphore(_POOL_STEPS_MAX)):
+            self._throttle.admit()
             _copy(source, base, offset, size, with_zeros=False)
         return offset + size
 

@@ -36,6 +36,8 @@ class Worker:
         self.problem = "It has not reached the metaservers yet."  # empty: there is none
         self._cluster = cluster
         self._backups_max = backups_max
+        # The leader does not count backups that wait, and many of those can resume together.
+        self._backup_turns = threading.Semaphore(backups_max)
         self._local_transfer_id = local_transfer_id
         self._jobs: dict[int, Job] = {}
         self._stopping: list[Job] = []
@@ -78,7 +80,7 @@ class Worker:
         for assignment in orders.start:
             transfer = assignment.transfer
             _log.info("transfer started", extra={"task": transfer.id, "of": transfer.name})
-            self._jobs[transfer.id] = _job_class(transfer.kind)(self._cluster, assignment)
+            self._jobs[transfer.id] = self._new_job(assignment)
             self._jobs[transfer.id].thread.start()
         for wanted in orders.wanted:
             if isinstance(job := self._jobs.get(wanted.transfer_id), LoadJob):
@@ -94,10 +96,11 @@ class Worker:
         with contextlib.suppress(CurveError):
             self._heartbeat(_LEAVE_SECONDS, leaving=True)
 
+    def _new_job(self, assignment: pb.TransferAssignment) -> Job:
+        if assignment.transfer.kind == "load":
+            return LoadJob(self._cluster, assignment)
+        from curve_py.worker.backups import BackupJob, MetadataJob
 
-def _job_class(kind: str) -> type[Job]:
-    if kind == "load":
-        return LoadJob
-    from curve_py.worker.backups import BackupJob, MetadataJob
-
-    return MetadataJob if kind == "metadata" else BackupJob
+        if assignment.transfer.kind == "metadata":
+            return MetadataJob(self._cluster, assignment)
+        return BackupJob(self._cluster, assignment, self._backup_turns)

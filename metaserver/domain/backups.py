@@ -11,8 +11,18 @@ from dataclasses import replace
 
 from metaserver.domain import schedules, transfers
 from metaserver.domain import transfer_commands as cmd
-from metaserver.domain.entities import Done, Result, Schedule, check_intact, refuse_invalid
+from metaserver.domain.entities import (
+    Done,
+    Reason,
+    RefusedError,
+    Result,
+    Schedule,
+    Volume,
+    check_intact,
+    refuse_invalid,
+)
 from metaserver.domain.limits import check_remote
+from metaserver.domain.snapshot_commands import UpdateSchedules
 from metaserver.domain.state import MetaState
 from metaserver.domain.transfer_records import (
     Transfer,
@@ -29,6 +39,12 @@ def create_backup(state: MetaState, command: cmd.CreateBackup) -> Result:
     check_intact(snapshot)
     for known in state.transfers.of(snapshot.volume_id):
         if known.kind is TransferKind.BACKUP and known.remote.url == command.remote.url:
+            if known.remote.recipient != command.remote.recipient:
+                raise RefusedError(
+                    Reason.CONFLICT,
+                    f"Task {known.transfer_id} backs up '{snapshot.name}' with other encryption.",
+                    f"Give the same key, or run `curve task cancel {known.transfer_id}` first.",
+                )
             remote = replace(command.remote, keep=known.remote.keep)
             wanted = replace(known, remote=remote, full=command.full)
             if known.is_active and wanted == known:
@@ -62,6 +78,20 @@ def _credit_schedule(state: MetaState, transfer: Transfer, at_ms: int) -> None:
         schedule = replace(schedule, backed_up_at_ms=at_ms, backed_up_id=transfer.snapshot_id)
         schedules.store(state, volume, schedule)
         remove_expired(state, volume, schedule)
+
+
+def update_schedules(state: MetaState, command: UpdateSchedules) -> Result:
+    """An unfinished backup follows its schedule, so that it uses no outdated key or retention."""
+    volume = schedules.update_schedules(state, command)
+    assert isinstance(volume, Volume)
+    for transfer in [each for each in state.transfers.of(volume.volume_id) if each.schedule]:
+        schedule = volume.schedule(transfer.schedule)
+        remote = transfers.remote_of(schedule) if schedule else None
+        if remote is None:
+            transfers.end(state, transfer, TransferState.CANCELLED, command.at_ms)
+        elif remote != transfer.remote:
+            transfers.restart(state, replace(transfer, remote=remote))
+    return volume
 
 
 def schedule_metadata(state: MetaState, command: cmd.ScheduleMetadata) -> Result:

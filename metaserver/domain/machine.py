@@ -131,7 +131,7 @@ _HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
     layers.ConfirmBranched: clones.confirm_branched,
     layers.FlattenVolume: clones.flatten_volume,
     layers.ConfirmFlattened: clones.confirm_flattened,
-    layers.UpdateSchedules: schedules.update_schedules,
+    layers.UpdateSchedules: backups.update_schedules,
     layers.NoteScheduleFailure: schedules.note_failure,
     layers.BeginImageCopy: image_copies.begin_image_copy,
     cmd.LoadVolume: loads.load_volume,

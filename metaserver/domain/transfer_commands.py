@@ -39,6 +39,7 @@ class CancelTransfer:
     request_id: bytes
     at_ms: int
     transfer_id: int
+    readers_fenced: bool = False  # of a load: the deletions above its base are applied (R17)
 
 
 @dataclass(frozen=True, slots=True)

@@ -34,17 +34,21 @@ def new_backup(state: MetaState, snapshot: Volume | None, remote: Remote, at_ms:
     return Transfer(state.next_version(), TransferKind.BACKUP, snapshot.name, remote, at_ms, *ids)
 
 
+def remote_of(schedule: Schedule) -> Remote | None:
+    backup = schedule.backup
+    return replace(backup, keep=backup.keep or schedule.keep) if backup else None
+
+
 def begin_scheduled(
     state: MetaState, schedule: Schedule, snapshot: Volume | None, at_ms: int
 ) -> None:
     """A schedule has one backup at a time, so a slow or absent repository builds no queue."""
-    if schedule.backup is None:
+    if (remote := remote_of(schedule)) is None:
         return
-    remote = replace(schedule.backup, keep=schedule.backup.keep or schedule.keep)
     new = replace(new_backup(state, snapshot, remote, at_ms), schedule=schedule.name)
     for earlier in state.transfers.of(new.volume_id):
         if earlier.schedule == schedule.name:
-            if earlier.is_active and earlier.remote.url == remote.url:
+            if earlier.is_active:
                 return
             end(state, earlier, TransferState.CANCELLED, at_ms)
     state.put_transfer(new)
@@ -81,7 +85,8 @@ def end(state: MetaState, transfer: Transfer, how: TransferState, at_ms: int) ->
 
 def cancel_transfer(state: MetaState, command: cmd.CancelTransfer) -> Result:
     transfer = need_open(state, command.transfer_id)
-    if transfer.base_id and state.lineage.child_count(transfer.base_id):
+    is_unread = command.readers_fenced and not state.lineage.child_count(transfer.base_id)
+    if transfer.base_id and not is_unread:
         raise RefusedError(
             Reason.CONFLICT,
             f"Task {transfer.transfer_id} loads volume '{transfer.name}', which would lack data.",

@@ -294,7 +294,7 @@ class Workers:
                 if not unread.setdefault(base_id, pending) & pending:
                     del unread[base_id]
                     await self._replicator.submit(
-                        cmd.CancelTransfer(b"", now_ms(), load.transfer_id)
+                        cmd.CancelTransfer(b"", now_ms(), load.transfer_id, readers_fenced=True)
                     )
 
 

@@ -78,6 +78,10 @@ def keys(url, suffix=""):
     return [k for top in ("backups/", "data/") for k in objects.keys(top) if k.endswith(suffix)]
 
 
+def names(records):
+    return [each.name for each in records]
+
+
 def findings(client):
     return {each.code: each for each in client.health().findings}
 
@@ -117,6 +121,7 @@ def test_a_chain_under_writes_and_discards(client, model, url, tmp_path):
         task_id = restored(client, model, names[number], "link", url)
         model.verify("link")
         client.transfers().wait(task_id)
+        until(lambda: not any("reader-" in key for key in keys(url)))
         BackupCatalog(url).delete(names[number])
         model.verify("link")
         model.delete("link")
@@ -319,6 +324,9 @@ async def test_schedules_on_a_dedicated_worker(cluster, client, model, minio, ur
             ]
 
         until(lambda: len(done()) >= 3)
+        catalog = BackupCatalog(directory)
+        until(lambda: names(catalog.list()) == ["timed@a", *names(done()[-2:])])
+        until(lambda: names(client.snapshots().list("timed")) == ["timed@a", done()[-1].name])
         late = [each.subject for each in client.health().findings if each.code == "backup_overdue"]
         assert "late" in late
         assert "mounted" in until(lambda: findings(client).get("backup_failed")).remedy
@@ -329,11 +337,7 @@ async def test_schedules_on_a_dedicated_worker(cluster, client, model, minio, ur
             model.content |= {each.name: bytearray() for each in client.snapshots().list(name)}
         worker.terminate()
         assert worker.wait() == 0
-    until(lambda: all(each.ended_at_ms for each in client.tasks().transfers))
     assert all(each.base and each.stored_bytes == 0 for each in done())
-    kept = [each.name for each in BackupCatalog(directory).list()]
-    assert kept == ["timed@a", *(each.name for each in done()[-2:])]
-    assert len(list(client.snapshots().list("timed"))) <= 3
     assert len(cluster.curve("metadata", "list", "--from", url)["backups"]) <= 2
     pieces = list(metadata.fetch(url, key_file=key)[1])
     assert restore(pieces).find_volume("timed", 0).schedules[0].backup.url == directory

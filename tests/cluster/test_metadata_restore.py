@@ -36,9 +36,10 @@ class Site(RunningCluster):
         self.local = LocalCluster(ClusterDirectory(directory))
         self.url = f"file://{directory}/backups"
         (directory / "backups").mkdir()
+        self.key = ()
 
     def back_up(self):
-        self.curve("metadata", "backup", "--to", self.url)
+        self.curve("metadata", "backup", "--to", self.url, *self.key)
 
     def crash(self, *names):
         self.kill(*names)
@@ -53,12 +54,14 @@ class Site(RunningCluster):
     def restore(self, *options):
         """The subjects of the report, by kind."""
         found = {}
-        for each in self.curve("metadata", "restore", "--from", self.url, *options)["differences"]:
+        for each in self.curve("metadata", "restore", "--from", self.url, *self.key, *options)[
+            "differences"
+        ]:
             found.setdefault(each["kind"], set()).add(each["subject"])
         return found
 
     def refusal(self, *options):
-        done = self.run("metadata", "restore", "--from", self.url, *options)
+        done = self.run("metadata", "restore", "--from", self.url, *self.key, *options)
         return " ".join(json.loads(done.stdout)["error"].values())
 
     def call(self, method, request):
@@ -101,7 +104,9 @@ def assert_content(client, name, expected, offset=0):
     assert is_equal, f"{name} has the wrong content"
 
 
-def test_volumes_come_back_as_they_were_when_the_metaservers_were_lost(site):
+def test_volumes_come_back_as_they_were_when_the_metaservers_were_lost(site, minio, tmp_path):
+    site.url, site.key = minio.url(minio.new_bucket()), ("--key-file", str(tmp_path / "key"))
+    site.curve("backup", "keygen", site.key[1])
     site.up()
     with site.connect() as client, ThreadPoolExecutor() as threads:
         model, volumes = Model(client), client.volumes()

@@ -119,7 +119,7 @@ class MixedCluster(RunningCluster):
 
     def layers(self):
         """The feature's state, and what it needs of each server."""
-        [layers] = self.curve("status")["features"]
+        layers, _ = self.curve("status")["features"]
         return layers["state"], {each["address"]: each["needs"] for each in layers["waits_for"]}
 
     def refusal(self):
@@ -239,6 +239,20 @@ def check_an_old_chunkserver_cannot_join(mixed):
         assert mixed.chunkserver(cluster, name).features_enabled == ("layers",)
 
 
+def check_an_old_client_uses_a_loading_volume(mixed):
+    url = str(mixed.directory / "backups")
+    mixed.curve("backup", "create", "idle@upgraded", "--to", url)
+    mixed.curve("backup", "restore", "idle@upgraded", "lazy", "--from", url, "--rate", "64KiB/s")
+    program = (
+        "import sys; from curve_py.client import Cluster\n"
+        "with Cluster.connect(sys.argv[1]) as cluster:\n"
+        "    lazy, idle = map(cluster.volumes().open, ('lazy', 'idle'))\n"
+        "    assert lazy.read(0, lazy.size) == idle.read(0, idle.size)"
+    )
+    command = released("python", "-P", "-c", program, mixed.directory)
+    subprocess.run(command, check=True, timeout=BOUND_SECONDS)
+
+
 def test_a_rolling_upgrade_under_load(mixed):
     for name in ("idle", "busy"):
         layout = ("--stripe-unit", "64KiB", "--stripe-count", "4")
@@ -255,6 +269,7 @@ def test_a_rolling_upgrade_under_load(mixed):
     check_snapshots(mixed, load, idle_writes)
     check_old_programs_are_shut_out(mixed, load)
     check_an_old_chunkserver_cannot_join(mixed)
+    check_an_old_client_uses_a_loading_volume(mixed)
 
     busy_writes = load.finish()
     with mixed.connect() as cluster:

@@ -294,6 +294,36 @@ def test_a_backup_that_lacks_a_pack_is_no_base(history):
     history.check(second)
 
 
+def test_a_backup_that_loses_a_pack_on_the_way_starts_again(history, monkeypatch):
+    complete = chains.complete
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            chains, "complete", lambda *a: (history.files("*.pack")[0].unlink(), complete(*a))
+        )
+        with pytest.raises(BusyError, match="vanished"):
+            history.back_up(history.snapshot([0, 20]))
+    history.back_up(history.snapshots[0])
+    history.check(history.snapshots[0])
+
+
+def test_a_repeated_backup_does_not_pass_an_old_one_off_as_new(history):
+    manifest = history.back_up(snapshot := history.snapshot([0]))
+    assert history.back_up(snapshot) == manifest
+    with pytest.raises(ExistsError, match="does not replace"):
+        history.back_up(snapshot, not_before_ms=manifest.written_at_ms + 1)
+    history.files("*.pack")[0].unlink()
+    with pytest.raises(ExistsError, match="damaged"):
+        history.back_up(snapshot)
+
+
+def test_a_deletion_spares_a_running_backup_of_the_same_name(history):
+    other = History(history.path, born=5000).snapshot([0]).description
+    running, _ = chains.begin(history.repository, chains.Order(other, {}, b"other"))
+    history.back_up(history.snapshot([0]))
+    history.catalog.delete("disk@s1")
+    assert [each.backup_id for each in history.catalog.list()] == [running.backup_id]
+
+
 def test_a_newer_format_is_refused(history):
     history.back_up(history.snapshot([0]))
     history.files(COMPLETE)[0].write_bytes(compress(b'{"version": 2}'))

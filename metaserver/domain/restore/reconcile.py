@@ -29,7 +29,7 @@ from metaserver.domain.restore.layouts import Stripes
 from metaserver.domain.restore.new_volumes import NewVolumes
 from metaserver.domain.restore.numbers import Numbers, counters_after
 from metaserver.domain.restore.survey import Survey
-from metaserver.domain.restore.transfers import reconcile_transfers
+from metaserver.domain.restore.transfers import delay_schedules, reconcile_transfers
 from metaserver.domain.state import MetaState
 
 
@@ -60,6 +60,7 @@ def reconcile(
         *NewVolumes(state, survey, stripes, numbers.at_ms).run(),
         *ChangedVolumes(state, survey, copysets.unread, backup_version).run(),
         *reconcile_transfers(state, survey, numbers),
+        *delay_schedules(state, numbers.at_ms),
         *access.restart_exports(state),
         *access.restart_shares(state, numbers),
     ]

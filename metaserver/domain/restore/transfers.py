@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from curve_py.errors import ErrorKind
 from metaserver.domain import transfers
-from metaserver.domain.entities import Volume
+from metaserver.domain.entities import Schedule, Volume
 from metaserver.domain.restoration import Difference
 from metaserver.domain.restore.numbers import Numbers
 from metaserver.domain.restore.survey import Survey
@@ -30,7 +30,7 @@ from metaserver.domain.transfer_records import (
 def reconcile_transfers(state: MetaState, survey: Survey, numbers: Numbers) -> Iterator[Difference]:
     for transfer in list(state.transfers.open.values()):
         needed_id = transfer.base_id or transfer.snapshot_id
-        if needed_id and needed_id not in state.volumes:
+        if transfer.schedule or (needed_id and needed_id not in state.volumes):
             is_loaded = transfer.base_id and transfer.volume_id in state.volumes
             how = TransferState.DONE if is_loaded else TransferState.CANCELLED
             transfers.end(state, transfer, how, numbers.at_ms)
@@ -42,6 +42,25 @@ def reconcile_transfers(state: MetaState, survey: Survey, numbers: Numbers) -> I
             layer = next(survey.layers(base.volume_id), None)
             if layer and layer.loading:
                 yield _fail_load(state, base, layer.owner_id, numbers.at_ms)
+
+
+def delay_schedules(state: MetaState, at_ms: int) -> Iterator[Difference]:
+    """Most schedules are due by now, and would at once delete by a retention that may be stale."""
+
+    def delayed(schedule: Schedule) -> Schedule:
+        return replace(schedule, next_at_ms=at_ms + 1000 * schedule.every_seconds)
+
+    if state.metadata_schedule:
+        state.metadata_schedule = delayed(state.metadata_schedule)
+    for volume in [state.volumes[i] for i in sorted(state.snapshots.scheduled)]:
+        state.put_volume(replace(volume, schedules=tuple(map(delayed, volume.schedules))))
+    if state.metadata_schedule or state.snapshots.scheduled:
+        yield Difference(
+            "schedules_restored",
+            "",
+            "Each schedule runs next after one interval, with the retention in the backup.",
+            "Check `curve snapshot schedules` and `curve metadata schedule` before then.",
+        )
 
 
 def _fail_load(state: MetaState, base: Volume, volume_id: int, at_ms: int) -> Difference:

@@ -32,7 +32,7 @@ def lines(tmp_path):
         for address in nodes:
             state = pb.MEMBER_STATE_LEAVING if address in leaving else pb.MEMBER_STATE_VOTER
             status.leader.members.add(grpc_address=address, state=state)
-        features = feature_states(Survey(status, nodes))
+        features = [each for each in feature_states(Survey(status, nodes)) if each.name == "layers"]
         names = Names(ClusterDirectory(tmp_path))
         return [line.strip() for line in feature_lines(features, names)]
 

@@ -15,6 +15,8 @@ from metaserver.domain import transfer_commands as cmd
 from metaserver.domain.backups import overdue
 from metaserver.domain.clones import branch_items
 from metaserver.domain.entities import AttachMode, Deleted, Reason, Schedule
+from metaserver.domain.restore.transfers import delay_schedules
+from metaserver.domain.schedules import is_due
 from metaserver.domain.snapshot import restore
 from metaserver.domain.transfer_records import Content, Progress, Remote
 
@@ -110,6 +112,28 @@ def test_a_schedule_keeps_the_snapshots_that_its_backups_need(world):
     report(world, only(world), at_ms=51_000)
     assert world.snapshot_names() == ["data@5"]
     assert not list(overdue(world.state, 52_000))
+
+
+def test_an_unfinished_backup_keeps_its_key_and_follows_its_schedule(world):
+    schedule = Schedule("s", 10, 1, backup=replace(REMOTE, recipient="age1" + "q" * 58))
+    world.create("data", schedules=(schedule,))
+    world.take("data@1", schedule="s")
+    plain = cmd.CreateBackup(world.request(), 9, "data@1", 0, REMOTE)
+    assert world.run(plain).reason is Reason.CONFLICT
+    update = snapshot_commands.UpdateSchedules(b"", 9, "data", 0)
+    world.run(replace(update, put=(replace(schedule, keep=5),)))
+    assert (only(world).remote.keep, only(world).run) == (5, 2)
+    world.run(replace(update, remove=("s",)))
+    assert not world.state.transfers.open
+
+
+def test_no_schedule_is_due_after_a_restore_of_the_metadata(world):
+    schedule = Schedule("s", 60, 1, backup=REMOTE)
+    world.create("data", schedules=(schedule,))
+    world.run(cmd.ScheduleMetadata(world.request(), 9, schedule))
+    assert [each.kind for each in delay_schedules(world.state, 10**9)] == ["schedules_restored"]
+    for each in (world.state.metadata_schedule, *world.get("data").schedules):
+        assert (is_due(each, 10**9 + 59_999), is_due(each, 10**9 + 60_000)) == (False, True)
 
 
 def test_the_same_metadata_schedule_changes_nothing(world):
