@@ -11,11 +11,13 @@ import threading
 from pathlib import Path
 
 from curve_py.launch import load
+from curve_py.worker.heap import keep_buffers
 
 IDLE_SECONDS = 600.0
 
 
 def main() -> None:
+    keep_buffers()
     settings = json.loads(sys.stdin.readline())
     threading.Thread(target=_exit_with_parent, daemon=True).start()
     signal.signal(signal.SIGINT, signal.SIG_DFL)

@@ -101,6 +101,7 @@ class LoadJob(Job):
             raise
         self._throttle.admit()
         self._advance(done_bytes=size_bytes)
+        self._detach()
 
     def _steps(self, ranges: Iterable[Range]) -> Iterator[Range]:
         """Runs of the windows that the ranges touch."""

@@ -18,6 +18,7 @@ from curve_py.service.http import Health, HttpPort
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.secret import load_secret
 from curve_py.service.structured_log import set_up_logging
+from curve_py.worker.heap import keep_buffers
 from curve_py.worker.settings import WorkerSettings
 from curve_py.worker.worker import Worker
 
@@ -27,6 +28,7 @@ _log = logging.getLogger(__name__)
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """The console script; returns the exit code."""
+    keep_buffers()
     try:
         about = "Carries out the backups, restores and imports of a Curve cluster."
         settings = load_settings(WorkerSettings, PROGRAM, about, arguments)
