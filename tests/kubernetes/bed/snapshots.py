@@ -11,6 +11,7 @@ from pathlib import Path
 
 from bed import images, programs
 from bed.cluster import Bed
+from bed.commands import wait_for
 
 
 def install(bed: Bed) -> None:
@@ -21,7 +22,9 @@ def install(bed: Bed) -> None:
         # The webhook converts objects of an older version, which the bed never has.
         definition["spec"].pop("conversion", None)
         bed.apply(definition)
-        bed.kubectl("wait", "--for=condition=Established", "crd", definition["metadata"]["name"])
+        # kubectl fails at once while a definition has no conditions yet.
+        wait = ("wait", "--for=condition=Established", "crd", definition["metadata"]["name"])
+        wait_for(file.stem, lambda wait=wait: bed.kubectl(*wait), 120)
     source = Path(programs.go_download(images.SNAPSHOTTER)["Dir"])
     rights = source / "deploy/kubernetes/snapshot-controller/rbac-snapshot-controller.yaml"
     bed.kubectl("apply", "-f", rights)
