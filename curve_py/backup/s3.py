@@ -58,6 +58,13 @@ _CONFIG = Config(
 _LOADER = botocore.loaders.create_loader()
 
 
+def preload() -> None:
+    """Does the slow part of the first connection ahead of it."""
+    _LOADER.load_data_with_path("endpoints")
+    for kind in ("service-2", "endpoint-rule-set-1"):
+        _LOADER.load_service_model("s3", kind, api_version=None)
+
+
 class Bucket:
     """A connection to a bucket. What the arguments leave open comes from the usual AWS settings.
 

@@ -176,6 +176,7 @@ def restore(
 
         request.MergeFrom(restore_request(url, backup, None, read_key(key_file)))
 
+    yield from _call("PrepareWorker", pb.PrepareWorkerRequest())  # it starts during the look-up
     yield Blocking(look_up)
     return (yield from _load(request))
 

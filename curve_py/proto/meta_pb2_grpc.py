@@ -285,6 +285,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_restore__pb2.RestoreMetadataRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_restore__pb2.RestoreReport.FromString,
                 _registered_method=True)
+        self.PrepareWorker = channel.unary_unary(
+                '/curve.v1.MetaService/PrepareWorker',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.PrepareWorkerRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
         self.WorkerHeartbeat = channel.unary_unary(
                 '/curve.v1.MetaService/WorkerHeartbeat',
                 request_serializer=curve__py_dot_proto_dot_transfer__pb2.WorkerHeartbeatRequest.SerializeToString,
@@ -720,6 +725,13 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def PrepareWorker(self, request, context):
+        """Announces a transfer. If the leader would start a worker for it, it does so now. It does not wait for the worker.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def WorkerHeartbeat(self, request, context):
         """A worker calls this without a pause. The answer comes when there is news for it, or after a short time.
         """
@@ -1114,6 +1126,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.RestoreMetadata,
                     request_deserializer=curve__py_dot_proto_dot_restore__pb2.RestoreMetadataRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_restore__pb2.RestoreReport.SerializeToString,
+            ),
+            'PrepareWorker': grpc.unary_unary_rpc_method_handler(
+                    servicer.PrepareWorker,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.PrepareWorkerRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
             'WorkerHeartbeat': grpc.unary_unary_rpc_method_handler(
                     servicer.WorkerHeartbeat,
@@ -2544,6 +2561,33 @@ class MetaService:
             '/curve.v1.MetaService/RestoreMetadata',
             curve__py_dot_proto_dot_restore__pb2.RestoreMetadataRequest.SerializeToString,
             curve__py_dot_proto_dot_restore__pb2.RestoreReport.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def PrepareWorker(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/PrepareWorker',
+            curve__py_dot_proto_dot_transfer__pb2.PrepareWorkerRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -243,6 +243,12 @@ class TransferReport(_message.Message):
     base: str
     def __init__(self, transfer_id: _Optional[int] = ..., run: _Optional[int] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ..., loaded_bytes: _Optional[int] = ..., ended: _Optional[bool] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., base: _Optional[str] = ...) -> None: ...
 
+class PrepareWorkerRequest(_message.Message):
+    __slots__ = ("header",)
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
+
 class WorkerHeartbeatRequest(_message.Message):
     __slots__ = ("header", "worker", "reports", "backups_max", "local_transfer_id", "leaving")
     HEADER_FIELD_NUMBER: _ClassVar[int]

@@ -10,20 +10,18 @@ import sys
 import threading
 from pathlib import Path
 
-from curve_py.launch import load
-from curve_py.worker.heap import keep_buffers
+from curve_py.worker.process import prepare
 
 IDLE_SECONDS = 600.0
 
 
 def main() -> None:
-    keep_buffers()
+    prepare()
     settings = json.loads(sys.stdin.readline())
     threading.Thread(target=_exit_with_parent, daemon=True).start()
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     with contextlib.suppress(OSError):  # if memory runs out, this process goes before its parent
         Path("/proc/self/oom_score_adj").write_text("1000")
-    load("curve_py.worker.worker")
     from curve_py.client import Cluster
     from curve_py.service.structured_log import set_up_logging
     from curve_py.worker.worker import Worker

@@ -30,6 +30,7 @@ _READ_AHEAD_WINDOWS = 4
 _QUEUED_WINDOWS_MAX = 256
 _REMEMBERED_WINDOWS_MAX = 65536
 _GIVE_WAY_SECONDS = 0.5
+_SMALL_BYTES = 64 * WINDOW_BYTES
 # These bound the memory of the process. Each pool has its own, because a write can wait for ever.
 _steps_of_pool: dict[str, threading.Semaphore] = {}
 _POOL_STEPS_MAX = 8
@@ -92,6 +93,8 @@ class LoadJob(Job):
         source, base = self._open()
         size_bytes = source.size_bytes
         self._update(size_bytes=size_bytes)
+        if size_bytes > _SMALL_BYTES and not self._assignment.source.local:
+            self._throttle.stopped.wait(_GIVE_WAY_SECONDS)  # to the attach and the first reads
         steps = self._steps(source.data_ranges(self.report().loaded_bytes))
         try:
             for end in in_order(partial(self._step, source, base), steps, _BACKGROUND_THREADS):

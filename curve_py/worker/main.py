@@ -13,12 +13,11 @@ from prometheus_client import CollectorRegistry, ProcessCollector
 from curve_py.client import Cluster
 from curve_py.config import load_settings
 from curve_py.errors import CurveError
-from curve_py.launch import load
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.secret import load_secret
 from curve_py.service.structured_log import set_up_logging
-from curve_py.worker.heap import keep_buffers
+from curve_py.worker.process import prepare
 from curve_py.worker.settings import WorkerSettings
 from curve_py.worker.worker import Worker
 
@@ -28,7 +27,7 @@ _log = logging.getLogger(__name__)
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """The console script; returns the exit code."""
-    keep_buffers()
+    prepare()
     try:
         about = "Carries out the backups, restores and imports of a Curve cluster."
         settings = load_settings(WorkerSettings, PROGRAM, about, arguments)
@@ -36,7 +35,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         cluster.node()  # a host that cannot do I/O must take no work
     except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
-    load("curve_py.backup.s3")  # so that the first restore does not wait for it
     set_up_logging("worker", settings.log_level)
     code = run_service(PROGRAM, lambda stop: _serve(settings, cluster, stop))
     logging.shutdown()

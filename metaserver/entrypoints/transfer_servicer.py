@@ -18,6 +18,7 @@ import zstandard
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.proto.common_pb2 import Empty
 from curve_py.sources.source import WINDOW_BYTES
 from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.adapters.sealing import seal, unseal
@@ -176,6 +177,12 @@ class TransferServicer(ServicerBase):
         return capture_id
 
     # --- Workers and chunkservers ---------------------------------------------------------------
+
+    async def PrepareWorker(self, request: pb.PrepareWorkerRequest, _: Any) -> Empty:
+        convert.check_header(request.header)
+        self._replicator.require_leader()
+        await self._workers.prepare()
+        return Empty()
 
     async def WorkerHeartbeat(
         self, request: pb.WorkerHeartbeatRequest, _: Any

@@ -127,6 +127,11 @@ class Workers:
 
     # --- Workers --------------------------------------------------------------------------------
 
+    async def prepare(self) -> None:
+        """Starts a worker if none runs and the settings allow it."""
+        if self._start_worker and not self._general_workers():
+            await self._start_worker()
+
     async def heartbeat(self, worker: Worker, reports: Sequence[Report], leaving: bool) -> Orders:
         """Waits briefly if there is nothing to tell the worker."""
         self._replicator.require_leader()
@@ -269,8 +274,7 @@ class Workers:
         free = [(t, run) for t, run in active if self._is_free(t, run)]
         if any(not transfer.is_local for transfer, _ in free):
             self._wake_polls()
-            if self._start_worker and not self._general_workers():
-                await self._start_worker()
+            await self.prepare()
         for transfer, run in free:
             if transfer.is_local and _is_unserved(run):
                 progress = _with_error(

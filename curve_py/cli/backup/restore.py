@@ -8,7 +8,6 @@ from typing import Annotated
 
 import typer
 
-from curve_py.backup.catalog import BackupCatalog
 from curve_py.cli.backup.options import (
     BackupArgument,
     FromOption,
@@ -80,6 +79,8 @@ def run(
             )
             report_load(cluster, volume, output, wait=wait)
         return
+    from curve_py.backup.catalog import BackupCatalog  # the import would delay a volume
+
     with output.progress(of_bytes=True) as show:
         skipped = BackupCatalog(url).restore_to_file(
             backup,
