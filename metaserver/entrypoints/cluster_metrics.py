@@ -118,8 +118,13 @@ class ClusterMetrics(Collector):
                 self._metrics = metrics
                 self._fresh_until = now + shortest_rest(now - began, waiting=False)
 
+    @property
+    def is_served(self) -> bool:
+        """Whether this node leads, and has listened long enough to speak for the cluster."""
+        return self._replicator.is_serving and bool(self._metrics)
+
     def collect(self) -> Iterator[Metric]:
-        if self._replicator.is_serving:
+        if self.is_served:
             yield from self._metrics
 
 

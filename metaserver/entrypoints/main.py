@@ -131,7 +131,7 @@ async def serve(
     registry = make_registry(replicator, node, cluster_metrics)
     registry.register(ShareMetrics(replicator, parts.shares.heartbeats))
     registry.register(GatewayMetrics(replicator, parts.nvme_gateways.heartbeats))
-    registry.register(TransferMetrics(replicator, parts.workers))
+    registry.register(TransferMetrics(replicator, parts.workers, cluster_metrics))
     http = MetaserverHttpPort(
         registry,
         cluster_metrics,

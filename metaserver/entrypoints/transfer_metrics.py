@@ -12,6 +12,7 @@ from prometheus_client.registry import Collector
 from curve_py.service.metric_spec import MetricSpec
 from metaserver.domain.backups import overdue
 from metaserver.domain.transfer_records import TransferKind
+from metaserver.entrypoints.cluster_metrics import ClusterMetrics
 from metaserver.service.metaserver import now_ms
 from metaserver.service.replicator import Replicator
 from metaserver.service.workers import Workers
@@ -33,12 +34,13 @@ METRICS = (_TRANSFERS, _OVERDUE)
 
 
 class TransferMetrics(Collector):
-    def __init__(self, replicator: Replicator, workers: Workers) -> None:
+    def __init__(self, replicator: Replicator, workers: Workers, cluster: ClusterMetrics) -> None:
         self._replicator = replicator
         self._workers = workers
+        self._cluster = cluster
 
     def collect(self) -> Iterator[Metric]:
-        if not self._replicator.is_serving:
+        if not self._cluster.is_served:
             return
         state = self._replicator.state
         counts = Counter((t.kind, self._workers.view(t)[0]) for t in state.transfers.open.values())
