@@ -30,6 +30,7 @@ PROTOCOL_VERSION = 1
 EXPORT_HOLDER = "NBD export"  # how the holder of an export's attachment begins
 NVME_EXPORT_HOLDER = "NVMe export"  # likewise
 ENV_PREFIX = "CURVE_"  # of settings in the environment
+ACTIVITY_VOLUMES_MAX = 1000  # in one answer
 TRACE_MS_MAX = 600_000
 HEADROOM_SECONDS_MAX = 24 * 3600
 SHARE_PORTS = range(20490, 20490 + 1024)  # each share has one, on whichever node serves it

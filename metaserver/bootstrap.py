@@ -17,6 +17,7 @@ from metaserver.adapters.image_copier import ClientImageCopier
 from metaserver.adapters.raft_node import open_native
 from metaserver.adapters.survey_gateway import GrpcSurveyGateway
 from metaserver.domain.ports import RaftNode
+from metaserver.service.activity import ActivityMeter
 from metaserver.service.clones import Clones
 from metaserver.service.duties import Duties
 from metaserver.service.features import Features
@@ -72,6 +73,7 @@ class Parts:
     snapshots: SnapshotParts
     workers: Workers
     child_worker: ChildWorker
+    activity: ActivityMeter
     restore: MetadataRestore
 
 
@@ -175,5 +177,6 @@ def assemble(
         snapshots,
         workers,
         child_worker,
+        ActivityMeter(replicator, health, gateway.take_io_counters),
         MetadataRestore(replicator, Surveyor(gateway)),
     )

@@ -56,6 +56,8 @@ class _Root(_Group):
         "down": "cluster.down",
         "status": "cluster.status",
         "health": "cluster.health",
+        "top": "cluster.top",
+        "dashboard": "cluster.dashboard",
     }
     local: ClassVar[frozenset[str]] = frozenset({"up", "down"})
 
@@ -99,6 +101,7 @@ _GROUPS = {
             "list": "volume.list_volumes",
             "show": "volume.show",
             "resize": "volume.resize",
+            "qos": "volume.qos",
             "delete": "volume.delete",
             "attach": "volume.attach",
             "detach": "volume.detach",
@@ -220,6 +223,7 @@ _GROUPS = {
             "rebuild": "bench.rebuild",
             "snapshots": "bench.snapshots",
             "backups": "bench.backups",
+            "qos": "bench.qos",
         },
         local=True,
     ),

@@ -11,6 +11,7 @@ survives any crash of a minority, and of all at once. I/O waits through failures
 An exclusive attachment that was taken over raises FencedError, for good.
 """
 
+from curve_py.client.activity import Activity, IoRates, StoreActivity, VolumeActivity
 from curve_py.client.async_cluster import AsyncCluster, AsyncVolumes
 from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.backups import AsyncBackups, Backups
@@ -57,6 +58,7 @@ from curve_py.client.volume import Volume
 from curve_py.nvme import NvmeHost
 
 __all__ = [
+    "Activity",
     "AsyncBackups",
     "AsyncCluster",
     "AsyncGateways",
@@ -81,6 +83,7 @@ __all__ = [
     "GatewayList",
     "Gateways",
     "HealthReport",
+    "IoRates",
     "LostMajority",
     "NvmeHost",
     "PassInfo",
@@ -98,11 +101,13 @@ __all__ = [
     "Shares",
     "SnapshotInfo",
     "Snapshots",
+    "StoreActivity",
     "TaskInfo",
     "TaskList",
     "TransferInfo",
     "Transfers",
     "Volume",
+    "VolumeActivity",
     "VolumeInfo",
     "VolumeUsage",
     "Volumes",

@@ -23,6 +23,7 @@ from curve_py.client import (
     tracing,
     transfer_operations,
 )
+from curve_py.client.activity import Activity, get_activity
 from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.backups import AsyncBackups
 from curve_py.client.calls import run_async
@@ -112,6 +113,10 @@ class AsyncCluster:
     async def health(self) -> HealthReport:
         """Returns OK, WARN or ERROR with the findings. See `Cluster.health`."""
         return await run_async(self.client, health.check(self.metaservers))
+
+    async def activity(self, volume_ids: Sequence[int] = (), limit: int = 100) -> Activity:
+        """Returns the present I/O rates of the stores, and of the busiest or the given volumes."""
+        return await run_async(self.client, get_activity(volume_ids, limit))
 
     async def pools(self) -> list[PoolInfo]:
         """Returns all pools."""

@@ -25,6 +25,7 @@ from curve_py.client import (
     tracing,
     transfer_operations,
 )
+from curve_py.client.activity import Activity, get_activity
 from curve_py.client.backups import Backups
 from curve_py.client.calls import run
 from curve_py.client.discovery import resolve
@@ -120,6 +121,10 @@ class Cluster:
         answer are a finding, so the call does not raise for them.
         """
         return run(self._client, health.check(self.metaservers))
+
+    def activity(self, volume_ids: Sequence[int] = (), limit: int = 100) -> Activity:
+        """Returns the present I/O rates of the stores, and of the busiest or the given volumes."""
+        return run(self._client, get_activity(volume_ids, limit))
 
     def pools(self) -> list[PoolInfo]:
         """Returns all pools."""

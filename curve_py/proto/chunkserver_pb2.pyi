@@ -1,3 +1,4 @@
+from curve_py.proto import activity_pb2 as _activity_pb2
 from curve_py.proto import common_pb2 as _common_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper

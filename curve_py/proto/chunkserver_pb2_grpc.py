@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from curve_py.proto import activity_pb2 as curve__py_dot_proto_dot_activity__pb2
 from curve_py.proto import chunkserver_pb2 as curve__py_dot_proto_dot_chunkserver__pb2
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 
@@ -139,6 +140,11 @@ class ChunkserverAdminStub:
                 '/curve.v1.ChunkserverAdmin/DescribeCopyset',
                 request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.DescribeCopysetRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.CopysetDescription.FromString,
+                _registered_method=True)
+        self.TakeIoCounters = channel.unary_unary(
+                '/curve.v1.ChunkserverAdmin/TakeIoCounters',
+                request_serializer=curve__py_dot_proto_dot_activity__pb2.TakeIoCountersRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_activity__pb2.IoCounters.FromString,
                 _registered_method=True)
 
 
@@ -292,6 +298,13 @@ class ChunkserverAdminServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def TakeIoCounters(self, request, context):
+        """Returns and resets the counts of clients' I/O by volume.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ChunkserverAdminServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -399,6 +412,11 @@ def add_ChunkserverAdminServicer_to_server(servicer, server):
                     servicer.DescribeCopyset,
                     request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.DescribeCopysetRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.CopysetDescription.SerializeToString,
+            ),
+            'TakeIoCounters': grpc.unary_unary_rpc_method_handler(
+                    servicer.TakeIoCounters,
+                    request_deserializer=curve__py_dot_proto_dot_activity__pb2.TakeIoCountersRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_activity__pb2.IoCounters.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -968,6 +986,33 @@ class ChunkserverAdmin:
             '/curve.v1.ChunkserverAdmin/DescribeCopyset',
             curve__py_dot_proto_dot_chunkserver__pb2.DescribeCopysetRequest.SerializeToString,
             curve__py_dot_proto_dot_chunkserver__pb2.CopysetDescription.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def TakeIoCounters(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.ChunkserverAdmin/TakeIoCounters',
+            curve__py_dot_proto_dot_activity__pb2.TakeIoCountersRequest.SerializeToString,
+            curve__py_dot_proto_dot_activity__pb2.IoCounters.FromString,
             options,
             channel_credentials,
             insecure,

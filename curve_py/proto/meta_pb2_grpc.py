@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from curve_py.proto import activity_pb2 as curve__py_dot_proto_dot_activity__pb2
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 from curve_py.proto import gateway_pb2 as curve__py_dot_proto_dot_gateway__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
@@ -104,6 +105,11 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/TraceVolume',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.TraceVolumeRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.VolumeTrace.FromString,
+                _registered_method=True)
+        self.GetActivity = channel.unary_unary(
+                '/curve.v1.MetaService/GetActivity',
+                request_serializer=curve__py_dot_proto_dot_activity__pb2.GetActivityRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_activity__pb2.Activity.FromString,
                 _registered_method=True)
         self.CreatePool = channel.unary_unary(
                 '/curve.v1.MetaService/CreatePool',
@@ -481,6 +487,13 @@ class MetaServiceServicer:
 
     def TraceVolume(self, request, context):
         """Takes as long as it is asked to: where the volume's writes spend their time, on each store.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetActivity(self, request, context):
+        """The present I/O rates of volumes and stores. The first call after a pause measures for a moment.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -946,6 +959,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.TraceVolume,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.TraceVolumeRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.VolumeTrace.SerializeToString,
+            ),
+            'GetActivity': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetActivity,
+                    request_deserializer=curve__py_dot_proto_dot_activity__pb2.GetActivityRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_activity__pb2.Activity.SerializeToString,
             ),
             'CreatePool': grpc.unary_unary_rpc_method_handler(
                     servicer.CreatePool,
@@ -1589,6 +1607,33 @@ class MetaService:
             '/curve.v1.MetaService/TraceVolume',
             curve__py_dot_proto_dot_meta__pb2.TraceVolumeRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.VolumeTrace.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetActivity(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetActivity',
+            curve__py_dot_proto_dot_activity__pb2.GetActivityRequest.SerializeToString,
+            curve__py_dot_proto_dot_activity__pb2.Activity.FromString,
             options,
             channel_credentials,
             insecure,

@@ -52,6 +52,7 @@ _SLOW_METHODS = frozenset(
         "CreatePool",
         "CreateSnapshots",
         "DeleteExport",
+        "GetActivity",
         "GetExport",
         "GetSnapshot",
         "GetVolumeUsage",

@@ -17,9 +17,11 @@ import grpc.aio
 
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import chunkserver_pb2_grpc, common_pb2
+from curve_py.proto.activity_pb2 import IoCounters, TakeIoCountersRequest
 from curve_py.service.channel import AsyncSignedChannel
 from curve_py.service.rpc_errors import from_rpc_error
 from curve_py.types import PROTOCOL_VERSION
+from metaserver.domain.entities import Chunkserver
 from metaserver.domain.ports import (
     ChangeOutcome,
     CheckOutcome,
@@ -237,6 +239,11 @@ class GrpcChunkserverGateway:
             syncs_at_once=syncs_at_once,
         )
         await self._call(address, "SetLimits", request, _CALL_SECONDS)
+
+    async def take_io_counters(self, store: Chunkserver) -> IoCounters:
+        request = TakeIoCountersRequest(store_id=store.store_id)
+        answer: IoCounters = await self._call(store.admin_address, "TakeIoCounters", request, 1.0)
+        return answer
 
     async def volume_bytes(self, address: str, store_id: bytes, volume_id: int) -> int:
         request = pb.GetVolumeSpaceRequest(store_id=store_id, volume_id=volume_id)

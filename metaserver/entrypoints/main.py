@@ -154,6 +154,7 @@ async def serve(
             parts.nvme_gateways,
             parts.snapshots,
             parts.workers,
+            parts.activity,
             parts.restore,
             node,
             settings.node_id,

@@ -14,7 +14,8 @@ from typing import Any
 
 from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.types import TRACE_MS_MAX
+from curve_py.proto.activity_pb2 import Activity, GetActivityRequest
+from curve_py.types import ACTIVITY_VOLUMES_MAX, TRACE_MS_MAX
 from curve_py.version import VERSION
 from metaserver.adapters import log_version
 from metaserver.bootstrap import Member, SnapshotParts
@@ -39,6 +40,7 @@ from metaserver.entrypoints.restore_servicer import RestoreServicer
 from metaserver.entrypoints.share_servicer import ShareServicer
 from metaserver.entrypoints.snapshot_servicer import SnapshotServicer
 from metaserver.entrypoints.transfer_servicer import TransferServicer
+from metaserver.service.activity import ActivityMeter
 from metaserver.service.copyset_condition import CopysetCounts, count_by_pool
 from metaserver.service.gateways import Gateways
 from metaserver.service.headroom import Headroom
@@ -97,6 +99,7 @@ class MetaServicer(
         gateways: Gateways,
         snapshots: SnapshotParts,
         workers: Workers,
+        activity: ActivityMeter,
         restore: MetadataRestore,
         node: RaftNode,
         node_id: bytes,
@@ -113,6 +116,7 @@ class MetaServicer(
         RestoreServicer.__init__(self, restore)
         self._health = metaserver.health
         self._journal = journal
+        self._activity = activity
         self._write_offs = write_offs
         self._inspections = inspections
         self._headroom = headroom
@@ -384,6 +388,11 @@ class MetaServicer(
         convert.check_reference(request.name, request.volume_id)
         volume = await self._meta.get_volume(request.name, request.volume_id)
         return await self._inspections.check(volume, request.copyset_id)
+
+    async def GetActivity(self, request: GetActivityRequest, _: Any) -> Activity:
+        convert.check_header(request.header)
+        limit = min(request.limit or 100, ACTIVITY_VOLUMES_MAX)
+        return await self._activity.get(set(request.volume_ids), limit)
 
     async def TraceVolume(self, request: pb.TraceVolumeRequest, _: Any) -> pb.VolumeTrace:
         convert.check_header(request.header)
