@@ -17,6 +17,7 @@ from chunkserver.store import Store
 from curve_py.errors import ConflictError, InvalidError, UnavailableError, UnsupportedError
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import common_pb2
+from curve_py.proto.activity_pb2 import IoCounters, TakeIoCountersRequest
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminServicer
 from curve_py.types import PROTOCOL_VERSION, TRACE_MS_MAX, uuid_text
 from curve_py.volume_map import check_numeric_address
@@ -258,6 +259,10 @@ class AdminServicer(ChunkserverAdminServicer):
             request.volume_id, request.seconds, request.automatic
         )
         return pb.StoreHeadroom(usable_bytes=usable_bytes)
+
+    async def TakeIoCounters(self, request: TakeIoCountersRequest, _: Any) -> IoCounters:
+        self._check(request.header, request.store_id)
+        return IoCounters(**self._store.native.take_io_counters())
 
     @staticmethod
     def _member(store_id: bytes) -> bytes:

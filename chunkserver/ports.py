@@ -282,6 +282,10 @@ class NativeStore(Protocol):
         """Returns how many bytes of the headroom the volume may use. 0 seconds close it."""
         ...
 
+    def take_io_counters(self) -> dict[str, Any]:
+        """The fields of the message IoCounters. Waits for the store's thread."""
+        ...
+
     def scrub(self, bytes_per_second: int) -> None:
         """Begins a pass, or goes on; 0: at the rate that it has."""
         ...

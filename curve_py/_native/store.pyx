@@ -23,6 +23,13 @@ cdef extern from "native/base/latency.h" namespace "curve::base" nogil:
         uint64_t sum_us
 
 cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
+    struct VolumeIo:
+        uint64_t volume_id, reads, writes, read_bytes, written_bytes, read_ns, write_ns
+
+    struct IoCounters:
+        uint64_t duration_ns
+        vector[VolumeIo] volumes
+
     cdef cppclass ServerOptions:
         ServerOptions()
     cdef cppclass CheckDifference "curve::copyset::CheckReport::Difference":
@@ -190,6 +197,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         ServerStatus status(cbool with_copysets)
         uint64_t mapped_blocks(uint64_t volume)
         uint64_t open_headroom(uint64_t volume, uint64_t duration_ns, cbool automatic)
+        IoCounters take_io_counters()
         void scrub(uint64_t bytes_per_second)
         uint64_t check(const CheckRequest& request)
         uint64_t trace(const TraceRequest& request)
@@ -698,6 +706,13 @@ cdef class StoreServer:
         with nogil:
             blocks = node.open_headroom(volume_id, duration_ns, automatic)
         return blocks * _BLOCK_BYTES
+
+    def take_io_counters(self):
+        cdef StoreNode* node = self._open()
+        cdef IoCounters counters
+        with nogil:
+            counters = node.take_io_counters()
+        return counters
 
     def look(self):
         """What it is like now. Waits for the store's thread."""

@@ -26,6 +26,7 @@ Key = TypeVar("Key")
 Sums = defaultdict[str, float]  # by field of VolumeIo, per second
 
 _INTERVAL_SECONDS = 0.9
+_INTERVAL_SECONDS_MAX = 10.0  # a store counts for 15 s after each call
 _SECONDS_PER_STORE = 0.005  # a large cluster is read less often
 _FIRST_SECONDS = 0.3
 _CALLS_AT_ONCE = 64
@@ -72,7 +73,7 @@ class ActivityMeter:
             counters = await self._take_all()
         self._last = await asyncio.to_thread(summarize, counters)
         pause = max(_INTERVAL_SECONDS, _SECONDS_PER_STORE * len(counters))
-        self._fresh_until = time.monotonic() + pause
+        self._fresh_until = time.monotonic() + min(pause, _INTERVAL_SECONDS_MAX)
 
     async def _take_all(self) -> dict[bytes, pb.IoCounters]:
         counters: dict[bytes, pb.IoCounters] = {}

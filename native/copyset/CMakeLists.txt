@@ -34,3 +34,4 @@ curve_test(headroom_test SOURCES space/headroom_test.cc DEPS copyset client io_s
 curve_test(overlay_test SOURCES state/overlay_test.cc DEPS copyset io_sim)
 curve_test(space_test SOURCES space/space_test.cc DEPS copyset client io_uring)
 curve_test(trace_test SOURCES frontend/trace_test.cc DEPS copyset client io_uring)
+curve_test(io_meter_test SOURCES frontend/io_meter_test.cc DEPS base)

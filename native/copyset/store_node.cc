@@ -329,6 +329,13 @@ uint64_t StoreNode::open_headroom(VolumeId volume, uint64_t duration_ns, bool au
   return out;
 }
 
+IoCounters StoreNode::take_io_counters() {
+  IoCounters out;
+  if (state_->stopped || !state_->thread->running()) return out;
+  state_->thread->call_and_wait([&] { out = state_->server->take_io_counters(); });
+  return out;
+}
+
 uint64_t StoreNode::mapped_blocks(VolumeId volume) {
   uint64_t out = 0;
   if (state_->stopped || !state_->thread->running()) return out;

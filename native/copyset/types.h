@@ -322,4 +322,15 @@ struct SyncLimits {
   uint32_t syncs_at_once = 4;     // copysets being filled at a time; 0: no limit
 };
 
+// As in curve_py/proto/activity.proto.
+struct VolumeIo {
+  VolumeId volume_id = 0;
+  uint64_t reads = 0, writes = 0, read_bytes = 0, written_bytes = 0, read_ns = 0, write_ns = 0;
+};
+
+struct IoCounters {
+  uint64_t duration_ns = 0;
+  std::vector<VolumeIo> volumes;
+};
+
 }  // namespace curve::copyset

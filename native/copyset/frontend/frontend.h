@@ -9,6 +9,7 @@
 #include <memory>
 
 #include "native/copyset/backfill/budget.h"
+#include "native/copyset/frontend/io_meter.h"
 #include "native/copyset/frontend/writes.h"
 
 namespace curve::copyset {
@@ -45,6 +46,7 @@ class Frontend final : private RequestRouter {
   LoadWaits& load_waits() { return load_waits_; }
   const Merges& merges() const { return merges_; }
   const ServerLatency& latency() const { return latency_; }
+  IoCounters take_io_counters() { return meter_.take(store_.now_ns()); }
 
  private:
   void dispatch(Request* request) override;
@@ -65,6 +67,7 @@ class Frontend final : private RequestRouter {
   Merges merges_;
   Writes writes_;
   ServerLatency latency_;
+  IoMeter meter_;
 };
 
 }  // namespace curve::copyset

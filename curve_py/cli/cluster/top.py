@@ -1,0 +1,126 @@
+"""curve top: the busiest volumes and disks."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+import sys
+import time
+from collections.abc import Iterable
+from dataclasses import asdict
+from enum import StrEnum
+from typing import Annotated
+
+import typer
+from rich.console import Console, Group
+from rich.live import Live
+from rich.table import Table
+from rich.text import Text
+
+from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.options import DirOption, JsonOption, finite_seconds
+from curve_py.cli.output import Output
+from curve_py.client import Cluster, IoRates
+from curve_py.client.directory import ClusterDirectory
+from curve_py.errors import UnavailableError
+from curve_py.types import ACTIVITY_VOLUMES_MAX
+
+_COLUMNS = ("reads/s", "writes/s", "r MiB/s", "w MiB/s", "r ms", "w ms")
+_OTHER_LINES = 6  # of a screen, beside the rows of volumes and disks
+
+
+class Sort(StrEnum):
+    IOPS = "iops"
+    BANDWIDTH = "bandwidth"
+    LATENCY = "latency"
+
+    def rank(self, rates: IoRates) -> float:
+        """The busiest has the lowest."""
+        if self is Sort.LATENCY:
+            return -max(rates.read_latency_us, rates.write_latency_us)
+        if self is Sort.BANDWIDTH:
+            return -rates.read_bytes_per_second - rates.write_bytes_per_second
+        return -rates.read_iops - rates.write_iops
+
+
+def run(
+    sort: Annotated[
+        Sort, typer.Option(case_sensitive=False, help="What counts as busy.")
+    ] = Sort.IOPS,
+    interval: Annotated[
+        float,
+        typer.Option(min=1, max=3600, callback=finite_seconds, help="Seconds between updates."),
+    ] = 1,
+    once: Annotated[bool, typer.Option("--once", help="Print one reading and exit.")] = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Show the busiest volumes and disks, live, until Ctrl-C.
+
+    The chunkservers count the requests that they answer as leaders. A disk's figures therefore lack
+    replication, and latencies lack the client and its network. With --json or into a pipe, it
+    prints one reading, of at most 1,000 volumes.
+    """
+    names = Names(ClusterDirectory(dir))
+    with Cluster.connect(dir) as cluster:
+        if json:
+            activity = cluster.activity(limit=ACTIVITY_VOLUMES_MAX)
+            fields = asdict(activity)
+            for kind in ("volumes", "stores"):
+                fields[kind] = sorted(
+                    fields[kind], key=lambda each: sort.rank(IoRates(**each["rates"]))
+                )
+            Output(json).result(fields)
+        elif once or not sys.stdout.isatty():
+            width = None if sys.stdout.isatty() else 240
+            Console(width=width).print(_screen(cluster, names, sort, sys.maxsize))
+        else:
+            with contextlib.suppress(KeyboardInterrupt):
+                _follow(cluster, names, sort, interval)
+
+
+def _follow(cluster: Cluster, names: Names, sort: Sort, interval: float) -> None:
+    with Live(Text("Measuring."), screen=True, auto_refresh=False) as live:
+        while True:
+            row_count = max(2, shutil.get_terminal_size().lines - _OTHER_LINES)
+            try:
+                live.update(_screen(cluster, names, sort, row_count), refresh=True)
+            except UnavailableError as error:
+                live.update(Text(str(error)), refresh=True)
+            time.sleep(interval)
+
+
+def _screen(cluster: Cluster, names: Names, sort: Sort, row_count: int) -> Group:
+    activity = cluster.activity(limit=ACTIVITY_VOLUMES_MAX)
+    disks = {c.store_id: names.of(c) for c in cluster.chunkservers() if c.life != "removed"}
+    table = Table(box=None, pad_edge=False, header_style="bold")
+    table.add_column("volume", overflow="ellipsis", min_width=8)
+    for column in _COLUMNS:
+        table.add_column(column, justify="right", no_wrap=True)
+
+    def add(rows: Iterable[tuple[str, IoRates]], count: int) -> None:
+        for name, rates in sorted(rows, key=lambda row: (sort.rank(row[1]), row[0]))[:count]:
+            table.add_row(Text(name, no_wrap=True), *_cells(rates))
+
+    disk_count = min(len(activity.stores), max(row_count // 3, row_count - len(activity.volumes)))
+    add([("(all)", activity.total)], 1)
+    add(((each.name, each.rates) for each in activity.volumes), row_count - disk_count)
+    table.add_row()
+    table.add_row("disk", style="bold")
+    add(((disks.get(s.store_id, s.store_id), s.rates) for s in activity.stores), disk_count)
+    clock = time.strftime("%H:%M:%S", time.localtime(activity.at_ms / 1000))
+    return Group(Text(f"{clock}  {len(activity.stores)} of {len(disks)} disks report"), table)
+
+
+def _cells(rates: IoRates) -> list[str]:
+    return [
+        *(f"{iops:,.0f}" for iops in (rates.read_iops, rates.write_iops)),
+        *(
+            f"{rate / 2**20:,.1f}"
+            for rate in (rates.read_bytes_per_second, rates.write_bytes_per_second)
+        ),
+        *(
+            f"{us / 1000:.2f}" if us else "-"
+            for us in (rates.read_latency_us, rates.write_latency_us)
+        ),
+    ]
