@@ -8,18 +8,21 @@ from __future__ import annotations
 
 import ipaddress
 import struct
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 
 from curve_py._native.checksum import crc32c
 from curve_py.errors import CorruptError, InvalidError
+from curve_py.qos import AttachmentQos
 from curve_py.types import REGION_CHUNKS_MAX, REPLICAS_MAX
 
 MAGIC = b"CVMP"
 VERSION = 1
 FLAG_READ_ONLY = 1
+FLAG_QOS = 2
 _HEADER = struct.Struct("<4sHHIQQQQQIHHIIQ")
 _STORE = struct.Struct("<16sHBB16s")
 _COPYSET = struct.Struct("<BB7H")
+_QOS = struct.Struct("<7QII")
 _CHECKSUM = struct.Struct("<I")
 _NO_STORE = 0xFFFF
 
@@ -94,8 +97,22 @@ def encode(volume_map: VolumeMap, table: bytes | None = None) -> bytes:
     return body + _CHECKSUM.pack(crc32c(body))
 
 
+def with_qos(data: bytes, qos: AttachmentQos) -> bytes:
+    """Adds I/O limits to an encoded map. Raises CorruptError, so that the new checksum never covers
+    up corruption.
+    """
+    body, checksum = data[: -_CHECKSUM.size], data[-_CHECKSUM.size :]
+    if len(body) < _HEADER.size or _CHECKSUM.pack(crc32c(body)) != checksum:
+        raise CorruptError("The volume map's checksum does not match.")
+    magic, version, flags, total, *rest = _HEADER.unpack_from(body)
+    header = _HEADER.pack(magic, version, flags | FLAG_QOS, total + _QOS.size, *rest)
+    limits = _QOS.pack(*astuple(qos.limits), qos.attachment_count, qos.writer_count)
+    body = header + body[_HEADER.size :] + limits
+    return body + _CHECKSUM.pack(crc32c(body))
+
+
 def decode(data: bytes) -> VolumeMap:
-    """The map in `data`. Raises CorruptError, which says what is wrong with it."""
+    """The map in `data`, without its I/O limits. Raises CorruptError, which says what is wrong."""
     if len(data) < _HEADER.size + _CHECKSUM.size:
         raise CorruptError(f"A volume map of {len(data)} bytes is shorter than its header.")
     fields = _HEADER.unpack_from(data)
@@ -106,6 +123,8 @@ def decode(data: bytes) -> VolumeMap:
     if version != VERSION:
         raise CorruptError(f"The volume map has version {version}; this program reads {VERSION}.")
     expected = _HEADER.size + store_count * _STORE.size + copyset_count * _COPYSET.size
+    if flags & FLAG_QOS:
+        expected += _QOS.size
     if total != len(data) or total != expected + _CHECKSUM.size:
         raise CorruptError("The volume map's counts do not add up to its size.")
     if crc32c(data[:-4]) != _CHECKSUM.unpack_from(data, expected)[0]:

@@ -56,6 +56,7 @@ from curve_py.client.transfer_records import BackupPlan, TransferInfo
 from curve_py.client.transfers import AsyncTransfers, Transfers
 from curve_py.client.volume import Volume
 from curve_py.nvme import NvmeHost
+from curve_py.qos import QosLimits
 
 __all__ = [
     "Activity",
@@ -88,6 +89,7 @@ __all__ = [
     "NvmeHost",
     "PassInfo",
     "PoolInfo",
+    "QosLimits",
     "RecoveryInfo",
     "ReplicaInfo",
     "ScheduleInfo",

@@ -382,6 +382,31 @@ class AsyncVolumes:
         """Grows the volume. See `Volumes.resize`."""
         return await run_async(self._client, operations.resize_volume(name, size))
 
+    async def set_qos(
+        self,
+        name: str,
+        *,
+        iops: int | None = None,
+        read_iops: int | None = None,
+        write_iops: int | None = None,
+        bandwidth: int | str | None = None,
+        read_bandwidth: int | str | None = None,
+        write_bandwidth: int | str | None = None,
+        burst_seconds: int | None = None,
+    ) -> VolumeInfo:
+        """Changes the volume's I/O limits. See `Volumes.set_qos`."""
+        operation = operations.set_volume_qos(
+            name,
+            iops=iops,
+            read_iops=read_iops,
+            write_iops=write_iops,
+            bandwidth=bandwidth,
+            read_bandwidth=read_bandwidth,
+            write_bandwidth=write_bandwidth,
+            burst_seconds=burst_seconds,
+        )
+        return await run_async(self._client, operation)
+
     async def delete(self, name: str, *, force: bool = False) -> None:
         """Deletes the volume. See `Volumes.delete`."""
         await run_async(self._client, operations.delete_volume(name, force))

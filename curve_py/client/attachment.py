@@ -13,10 +13,12 @@ import sys
 from dataclasses import dataclass
 
 from curve_py.client.calls import Operation, Rpc, run
-from curve_py.client.records import MODE_TO_PROTO, AttachMode
+from curve_py.client.records import MODE_TO_PROTO, AttachMode, qos_limits
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.qos import AttachmentQos
 from curve_py.service.meta_client import MetaClient
+from curve_py.volume_map import with_qos
 
 FENCE_SECONDS = 60.0  # for calls that are answered once every copyset has applied a fence (R12)
 ATTACH_SECONDS = FENCE_SECONDS
@@ -40,6 +42,15 @@ class Attached:
     encoded_map: bytes
 
 
+def native_map(message: pb.VolumeMap) -> bytes:
+    """The encoded map for the native client, with the volume's I/O limits if it has any."""
+    if not message.HasField("qos"):
+        return message.encoded
+    qos = message.qos
+    limits = qos_limits(qos.limits)
+    return with_qos(message.encoded, AttachmentQos(limits, qos.attachment_count, qos.writer_count))
+
+
 def attach_request(
     name: str, mode: AttachMode, holder: str | None, refuse_when_attached: bool
 ) -> pb.AttachVolumeRequest:
@@ -60,7 +71,7 @@ def attach(request: pb.AttachVolumeRequest) -> Operation[Attached]:
         answer.attachment.id,
         answer.attachment.epoch,
         answer.map.map_version,
-        answer.map.encoded,
+        native_map(answer.map),
     )
 
 
@@ -83,7 +94,7 @@ def fetch_map(attachment: Attached) -> Operation[bytes]:
         epoch=attachment.epoch,
     )
     answer: pb.VolumeMap = yield Rpc("GetVolumeMap", request)
-    return answer.encoded
+    return native_map(answer)
 
 
 def resize(attachment: Attached, size_bytes: int) -> Operation[bytes]:

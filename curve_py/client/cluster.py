@@ -359,6 +359,34 @@ class Volumes:
         """Grows the volume. It cannot shrink. Open volumes follow the new size by themselves."""
         return run(self._client, operations.resize_volume(name, size))
 
+    def set_qos(
+        self,
+        name: str,
+        *,
+        iops: int | None = None,
+        read_iops: int | None = None,
+        write_iops: int | None = None,
+        bandwidth: int | str | None = None,
+        read_bandwidth: int | str | None = None,
+        write_bandwidth: int | str | None = None,
+        burst_seconds: int | None = None,
+    ) -> VolumeInfo:
+        """Changes the volume's I/O limits, also while it is in use. None keeps a limit, and 0
+        removes it. A bandwidth is bytes per second, or a size like "100MiB". The volume's
+        attachments each get an equal part.
+        """
+        operation = operations.set_volume_qos(
+            name,
+            iops=iops,
+            read_iops=read_iops,
+            write_iops=write_iops,
+            bandwidth=bandwidth,
+            read_bandwidth=read_bandwidth,
+            write_bandwidth=write_bandwidth,
+            burst_seconds=burst_seconds,
+        )
+        return run(self._client, operation)
+
     def delete(self, name: str, *, force: bool = False) -> None:
         """Deletes the volume. An attached volume is deleted only with `force`, which fences its
         attachments. Its snapshots and clones stay.

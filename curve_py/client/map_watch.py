@@ -14,7 +14,7 @@ import logging
 import threading
 from collections.abc import Callable, Sequence
 
-from curve_py.client.attachment import Attached
+from curve_py.client.attachment import Attached, native_map
 from curve_py.errors import CurveError, FencedError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
@@ -49,7 +49,7 @@ class _Watch:
         if event.HasField("lost"):
             self._lose(event.lost.reason)
         elif event.map.map_version > self._known_version:
-            self._on_map(event.map.encoded)
+            self._on_map(native_map(event.map))
             self._known_version = event.map.map_version
         self._pause_seconds = _RETRY_SECONDS
 

@@ -7,12 +7,15 @@ any I/O: calls.py runs them. The methods of `Cluster` and `Volumes` document the
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
 from curve_py.client import records
 from curve_py.client.calls import Operation, Rpc, feature_call
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.sizes import parse_sector_size
+from curve_py.proto.qos_pb2 import SetVolumeQosRequest
+from curve_py.qos import check_limits
+from curve_py.sizes import parse_rate, parse_sector_size
 
 
 def _check_positive(what: str, number: int) -> None:
@@ -136,6 +139,22 @@ def volume_usage(name: str) -> Operation[records.VolumeUsage]:
 def resize_volume(name: str, size: int | str) -> Operation[records.VolumeInfo]:
     request = pb.ResizeVolumeRequest(name=name, size_bytes=parse_sector_size(size))
     answer = yield Rpc("ResizeVolume", request)
+    return records.volume_info(answer)
+
+
+def set_volume_qos(name: str, volume_id: int = 0, **limits: Any) -> Operation[records.VolumeInfo]:
+    """`limits` are fields of QosLimits, as `Volumes.set_qos` takes them."""
+    changes = {
+        key: parse_rate(value) if key.endswith("bandwidth") and isinstance(value, str) else value
+        for key, value in limits.items()
+        if value is not None
+    }
+    check_limits(changes)
+    if changes:
+        request = SetVolumeQosRequest(name=name, volume_id=volume_id, limits=changes)
+        answer = yield from feature_call("I/O limits", "SetVolumeQos", request)
+    else:
+        answer = yield Rpc("GetVolume", pb.GetVolumeRequest(name=name, volume_id=volume_id))
     return records.volume_info(answer)
 
 

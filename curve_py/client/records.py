@@ -16,6 +16,8 @@ from curve_py.errors import InvalidError
 from curve_py.features import feature_names
 from curve_py.proto import common_pb2 as common
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto import qos_pb2
+from curve_py.qos import NO_LIMITS, QosLimits
 from curve_py.types import copyset_text, uuid_bytes, uuid_text
 from curve_py.version import UNREPORTED_VERSION
 
@@ -119,6 +121,7 @@ class VolumeInfo:
     snapshot_count: int = 0
     schedules: tuple[ScheduleInfo, ...] = ()
     load_id: int = 0  # not 0: this task has yet to load a part of its content
+    qos: QosLimits = NO_LIMITS
 
 
 @dataclass(frozen=True, slots=True)
@@ -326,6 +329,10 @@ class ClusterStatus:
     features_enabled: tuple[str, ...] = ()  # such as "layers", which snapshots need
 
 
+def qos_limits(message: qos_pb2.QosLimits) -> QosLimits:
+    return QosLimits(**{limit.name: value for limit, value in message.ListFields()})
+
+
 def volume_info(message: pb.Volume) -> VolumeInfo:
     return VolumeInfo(
         message.id,
@@ -368,6 +375,7 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
         message.snapshot_count,
         tuple(map(schedule_info, message.schedules)),
         message.load_id,
+        qos=qos_limits(message.qos),
     )
 
 

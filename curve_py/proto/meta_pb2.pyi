@@ -1,6 +1,7 @@
 from curve_py.proto import activity_pb2 as _activity_pb2
 from curve_py.proto import common_pb2 as _common_pb2
 from curve_py.proto import gateway_pb2 as _gateway_pb2
+from curve_py.proto import qos_pb2 as _qos_pb2
 from curve_py.proto import restore_pb2 as _restore_pb2
 from curve_py.proto import share_pb2 as _share_pb2
 from curve_py.proto import snapshot_pb2 as _snapshot_pb2
@@ -819,7 +820,7 @@ class Publication(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., single_node: _Optional[bool] = ..., published_at_ms: _Optional[int] = ..., host_nqn: _Optional[str] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("id", "name", "pool_id", "pool_name", "size_bytes", "stripe_unit_bytes", "stripe_count", "placement_id", "created_at_ms", "version", "attachments", "uuid", "labels", "content", "publications", "region_chunks", "is_share", "is_exported", "is_snapshot", "source_name", "source_id", "flattening", "snapshot_count", "schedules", "load_id", "copyset_count")
+    __slots__ = ("id", "name", "pool_id", "pool_name", "size_bytes", "stripe_unit_bytes", "stripe_count", "placement_id", "created_at_ms", "version", "attachments", "uuid", "labels", "content", "publications", "region_chunks", "is_share", "is_exported", "is_snapshot", "source_name", "source_id", "flattening", "snapshot_count", "schedules", "load_id", "qos", "copyset_count")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -852,6 +853,7 @@ class Volume(_message.Message):
     SNAPSHOT_COUNT_FIELD_NUMBER: _ClassVar[int]
     SCHEDULES_FIELD_NUMBER: _ClassVar[int]
     LOAD_ID_FIELD_NUMBER: _ClassVar[int]
+    QOS_FIELD_NUMBER: _ClassVar[int]
     COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
@@ -878,8 +880,9 @@ class Volume(_message.Message):
     snapshot_count: int
     schedules: _containers.RepeatedCompositeFieldContainer[_snapshot_pb2.SnapshotSchedule]
     load_id: int
+    qos: _qos_pb2.QosLimits
     copyset_count: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., placement_id: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., version: _Optional[int] = ..., attachments: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., uuid: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ..., region_chunks: _Optional[int] = ..., is_share: _Optional[bool] = ..., is_exported: _Optional[bool] = ..., is_snapshot: _Optional[bool] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., flattening: _Optional[bool] = ..., snapshot_count: _Optional[int] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., load_id: _Optional[int] = ..., copyset_count: _Optional[int] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., placement_id: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., version: _Optional[int] = ..., attachments: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., uuid: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ..., region_chunks: _Optional[int] = ..., is_share: _Optional[bool] = ..., is_exported: _Optional[bool] = ..., is_snapshot: _Optional[bool] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., flattening: _Optional[bool] = ..., snapshot_count: _Optional[int] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., load_id: _Optional[int] = ..., qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., copyset_count: _Optional[int] = ...) -> None: ...
 
 class CreateVolumeRequest(_message.Message):
     __slots__ = ("header", "name", "size_bytes", "pool_name", "stripe_unit_bytes", "stripe_count", "labels", "schedules")
@@ -1177,14 +1180,16 @@ class SetVolumeContentRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., content: _Optional[_Union[VolumeContent, str]] = ...) -> None: ...
 
 class VolumeMap(_message.Message):
-    __slots__ = ("volume_id", "map_version", "encoded")
+    __slots__ = ("volume_id", "map_version", "encoded", "qos")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     MAP_VERSION_FIELD_NUMBER: _ClassVar[int]
     ENCODED_FIELD_NUMBER: _ClassVar[int]
+    QOS_FIELD_NUMBER: _ClassVar[int]
     volume_id: int
     map_version: int
     encoded: bytes
-    def __init__(self, volume_id: _Optional[int] = ..., map_version: _Optional[int] = ..., encoded: _Optional[bytes] = ...) -> None: ...
+    qos: _qos_pb2.AttachmentQos
+    def __init__(self, volume_id: _Optional[int] = ..., map_version: _Optional[int] = ..., encoded: _Optional[bytes] = ..., qos: _Optional[_Union[_qos_pb2.AttachmentQos, _Mapping]] = ...) -> None: ...
 
 class GetVolumeMapRequest(_message.Message):
     __slots__ = ("header", "volume_id", "attachment_id", "epoch")

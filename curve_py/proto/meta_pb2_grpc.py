@@ -7,6 +7,7 @@ from curve_py.proto import activity_pb2 as curve__py_dot_proto_dot_activity__pb2
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 from curve_py.proto import gateway_pb2 as curve__py_dot_proto_dot_gateway__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
+from curve_py.proto import qos_pb2 as curve__py_dot_proto_dot_qos__pb2
 from curve_py.proto import restore_pb2 as curve__py_dot_proto_dot_restore__pb2
 from curve_py.proto import share_pb2 as curve__py_dot_proto_dot_share__pb2
 from curve_py.proto import snapshot_pb2 as curve__py_dot_proto_dot_snapshot__pb2
@@ -149,6 +150,11 @@ class MetaServiceStub:
         self.ResizeVolume = channel.unary_unary(
                 '/curve.v1.MetaService/ResizeVolume',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.ResizeVolumeRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
+        self.SetVolumeQos = channel.unary_unary(
+                '/curve.v1.MetaService/SetVolumeQos',
+                request_serializer=curve__py_dot_proto_dot_qos__pb2.SetVolumeQosRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
                 _registered_method=True)
         self.DeleteVolume = channel.unary_unary(
@@ -544,6 +550,13 @@ class MetaServiceServicer:
 
     def ResizeVolume(self, request, context):
         """R12: the size changes only after the copysets that it adds have the volume's fence. TIMEOUT leaves the old size.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetVolumeQos(self, request, context):
+        """Changes the I/O limits that the request names. Attachments receive them with their next map.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1003,6 +1016,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
             'ResizeVolume': grpc.unary_unary_rpc_method_handler(
                     servicer.ResizeVolume,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.ResizeVolumeRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'SetVolumeQos': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetVolumeQos,
+                    request_deserializer=curve__py_dot_proto_dot_qos__pb2.SetVolumeQosRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
             ),
             'DeleteVolume': grpc.unary_unary_rpc_method_handler(
@@ -1849,6 +1867,33 @@ class MetaService:
             target,
             '/curve.v1.MetaService/ResizeVolume',
             curve__py_dot_proto_dot_meta__pb2.ResizeVolumeRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetVolumeQos(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/SetVolumeQos',
+            curve__py_dot_proto_dot_qos__pb2.SetVolumeQosRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
             options,
             channel_credentials,

@@ -18,7 +18,8 @@ SHARES = 3
 GATEWAYS = 4
 SNAPSHOTS = 5  # and the agreement on features, and pools that grow
 TRANSFERS = 6
-LOG_VERSION = TRANSFERS  # the newest that this program reads
+QOS = 7
+LOG_VERSION = QOS  # the newest that this program reads
 
 
 async def ask_all(

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from curve_py.qos import QosLimits
 from metaserver.domain.entities import (
     AttachMode,
     ExportHost,
@@ -163,6 +164,15 @@ class ResizeVolume:
     volume_id: int  # or
     size_bytes: int
     fence_seq: int = 0  # the copysets that the new size adds have applied this fence (R12)
+
+
+@dataclass(frozen=True, slots=True)
+class SetVolumeQos:
+    request_id: bytes
+    name: str
+    volume_id: int
+    limits: QosLimits
+    changed: tuple[str, ...]  # the fields of `limits` to set; the volume keeps its other limits
 
 
 @dataclass(frozen=True, slots=True)
@@ -577,6 +587,7 @@ Command = (
     | ConfirmFormed
     | CreateVolume
     | ResizeVolume
+    | SetVolumeQos
     | DeleteVolume
     | ConfirmDeleted
     | AttachVolume

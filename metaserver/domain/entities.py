@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from curve_py.qos import NO_LIMITS, QosLimits
 from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER
 from metaserver.domain.transfer_records import Remote, TransferChanged
 
@@ -347,6 +348,7 @@ class Volume:
     source_name: str = ""
     flattening: bool = False
     schedules: tuple[Schedule, ...] = ()  # by name
+    qos: QosLimits = NO_LIMITS
 
     @property
     def is_plain(self) -> bool:

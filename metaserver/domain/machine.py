@@ -81,6 +81,7 @@ _HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
     cmd.ConfirmFormed: topology.confirm_formed,
     cmd.CreateVolume: volumes.create_volume,
     cmd.ResizeVolume: volumes.resize_volume,
+    cmd.SetVolumeQos: volumes.set_qos,
     cmd.DeleteVolume: volumes.delete_volume,
     cmd.ConfirmDeleted: volumes.confirm_deleted,
     cmd.AttachVolume: attachments.attach_volume,

@@ -1,4 +1,4 @@
-"""The commands that create, resize and delete volumes.
+"""The commands that create, resize, limit and delete volumes.
 
 Part of the state machine (machine.py); must not know time, randomness, the network (R16).
 Invariant: a volume id is never used twice. Thread: the asyncio loop.
@@ -6,7 +6,7 @@ Invariant: a volume id is never used twice. Thread: the asyncio loop.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import asdict, replace
 
 from metaserver.domain import commands as cmd
 from metaserver.domain import schedules
@@ -135,6 +135,18 @@ def resize_volume(state: MetaState, command: cmd.ResizeVolume) -> Result:
         state.put_volume(volume)
         if export := state.exports.get(volume.volume_id):  # standby gateways report the size too
             state.put_export(replace(export, version=volume.version))
+    return volume
+
+
+def set_qos(state: MetaState, command: cmd.SetVolumeQos) -> Result:
+    volume = state.need_plain_volume(command.name, command.volume_id, "given I/O limits")
+    changes = {
+        key: value for key, value in asdict(command.limits).items() if key in command.changed
+    }
+    limits = replace(volume.qos, **changes)
+    if limits != volume.qos:
+        volume = replace(volume, qos=limits, version=state.next_version())
+        state.put_volume(volume)
     return volume
 
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import asdict
 from typing import Any
 
 from curve_py.errors import InvalidError, UnsupportedError
 from curve_py.proto import common_pb2, meta_pb2, share_pb2
+from curve_py.qos import NO_LIMITS
 from curve_py.types import CHUNK_BYTES, PROTOCOL_VERSION, REGION_CHUNKS, volume_uuid
 from metaserver.domain.commands import CreateVolume
 from metaserver.domain.entities import (
@@ -168,13 +170,17 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         load_id=load.transfer_id if (load := state.load_of(volume.volume_id)) else 0,
         snapshot_count=len(state.snapshots.find(By.VOLUME_ID, volume.volume_id)),
         schedules=map(schedule_message, volume.schedules),
+        qos=None if volume.qos == NO_LIMITS else asdict(volume.qos),
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),
     )
 
 
 def map_message(encoded: EncodedMap) -> meta_pb2.VolumeMap:
     return meta_pb2.VolumeMap(
-        volume_id=encoded.volume_id, map_version=encoded.map_version, encoded=encoded.encoded
+        volume_id=encoded.volume_id,
+        map_version=encoded.map_version,
+        encoded=encoded.encoded,
+        qos=asdict(encoded.qos) if encoded.qos else None,
     )
 
 

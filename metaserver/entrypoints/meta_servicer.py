@@ -15,6 +15,8 @@ from typing import Any
 from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.activity_pb2 import Activity, GetActivityRequest
+from curve_py.proto.qos_pb2 import SetVolumeQosRequest
+from curve_py.qos import NO_LIMITS, QosLimits, check_limits
 from curve_py.types import ACTIVITY_VOLUMES_MAX, TRACE_MS_MAX
 from curve_py.version import VERSION
 from metaserver.adapters import log_version
@@ -464,6 +466,22 @@ class MetaServicer(
                 size_bytes=request.size_bytes,
             ),
             convert.seconds_left(context),
+        )
+        assert isinstance(result, Volume)
+        return convert.volume_message(self._replicator.state, result)
+
+    async def SetVolumeQos(self, request: SetVolumeQosRequest, _: Any) -> pb.Volume:
+        request_id = convert.request_id_of(request.header)
+        convert.check_reference(request.name, request.volume_id)
+        changes = {field.name: value for field, value in request.limits.ListFields()}
+        check_limits(changes)
+        state = await self._replicator.read_barrier()
+        if all(volume.qos == NO_LIMITS for volume in state.volumes.values()):
+            await self._require_log_version(log_version.QOS, "The first I/O limit")
+        result = await self._meta.change(
+            cmd.SetVolumeQos(
+                request_id, request.name, request.volume_id, QosLimits(**changes), tuple(changes)
+            )
         )
         assert isinstance(result, Volume)
         return convert.volume_message(self._replicator.state, result)

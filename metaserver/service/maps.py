@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from curve_py.qos import NO_LIMITS, AttachmentQos
 from curve_py.volume_map import MapCopyset, MapStore, VolumeMap, encode, encode_table
 from metaserver.domain.entities import Attachment, AttachMode, Pool, Volume
 from metaserver.domain.reach import copyset_count, reached_copysets
@@ -19,6 +20,7 @@ class EncodedMap:
     volume_id: int
     map_version: int
     encoded: bytes
+    qos: AttachmentQos | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +57,7 @@ class Maps:
             copysets=table.copysets,
         )
         encoded = encode(volume_map, table.encoded)
-        return EncodedMap(volume.volume_id, volume_map.map_version, encoded)
+        return EncodedMap(volume.volume_id, volume_map.map_version, encoded, _qos_of(volume))
 
     def _table(self, state: MetaState, pool: Pool, count: int) -> _Table:
         topology_version = state.counters.topology_version
@@ -78,6 +80,14 @@ def needed_version(state: MetaState, volume: Volume) -> int:
     """
     newest = max(copyset.version for copyset in reached_copysets(state, volume))
     return max(volume.version, state.counters.topology_version, newest)
+
+
+def _qos_of(volume: Volume) -> AttachmentQos | None:
+    """Each attach and detach raises the volume's version, so all clients learn the new counts."""
+    if volume.qos == NO_LIMITS:
+        return None
+    writer_count = sum(each.mode is not AttachMode.READ_ONLY for each in volume.attachments)
+    return AttachmentQos(volume.qos, max(len(volume.attachments), 1), max(writer_count, 1))
 
 
 def _make_table(state: MetaState, pool: Pool, count: int) -> _Table:

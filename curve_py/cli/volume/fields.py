@@ -1,17 +1,35 @@
-"""The documented fields of volumes in JSON."""
+"""The documented fields of volumes in JSON, and the text of their I/O limits."""
 
 from __future__ import annotations
 
 from dataclasses import asdict
 from typing import Any
 
-from curve_py.client import AttachmentInfo, VolumeInfo
+from curve_py.client import AttachmentInfo, QosLimits, VolumeInfo
 from curve_py.proto import agent_pb2 as pb
+from curve_py.sizes import format_size
 
 
 def volume_fields(volume: VolumeInfo) -> dict[str, Any]:
     """As in docs/reference/cli.md."""
     return asdict(volume)
+
+
+def qos_text(qos: QosLimits) -> str:
+    """Like "500 IOPS, 10 MiB/s for writes"; empty if there is no limit."""
+    parts = []
+    for scope, iops, bandwidth in (
+        ("", qos.iops, qos.bandwidth),
+        (" for reads", qos.read_iops, qos.read_bandwidth),
+        (" for writes", qos.write_iops, qos.write_bandwidth),
+    ):
+        if iops:
+            parts.append(f"{iops} IOPS{scope}")
+        if bandwidth:
+            parts.append(f"{format_size(bandwidth)}/s{scope}")
+    if parts and qos.burst_seconds:
+        parts.append(f"with a burst of {qos.burst_seconds} s")
+    return ", ".join(parts)
 
 
 def attachment_fields(attachment: AttachmentInfo) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from dataclasses import asdict
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import schedule_text
-from curve_py.cli.volume.fields import volume_fields
+from curve_py.cli.volume.fields import qos_text, volume_fields
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.exports import Exports, export_fields
@@ -21,6 +21,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
         usage = cluster.volumes().usage(name)
     exports = [e for e in Exports(ClusterDirectory(dir)).list() if e.volume == name]
     missing = sum(store.allocated_bytes is None for store in usage.stores)
+    limits = qos_text(volume.qos)
     Output(json).table(
         {
             "volume": volume_fields(volume),
@@ -44,6 +45,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
                 + (f" ({missing} did not answer)" if missing else ""),
             ),
             ("stripes", f"{volume.stripe_count} of {format_size(volume.stripe_unit_bytes)}"),
+            *[("limits", limits)] * bool(limits),
             *[("cloned from", volume.source + " (being flattened)" * volume.flattening)]
             * bool(volume.source),
             *[("not loaded yet", f"see: curve task wait {volume.load_id}")] * bool(volume.load_id),
