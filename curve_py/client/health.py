@@ -34,7 +34,7 @@ def check(addresses: Sequence[str]) -> Operation[HealthReport]:
     try:
         found = yield from survey(_ANSWER_SECONDS)
     except CurveError as error:
-        nodes = yield from _ask_nodes(addresses)
+        nodes = yield from ask_nodes(addresses)
         return report_of([diagnosis.not_served(error, nodes)])
     return diagnosis.diagnose(found)
 
@@ -49,7 +49,7 @@ def survey(timeout_seconds: float) -> Operation[Survey]:
         status = yield Rpc("GetClusterStatus", pb.GetClusterStatusRequest(), timeout_seconds)
     leader = status.leader
     others = [m.grpc_address for m in leader.members if m.grpc_address and not m.is_leader]
-    nodes = yield from _ask_nodes(others)
+    nodes = yield from ask_nodes(others)
     nodes |= {member.grpc_address: leader for member in leader.members if member.is_leader}
     tasks = []
     if status.recovery.running and not status.recovery.bytes_per_second:
@@ -65,7 +65,7 @@ def survey(timeout_seconds: float) -> Operation[Survey]:
     return Survey(status, nodes, tasks, copysets, scrubs, shares, gateways)
 
 
-def _ask_nodes(addresses: Sequence[str]) -> Operation[dict[str, pb.NodeStatus | CurveError]]:
+def ask_nodes(addresses: Sequence[str]) -> Operation[dict[str, pb.NodeStatus | CurveError]]:
     answers = yield AskEach(addresses, "GetNodeStatus", pb.GetNodeStatusRequest)
     return dict(zip(addresses, answers, strict=True))
 

@@ -1,7 +1,7 @@
 """The HTTP port of a service: /metrics for Prometheus, /healthz for whoever restarts it, and
 /readyz for whoever waits for it before another one is stopped.
 
-Read-only and without secrets: it shows counters, no names and no data, and changes nothing.
+These routes need no credential: they show counters and no data, and change nothing.
 Thread: the asyncio loop.
 """
 
@@ -116,7 +116,8 @@ class HttpPort:
 
 def _bound_socket(family: socket.AddressFamily, host: str, port: int) -> socket.socket:
     """Raises OSError."""
-    listener = socket.socket(family, socket.SOCK_STREAM)
+    # asyncio sets TCP_NODELAY only if the protocol is named. Without it, an answer waits 40 ms.
+    listener = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
     try:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if family == socket.AF_INET6:  # [::] takes IPv4 too, whatever net.ipv6.bindv6only says

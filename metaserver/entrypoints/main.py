@@ -31,6 +31,7 @@ from metaserver.entrypoints.cluster_metrics import ClusterMetrics
 from metaserver.entrypoints.gateway_metrics import GatewayMetrics
 from metaserver.entrypoints.meta_servicer import MetaServicer
 from metaserver.entrypoints.metrics import MetaserverHttpPort, make_registry
+from metaserver.entrypoints.rest.on_demand import OnDemandApi
 from metaserver.entrypoints.settings import MetaserverSettings
 from metaserver.entrypoints.share_metrics import ShareMetrics
 from metaserver.entrypoints.transfer_metrics import TransferMetrics
@@ -135,6 +136,7 @@ async def serve(
     http = MetaserverHttpPort(
         registry,
         cluster_metrics,
+        OnDemandApi(replicator, [m.grpc_address for m in members if not m.leaving], secret),
         lambda: HttpHealth(
             bool(replicator.leader_id), "leader known" if replicator.leader_id else "no leader"
         ),

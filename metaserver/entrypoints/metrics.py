@@ -13,6 +13,7 @@ from curve_py.service.http import Health, HttpPort
 from curve_py.service.metric_spec import declare
 from metaserver.domain.ports import RaftNode
 from metaserver.entrypoints.cluster_metrics import ClusterMetrics
+from metaserver.entrypoints.rest.on_demand import OnDemandApi
 from metaserver.service.replicator import Replicator
 
 _GAUGES = declare(
@@ -86,13 +87,26 @@ def make_registry(
 
 
 class MetaserverHttpPort(HttpPort):
-    """Refreshes the cluster's metrics before each scrape, because a collector cannot await."""
+    """Refreshes the cluster's metrics before each scrape, because a collector cannot await.
+
+    `api` answers every path other than the metrics and the probes.
+    """
 
     def __init__(
-        self, registry: CollectorRegistry, cluster: ClusterMetrics, health: Callable[[], Health]
+        self,
+        registry: CollectorRegistry,
+        cluster: ClusterMetrics,
+        api: OnDemandApi,
+        health: Callable[[], Health],
     ) -> None:
         super().__init__(registry, health)
         self._cluster = cluster
+        self._api = api
+        self.app.router.default = api
+
+    async def close(self) -> None:
+        await super().close()
+        await self._api.close()
 
     async def _metrics(self) -> Response:
         await self._cluster.refresh()

@@ -1,0 +1,113 @@
+"""curve dashboard: a link that signs in to the dashboard, or a token for the REST API."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+from typing import Annotated
+
+import typer
+
+from curve_py.addresses import is_loopback, parse_address
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import calls
+from curve_py.client.discovery import resolve
+from curve_py.client.health import ask_nodes
+from curve_py.durations import format_duration, parse_duration
+from curve_py.errors import ConfigError, CurveError, InvalidError, UnavailableError
+from curve_py.service.meta_client import MetaClient
+from curve_py.volume_map import split_address
+
+_VALID_SECONDS_MAX = 90 * 86400  # because a single token cannot be revoked
+
+
+def run(
+    valid_for: Annotated[
+        str, typer.Option(metavar="T", help="How long it signs in, like 30m or 7d; at most 90d.")
+    ] = "12h",
+    address: Annotated[
+        str,
+        typer.Option(
+            metavar="HOST:PORT",
+            help="Where the browser reaches a metaserver, if through a tunnel; or a proxy's URL.",
+            show_default=False,
+        ),
+    ] = "",
+    token: Annotated[
+        bool, typer.Option("--token", help="Print only the token, for the REST API.")
+    ] = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Print a link that signs in to the dashboard, or a token for the REST API."""
+    from curve_py.service.tokens import issue_token  # too slow for a --help
+
+    seconds = parse_duration(valid_for)
+    if not 0 < seconds <= _VALID_SECONDS_MAX:
+        raise InvalidError(f"A token cannot be valid for {valid_for}.", "Give 1s to 90d.")
+    chosen = address and _base_url(address)
+    metaservers, secret = resolve(dir, None, None)
+    found = _http_addresses(metaservers, secret)
+    urls = [f"http://{each}" for each in found.values()]
+    expires_at_seconds = int(time.time()) + seconds
+    issued = issue_token(secret, expires_at_seconds)
+    link = f"{chosen or urls[0]}/#token={issued}"
+    output = Output(json)
+    output.result(
+        {
+            "url": link,
+            "token": issued,
+            "expires_at_ms": 1000 * expires_at_seconds,
+            "addresses": urls,
+        },
+        issued if token else link,
+    )
+    if not token:
+        for note in _notes(seconds, {} if chosen else found):
+            output.note(note)
+
+
+def _base_url(address: str) -> str:
+    is_url = address.startswith(("http://", "https://"))
+    return address.rstrip("/") if is_url else f"http://{parse_address(address)}"
+
+
+def _http_addresses(metaservers: Sequence[str], secret: bytes) -> dict[str, str]:
+    """By gRPC address, of the metaservers that answer. It needs no leader."""
+    with MetaClient(metaservers, secret) as client:
+        nodes = calls.run(client, ask_nodes(metaservers))
+    errors = [node for node in nodes.values() if isinstance(node, CurveError)]
+    if len(errors) == len(nodes):
+        error = min(errors, key=lambda each: isinstance(each, UnavailableError))
+        raise CurveError(error.message, error.remedy or "See: curve health", kind=error.kind)
+    found = {
+        grpc_address: _reachable(node.http_address, grpc_address)
+        for grpc_address, node in nodes.items()
+        if not isinstance(node, CurveError) and node.http_address
+    }
+    if not found:
+        raise ConfigError(
+            "No metaserver that answers has an HTTP port.",
+            'Add a setting like http_listen = "10.0.0.1:7301" to each, and restart it.',
+        )
+    return found
+
+
+def _reachable(http_address: str, grpc_address: str) -> str:
+    """A port on all interfaces is reached at the host that has just answered over gRPC."""
+    host, port = split_address(http_address)
+    if host in ("0.0.0.0", "::"):
+        return f"{grpc_address.rpartition(':')[0]}:{port}"
+    return http_address
+
+
+def _notes(seconds: int, found: dict[str, str]) -> Iterator[str]:
+    yield f"Anyone with this link can manage the cluster's volumes for {format_duration(seconds)}."
+    grpc_address, http_address = next(iter(found.items()), ("", ""))
+    if is_loopback(http_address):
+        host = "this host" if is_loopback(grpc_address) else split_address(grpc_address)[0]
+        yield (
+            f"If the browser does not run on {host}, first forward port "
+            f"{split_address(http_address)[1]} with `ssh -L` or `kubectl port-forward`."
+        )

@@ -1,0 +1,83 @@
+"""The route for a volume's family: the tree of the snapshots and clones that are related to it.
+
+A snapshot's parent is its volume, and a clone's parent is its source. A deleted parent stays in the
+tree as its root, because only its id and name are still known. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from fastapi import APIRouter
+
+from curve_py.errors import NotFoundError
+from metaserver.domain.entities import Volume
+from metaserver.domain.state import not_found
+from metaserver.entrypoints.rest.backend import Cluster, in_slices
+from metaserver.entrypoints.rest.shapes import PAGE_DEFAULT, After, Limit, Page, PathName, page_of
+
+router = APIRouter(tags=["volumes"])
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    id: int
+    parent_id: int  # 0: it is the root
+    name: str
+    kind: Literal["volume", "snapshot"]
+    deleted: bool
+    size_bytes: int
+    created_at_ms: int
+
+
+@dataclass(frozen=True)
+class FamilyPage(Page):
+    members: Sequence[Member]
+
+
+@router.get("/volumes/{name}/family")
+async def get_family(
+    cluster: Cluster, name: PathName, after: After = 0, limit: Limit = PAGE_DEFAULT
+) -> FamilyPage:
+    """The tree of snapshots and clones that the volume is in. Parents precede their children."""
+    state = await cluster.current_state()
+    top, volumes = state.find_volume(name, 0), dict(state.volumes)
+    if top is None or top.hidden:
+        raise NotFoundError(not_found(name, 0))
+    while (parent := volumes.get(_parent_id(top))) and not parent.hidden:
+        top = parent
+    children: defaultdict[int, list[int]] = defaultdict(list)
+    async for volume in in_slices(volumes.values()):
+        if volume.is_plain or volume.is_listed_snapshot:
+            children[_parent_id(volume)].append(volume.volume_id)
+    deleted_id = _parent_id(top)
+    ids = [deleted_id or top.volume_id]
+    for member_id in ids:  # breadth first: the list grows as it is read
+        ids += children.get(member_id, ())
+    page, following = page_of(ids, after, limit)
+    members = [_deleted_parent(top) if i == deleted_id else _member(volumes[i]) for i in page]
+    return FamilyPage(members, next=following)
+
+
+def _parent_id(volume: Volume) -> int:
+    return volume.snapshot.volume_id if volume.snapshot else volume.source_id
+
+
+def _member(volume: Volume) -> Member:
+    return Member(
+        id=volume.volume_id,
+        parent_id=_parent_id(volume),
+        name=volume.name,
+        kind="snapshot" if volume.snapshot else "volume",
+        deleted=False,
+        size_bytes=volume.size_bytes,
+        created_at_ms=volume.created_at_ms,
+    )
+
+
+def _deleted_parent(child: Volume) -> Member:
+    name = child.name.partition("@")[0] if child.snapshot else child.source_name
+    return Member(_parent_id(child), 0, name, "snapshot" if "@" in name else "volume", True, 0, 0)

@@ -1,0 +1,42 @@
+"""Builds the REST API at its first request, so that a metaserver's start does not pay for it.
+
+This is the only module of the package that a metaserver imports when it starts.
+Thread: the asyncio loop. The build runs on another thread, while the loop goes on serving.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+from curve_py.service.meta_client import AsyncMetaClient
+from metaserver.service.replicator import Replicator
+
+
+class OnDemandApi:
+    """An ASGI application."""
+
+    def __init__(self, replicator: Replicator, metaservers: Sequence[str], secret: bytes) -> None:
+        self._replicator = replicator
+        self._metaservers = metaservers
+        self._client = AsyncMetaClient(metaservers, secret)
+        self._secret = secret
+        self._building = asyncio.Lock()
+        self._app: ASGIApp | None = None
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        async with self._building:
+            if self._app is None:
+                self._app = await asyncio.to_thread(self._build)
+        await self._app(scope, receive, send)
+
+    async def close(self) -> None:
+        await self._client.close()
+
+    def _build(self) -> ASGIApp:
+        from metaserver.entrypoints.rest.app import build_app
+        from metaserver.entrypoints.rest.backend import Backend
+
+        return build_app(Backend(self._replicator, self._client, self._metaservers, self._secret))

@@ -1,0 +1,67 @@
+"""The parameters, fields and records that several routes share.
+
+The types here only bound a request. The metaservers judge names and sizes, as they do for gRPC.
+An answer is a record of the library, extended where `curve --json` or a search adds fields.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, fields
+from typing import Annotated, Any, TypeVar
+
+from fastapi import Path, Query
+from pydantic import BaseModel, ConfigDict, Field
+
+from curve_py.types import NAME_CHARACTERS_MAX
+
+Item = TypeVar("Item")
+
+PAGE_DEFAULT, PAGE_MAX = 100, 500
+TEXT_CHARACTERS_MAX = 2 * NAME_CHARACTERS_MAX + 1  # enough for VOLUME@NAME
+ID_END = 2**63
+
+Limit = Annotated[int, Query(ge=1, le=PAGE_MAX, description="The most items in the answer.")]
+After = Annotated[int, Query(ge=0, lt=ID_END, description="`next` of the previous page.")]
+Filter = Annotated[str, Query(max_length=TEXT_CHARACTERS_MAX)]
+Force = Annotated[bool, Query(description="Delete it even while it is in use.")]
+PathName = Annotated[str, Path(min_length=1, max_length=TEXT_CHARACTERS_MAX)]
+Name = Annotated[str, Field(min_length=1, max_length=TEXT_CHARACTERS_MAX)]
+Text = Annotated[str, Field(max_length=TEXT_CHARACTERS_MAX)]
+Count = Annotated[int, Field(ge=1, lt=2**31)]
+Size = Annotated[
+    Annotated[int, Field(ge=0, lt=ID_END)] | Annotated[str, Field(max_length=64)],
+    Field(description="Bytes, or a text with a unit.", examples=["10GiB"]),
+]
+
+
+class Body(BaseModel):
+    """Refuses unknown fields, so that a mistyped one does not silently select a default."""
+
+    model_config = ConfigDict(extra="forbid", strict=True)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Page:
+    next: Annotated[int | None, Field(description="`after` of the next page; null on the last.")]
+
+
+def page_of(items: Sequence[Item], after: int, limit: int) -> tuple[Sequence[Item], int | None]:
+    """Pages by position. Returns the page and its `next`."""
+    end = after + limit
+    return items[after:end], end if end < len(items) else None
+
+
+def page_by_id(
+    items: Sequence[Item], id_of: Callable[[Item], int], after: int, limit: int
+) -> tuple[Sequence[Item], int | None]:
+    """Pages items that are sorted by id, so that a deletion does not shift the later pages."""
+    page, following = page_of(items, bisect_right(items, after, key=id_of), limit)
+    return page, following and id_of(page[-1])
+
+
+def extended(shape: type[Item], record: Any, **more: Any) -> Item:
+    """Builds the dataclass `shape` from `more`, and from the fields and properties of `record`."""
+    names = (field.name for field in fields(shape))  # type: ignore[arg-type]
+    return shape(**{name: getattr(record, name) for name in names if name not in more}, **more)

@@ -1,0 +1,117 @@
+"""The routes that search, create and change volumes. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from fastapi import APIRouter
+
+from curve_py.client import operations, snapshot_operations
+from curve_py.client.records import VolumeInfo, VolumeUsage, volume_info
+from curve_py.types import CHUNK_BYTES
+from metaserver.domain import entities
+from metaserver.entrypoints.convert import volume_message
+from metaserver.entrypoints.rest import shapes
+from metaserver.entrypoints.rest.backend import Cluster, in_slices
+from metaserver.entrypoints.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
+
+router = APIRouter(prefix="/volumes", tags=["volumes"])
+
+_CLAIM_LABEL = "kubernetes.claim"  # the CSI driver sets it
+
+
+@dataclass(frozen=True, kw_only=True)
+class Volume(VolumeInfo):
+    claim: str  # NAMESPACE/NAME
+    nodes: Sequence[str]  # to which it is attached or published
+
+
+@dataclass(frozen=True)
+class VolumePage(shapes.Page):
+    volumes: Sequence[Volume]
+    total: int  # on all pages
+
+
+class NewVolume(shapes.Body):
+    name: shapes.Name
+    size: shapes.Size
+    pool: shapes.Text = "default"
+    stripe_unit_bytes: shapes.Count = CHUNK_BYTES
+    stripe_count: shapes.Count = 1
+
+
+class NewSize(shapes.Body):
+    size: shapes.Size
+
+
+class NewClone(shapes.Body):
+    name: shapes.Name
+    size: shapes.Size | None = None
+    pool: shapes.Text = ""
+
+
+def volume_of(info: VolumeInfo) -> Volume:
+    return shapes.extended(Volume, info, claim=_claim(info.labels), nodes=_nodes(info))
+
+
+def _claim(labels: Mapping[str, str]) -> str:
+    return labels.get(_CLAIM_LABEL, "")
+
+
+def _nodes(volume: VolumeInfo | entities.Volume) -> list[str]:
+    nodes = {each.node_id for each in volume.attachments if each.node_id}
+    return sorted(nodes.union(each.node_id for each in volume.publications))
+
+
+def _matches(volume: entities.Volume, wanted: str) -> bool:
+    texts = (volume.name, _claim(dict(volume.labels)), *_nodes(volume))
+    return wanted in "\n".join(texts).casefold()
+
+
+@router.get("")
+async def list_volumes(
+    cluster: Cluster, search: Filter = "", after: After = 0, limit: Limit = PAGE_DEFAULT
+) -> VolumePage:
+    """In order of id. `search` is a part of the name, the claim or a node, in any letter case."""
+    state = await cluster.current_state()
+    found = state.volumes_after(0, state.plain_volume_count)
+    if wanted := search.strip().casefold():
+        found = [volume async for volume in in_slices(found) if _matches(volume, wanted)]
+    page, following = shapes.page_by_id(found, lambda each: each.volume_id, after, limit)
+    volumes = [volume_of(volume_info(volume_message(state, v))) async for v in in_slices(page)]
+    return VolumePage(volumes, len(found), next=following)
+
+
+@router.post("", status_code=201)
+async def create_volume(cluster: Cluster, body: NewVolume) -> Volume:
+    return volume_of(await cluster.run(operations.create_volume(**body.model_dump())))
+
+
+@router.get("/{name}")
+async def get_volume(cluster: Cluster, name: PathName) -> Volume:
+    return volume_of(await cluster.run(operations.get_volume(name)))
+
+
+@router.delete("/{name}", status_code=204)
+async def delete_volume(cluster: Cluster, name: PathName, force: Force = False) -> None:
+    """Deletes the volume for good. Its snapshots and clones stay."""
+    await cluster.run(operations.delete_volume(name, force))
+
+
+@router.get("/{name}/usage")
+async def get_volume_usage(cluster: Cluster, name: PathName) -> VolumeUsage:
+    """Asks the chunkservers how much space the volume takes."""
+    return await cluster.run(operations.volume_usage(name))
+
+
+@router.post("/{name}/resize")
+async def resize_volume(cluster: Cluster, name: PathName, body: NewSize) -> Volume:
+    """A volume can only grow."""
+    return volume_of(await cluster.run(operations.resize_volume(name, body.size)))
+
+
+@router.post("/{name}/clone", status_code=201)
+async def clone_volume(cluster: Cluster, name: PathName, body: NewClone) -> Volume:
+    """By default, the clone has the size and the pool of its source."""
+    return volume_of(await cluster.run(snapshot_operations.clone(name, **body.model_dump())))
