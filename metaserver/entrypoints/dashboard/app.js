@@ -1,0 +1,100 @@
+// The entry point and the frame of the dashboard: sign-in, navigation, and the answers that all
+// views share. Invariant: figures that can no longer be refreshed are marked as old.
+
+import * as api from "./api.js";
+import { clock } from "./format.js";
+import { html, render, useLayoutEffect, useRef } from "./libraries.js";
+import { Verdict } from "./overview/health.js";
+import { Overview } from "./overview/view.js";
+import { usePoll } from "./poll.js";
+import { useHistory } from "./rates.js";
+import { useRoute } from "./route.js";
+import { currentToken, signOut } from "./session.js";
+import { ThemeChoice } from "./theme.js";
+import { Topology } from "./topology/view.js";
+import { Volumes } from "./volumes/view.js";
+import { Problem } from "./widgets/indicators.js";
+
+/**
+ * @typedef {object} ViewProps
+ * @property {api.Answer} status
+ * @property {api.Answer} [health]
+ * @property {api.Answer} [activity]
+ * @property {import("./rates.js").Sample[]} samples Of the whole cluster.
+ * @property {URLSearchParams} query
+ */
+
+const VIEWS = [
+  { path: "overview", title: "Overview", View: Overview },
+  { path: "topology", title: "Topology", View: Topology },
+  { path: "volumes", title: "Volumes", View: Volumes },
+];
+
+function App() {
+  const token = currentToken();
+  const route = useRoute();
+  return token ? html`<${Dashboard} key=${token} ...${route} />` : html`<${SignIn} />`;
+}
+
+/** @param {{view: string, query: URLSearchParams}} props */
+function Dashboard({ view, query }) {
+  const status = usePoll(api.status);
+  const health = usePoll(api.health);
+  const activity = usePoll(api.activity);
+  const samples = useHistory(activity.atMs, activity.data?.total);
+  const shown = VIEWS.find(({ path }) => path === view) ?? VIEWS[0];
+  const title = query.get("name") || shown.title;
+  const main = useRef();
+  useLayoutEffect(() => {
+    document.title = `${title} · Curve`;
+    // The link that led here may be gone, and the keyboard needs a place to continue from.
+    main.current?.focus();
+    scrollTo(0, 0);
+  }, [title]);
+
+  if (status.error?.status === 401) return html`<${SignIn} reason=${status.error.message} />`;
+  const report = status.error || health.error ? undefined : health.data;
+  const failed = [status, health, activity].find(({ error }) => error);
+  const content = html`
+    <${shown.View} status=${status.data} health=${report} activity=${activity.data}
+        samples=${samples} query=${query} />`;
+  return html`
+    <${TopBar} shown=${shown.path} report=${report} />
+    <main class="stack" tabindex="-1" ref=${main}>
+      <${Problem} error=${failed?.error}>
+        The page keeps trying. ${failed?.atMs && `The last answer came at ${clock(failed.atMs)}.`}
+      <//>
+      <div class="stack ${status.error ? "stale" : ""}">
+        ${status.data ? content : html`<p class="empty">Waiting for the cluster…</p>`}
+      </div>
+    </main>`;
+}
+
+/** @param {{shown: string, report?: api.Answer}} props */
+function TopBar({ shown, report }) {
+  const link = ({ path, title }) => html`
+    <a href="#/${path}" aria-current=${path === shown ? "page" : null}>${title}</a>`;
+  return html`
+    <header class="top">
+      <div class="row"><img src="assets/logo.svg" alt="" width="26" /><strong>Curve</strong></div>
+      <nav aria-label="Views">${VIEWS.map(link)}</nav>
+      <div class="row">
+        <span aria-live="polite"><${Verdict} report=${report} /></span>
+        <${ThemeChoice} />
+        <button onClick=${signOut}>Sign out</button>
+      </div>
+    </header>`;
+}
+
+/** @param {{reason?: string}} props */
+function SignIn({ reason }) {
+  return html`
+    <main class="card sign-in">
+      <img src="assets/logo.svg" alt="" width="40" />
+      <h1>Sign in to Curve</h1>
+      <${Problem} error=${reason && { message: reason }} />
+      <p>Run <code>curve dashboard</code> and open the link that it prints.</p>
+    </main>`;
+}
+
+render(html`<${App} />`, document.getElementById("app"));

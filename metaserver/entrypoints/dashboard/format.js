@@ -1,0 +1,47 @@
+// Numbers as people read them, in the units of the command line. Pure functions.
+
+const SIZE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+const WHOLE = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+
+/** @param {number} value */
+const short = (value) => (value >= 100 ? Math.round(value) : Number(value.toPrecision(3)));
+
+/** @param {number} value */
+export const count = (value) => WHOLE.format(value);
+
+/** @type {(value: number, noun: string) => string} */
+export const counted = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+
+/** @param {number} bytes */
+export function size(bytes) {
+  const power = SIZE_UNITS.findLastIndex((_, index) => bytes >= 1024 ** index);
+  return power < 0 ? "0 B" : `${short(bytes / 1024 ** power)} ${SIZE_UNITS[power]}`;
+}
+
+/** @param {number} bytesPerSecond */
+export const throughput = (bytesPerSecond) => `${size(bytesPerSecond)}/s`;
+
+/** @param {number} microseconds */
+export function latency(microseconds) {
+  if (microseconds < 1e3) return `${short(microseconds)} µs`;
+  return microseconds < 1e6 ? `${short(microseconds / 1e3)} ms` : `${short(microseconds / 1e6)} s`;
+}
+
+/** @param {number} seconds */
+export function duration(seconds) {
+  if (seconds < 120) return `${Math.round(seconds)} s`;
+  return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${short(seconds / 3600)} h`;
+}
+
+/** @type {(part: number, whole: number) => string} */
+export const percent = (part, whole) => `${count(whole ? (100 * part) / whole : 0)} %`;
+
+/** @param {number} atMs */
+export const clock = (atMs) => new Date(atMs).toLocaleTimeString("en-GB");
+
+/** @param {number} atMs */
+export const date = (atMs) =>
+  new Date(atMs).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
+
+/** @type {(first: string, second: string) => number} Sorts "node-2" before "node-10". */
+export const compareNames = new Intl.Collator("en", { numeric: true }).compare;

@@ -1,0 +1,44 @@
+// The space that the disks have, and the space that thin volumes were promised.
+
+import { count, percent, size } from "../format.js";
+import { html } from "../libraries.js";
+import { Badge, Fill } from "../widgets/indicators.js";
+import { Card, Table } from "../widgets/layout.js";
+
+/** @typedef {import("../api.js").Answer} Answer */
+
+const POOL_COLUMNS = [
+  { title: "Pool", kind: "name", cell: (pool) => pool.name },
+  {
+    title: "State",
+    cell: ({ state }) => html`<${Badge} tone=${state === "ready" ? "ok" : "warn"}>${state}<//>`,
+  },
+  { title: "Replicas", kind: "number", cell: (pool) => pool.replica_count },
+  { title: "Copysets", kind: "number", cell: (pool) => count(pool.copyset_count) },
+  { title: "Volumes", kind: "number", cell: (pool) => count(pool.volume_count) },
+];
+
+/** @param {{status: Answer}} props */
+export function Capacity({ status }) {
+  const { used_bytes: used, capacity_bytes: capacity } = status;
+  const overcommitment = capacity ? `${(status.provisioned_bytes / capacity).toFixed(2)}×` : "–";
+  return html`
+    <${Card} title="Capacity" aside="${percent(used, capacity)} of ${size(capacity)} used">
+      <dl class="figures">
+        <div><dt>Used</dt><dd>${size(used)}</dd></div>
+        <div><dt>Free</dt><dd>${size(capacity - used)}</dd></div>
+        <div><dt>Provisioned</dt><dd>${size(status.provisioned_bytes)}</dd></div>
+        <div><dt>Overcommitment</dt><dd>${overcommitment}</dd></div>
+      </dl>
+      <${Fill} used=${used} capacity=${capacity} />
+      <p class="muted">Replicas are counted. Above 1×, the disks fill up before the volumes do.</p>
+    <//>`;
+}
+
+/** @param {{pools?: Answer[]}} props */
+export function Pools({ pools }) {
+  return html`
+    <${Card} title="Pools">
+      <${Table} columns=${POOL_COLUMNS} rows=${pools} id="pool_id" empty="There is no pool yet." />
+    <//>`;
+}

@@ -1,0 +1,38 @@
+// The view Overview: health, capacity, the cluster's live I/O and the volumes that cause it.
+
+import * as api from "../api.js";
+import { html } from "../libraries.js";
+import { usePoll } from "../poll.js";
+import { volumeLink } from "../route.js";
+import { IoPlots, ioColumns } from "../widgets/io.js";
+import { Card, Table } from "../widgets/layout.js";
+import { Capacity, Pools } from "./capacity.js";
+import { Health } from "./health.js";
+
+const BUSIEST_COLUMNS = [
+  {
+    title: "Volume",
+    kind: "name",
+    cell: ({ name }) => html`<a href=${volumeLink(name.split("@")[0])}>${name}</a>`,
+  },
+  ...ioColumns((volume) => volume.rates),
+];
+
+/** @param {import("../app.js").ViewProps} props */
+export function Overview({ status, health, activity, samples }) {
+  const pools = usePoll(api.pools).data;
+  return html`
+    <h1>Overview</h1>
+    <div class="columns">
+      <${Health} status=${status} report=${health} />
+      <${Capacity} status=${status} />
+    </div>
+    <${IoPlots} samples=${samples} />
+    <div class="columns">
+      <${Card} title="Busiest volumes">
+        <${Table} columns=${BUSIEST_COLUMNS} rows=${activity?.volumes} id="volume_id"
+            empty="No volume has any I/O at present." />
+      <//>
+      <${Pools} pools=${pools} />
+    </div>`;
+}

@@ -1,0 +1,21 @@
+// The URL's fragment says what the page shows, so that links, reloads and the back button work:
+// `#/overview`, `#/topology`, `#/volumes?search=TEXT` and `#/volumes?name=NAME`.
+
+import { useLayoutEffect, useState } from "./libraries.js";
+
+/** @returns {{view: string, query: URLSearchParams}} The caller renders again when it changes. */
+export function useRoute() {
+  const [, setChange] = useState(null);
+  useLayoutEffect(() => {
+    addEventListener("hashchange", setChange);
+    return () => removeEventListener("hashchange", setChange);
+  }, []);
+  const [view, query] = location.hash.slice("#/".length).split("?");
+  return { view, query: new URLSearchParams(query) };
+}
+
+/** @param {string} name */
+export const volumeLink = (name) => `#/volumes?${new URLSearchParams({ name })}`;
+
+/** @param {string} search */
+export const searchLink = (search) => `#/volumes?${new URLSearchParams({ search })}`;

@@ -1,0 +1,82 @@
+// The view Topology: zones, their hosts, and each host's disks. A disk is one chunkserver.
+
+import { compareNames, count, counted, duration, percent, size, throughput } from "../format.js";
+import { html } from "../libraries.js";
+import { combined } from "../rates.js";
+import { Badge, Fill } from "../widgets/indicators.js";
+import { Card } from "../widgets/layout.js";
+import { Recovery } from "./recovery.js";
+
+/** @typedef {import("../api.js").Answer} Answer */
+
+const TONES = { up: "ok", down: "error", gone: "error", failed: "error", unknown: "warn" };
+
+/** @param {import("../app.js").ViewProps} props */
+export function Topology({ status, activity }) {
+  const rates = new Map(activity?.stores.map((store) => [store.store_id, store.rates]));
+  const disks = status.chunkservers
+    .filter(({ life }) => life !== "removed")
+    .map((each) => ({ ...each, rates: rates.get(each.store_id) }))
+    .sort((first, second) => compareNames(first.data_address, second.data_address));
+  const none = html`<p class="empty">No chunkserver has registered yet.</p>`;
+  return html`
+    <h1>Topology</h1>
+    <${Recovery} status=${status} />
+    ${disks.length ? grouped(disks, "zone").map(zone) : none}`;
+}
+
+/** @type {(disks: Answer[], field: string) => [string, Answer[]][]} */
+function grouped(disks, field) {
+  const groups = [...Map.groupBy(disks, (each) => each[field])];
+  return groups.sort(([first], [second]) => compareNames(first, second));
+}
+
+/** @param {Answer[]} disks */
+function fillText(disks) {
+  const sum = (field) => disks.reduce((total, each) => total + each[field], 0);
+  return `${percent(sum("used_bytes"), sum("capacity_bytes"))} of ${size(sum("capacity_bytes"))} used`;
+}
+
+/** @param {[string, Answer[]]} group */
+function zone([name, disks]) {
+  const hosts = grouped(disks, "server");
+  const summary = [counted(hosts.length, "host"), counted(disks.length, "disk"), fillText(disks)];
+  return html`
+    <${Card} key=${name} title="Zone ${name}" aside=${summary.join(" · ")}>${hosts.map(host)}<//>`;
+}
+
+/** @param {[string, Answer[]]} group */
+function host([name, disks]) {
+  return html`
+    <div class="host" key=${name}>
+      <div><h3>${name}</h3><p class="muted">${fillText(disks)}</p></div>
+      <ul class="disks">${disks.map(disk)}</ul>
+    </div>`;
+}
+
+/** @param {Answer} store */
+function disk(store) {
+  const isUp = store.state === "up";
+  const drain = store.assigned_count ? "draining" : "drained";
+  return html`
+    <li key=${store.store_id} class="disk ${isUp ? "" : TONES[store.state]}">
+      <div class="row spread">
+        <p><strong>${store.store_id.slice(0, 8)}</strong> <span class="muted">${store.data_address}</span></p>
+        ${store.life === "draining" && html`<${Badge} tone="warn">${drain}<//>`}
+        <${Badge} tone=${TONES[store.state]}>${store.state}<//>
+      </div>
+      <${Fill} used=${store.used_bytes} capacity=${store.capacity_bytes} />
+      <div class="row spread">
+        <p>${size(store.used_bytes)} of ${size(store.capacity_bytes)}</p>
+        <p>${counted(store.replica_count, "replica")}, leads ${store.leader_count}</p>
+      </div>
+      <p class="muted">${store.failure || activityText(store)}</p>
+    </li>`;
+}
+
+/** @param {Answer} store */
+function activityText({ state, heartbeat_age_ms: ageMs, rates }) {
+  if (state !== "up") return ageMs ? `No heartbeat for ${duration(ageMs / 1000)}` : "No heartbeat";
+  const { iops, bytesPerSecond } = combined(rates);
+  return iops ? `${count(iops)} IOPS · ${throughput(bytesPerSecond)}` : "No client requests";
+}

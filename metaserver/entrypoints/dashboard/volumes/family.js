@@ -1,0 +1,53 @@
+// The tree around a volume: each snapshot is below its volume, and each clone below its source.
+
+import * as api from "../api.js";
+import { date } from "../format.js";
+import { html } from "../libraries.js";
+import { usePoll } from "../poll.js";
+import { volumeLink } from "../route.js";
+import { Badge, Problem } from "../widgets/indicators.js";
+import { Card } from "../widgets/layout.js";
+import * as forms from "./forms.js";
+
+/** @typedef {import("./view.js").Actions} Actions */
+
+/** @param {{volume: api.Answer, actions: Actions}} props */
+export function Family({ volume, actions }) {
+  const { data, error } = usePoll(() => api.family(volume.name), [actions.doneCount]);
+  const members = data?.members ?? [];
+  const children = Map.groupBy(members, (member) => member.parent_id);
+  const branch = (member) => html`
+    <li key=${member.id}>
+      <${Member} member=${member} isShown=${member.id === volume.volume_id} actions=${actions} />
+      ${children.has(member.id) && html`<ul class="tree">${children.get(member.id).map(branch)}</ul>`}
+    </li>`;
+  const tree = html`<ul>${children.get(0)?.map(branch)}</ul>`;
+  const none = html`<p class="empty">This volume has no snapshots or clones.</p>`;
+  return html`
+    <${Card} title="Snapshots and clones" aside=${data?.next && `The oldest ${members.length}`}>
+      <${Problem} error=${error} />
+      ${members.length === 1 ? none : tree}
+    <//>`;
+}
+
+/** @param {{member: api.Answer, isShown: boolean, actions: Actions}} props */
+function Member({ member, isShown, actions: { open } }) {
+  const { name } = member;
+  if (member.deleted) return html`<div class="row muted">${name}<${Badge}>deleted<//></div>`;
+  if (member.kind === "volume") {
+    return html`
+      <div class="row">
+        ${isShown ? html`<strong>${name}</strong>` : html`<a href=${volumeLink(name)}>${name}</a>`}
+        ${member.parent_id > 0 && html`<${Badge}>clone<//>`}
+      </div>`;
+  }
+  return html`
+    <div class="row">
+      <span>${name.slice(name.indexOf("@"))}</span>
+      <span class="muted">${date(member.created_at_ms)}</span>
+      <button class="small" aria-label="Clone ${name}"
+          onClick=${() => open(forms.clone(name))}>Clone</button>
+      <button class="small danger" aria-label="Delete ${name}"
+          onClick=${() => open(forms.deleteSnapshot(name))}>Delete</button>
+    </div>`;
+}

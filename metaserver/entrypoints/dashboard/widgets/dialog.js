@@ -1,0 +1,64 @@
+// A modal form that sends one request. The browser's <dialog> holds the focus, closes on Escape and
+// gives the focus back. A refusal appears in the form, which keeps the user's input.
+
+import { html, useLayoutEffect, useRef, useState } from "../libraries.js";
+import { Problem } from "./indicators.js";
+
+/**
+ * @typedef {object} Form
+ * @property {string} title
+ * @property {string} explanation
+ * @property {unknown} fields
+ * @property {string} verb The text of the button.
+ * @property {string} [confirmation] For a destructive request: what the user must type first.
+ * @property {(values: Record<string, string>) => Promise<string>} submit Says what it has done.
+ */
+
+/** @param {{form: Form, onDone: (message: string) => void, onClose: () => void}} props */
+export function FormDialog({ form, onDone, onClose }) {
+  const dialog = useRef();
+  const [{ isBusy, error }, setRequest] = useState({});
+  const [typed, setTyped] = useState("");
+  useLayoutEffect(() => dialog.current.showModal(), []);
+  const close = () => dialog.current?.close();
+
+  async function submit(event) {
+    event.preventDefault();
+    const values = [...new FormData(event.target)].map(([name, value]) => [name, value.trim()]);
+    setRequest({ isBusy: true });
+    try {
+      const message = await form.submit(Object.fromEntries(values));
+      close();
+      onDone(message);
+    } catch (error) {
+      setRequest({ error });
+      dialog.current?.querySelector("input").focus();
+    }
+  }
+
+  const { confirmation = "" } = form;
+  const confirm = html`
+    <${Field} label="Type ${confirmation} to confirm" onInput=${(e) => setTyped(e.target.value)} />`;
+  return html`
+    <dialog ref=${dialog} aria-label=${form.title} onClose=${onClose}
+        onCancel=${(event) => isBusy && event.preventDefault()}>
+      <form onSubmit=${submit}>
+        <h2>${form.title}</h2>
+        <p class="muted">${form.explanation}</p>
+        ${form.fields}
+        ${confirmation && confirm}
+        <${Problem} error=${error} />
+        <footer class="row">
+          <button type="button" disabled=${isBusy} onClick=${close}>Cancel</button>
+          <button class=${confirmation ? "danger" : "primary"}
+              disabled=${isBusy || typed !== confirmation}>${isBusy ? "Working…" : form.verb}</button>
+        </footer>
+      </form>
+    </dialog>`;
+}
+
+/** @param {{label: string}} props All other properties go to the input. */
+export function Field({ label, ...input }) {
+  return html`
+    <label>${label}<input required autocomplete="off" spellcheck=${false} ...${input} /></label>`;
+}
