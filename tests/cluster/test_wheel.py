@@ -12,6 +12,7 @@ import sysconfig
 import venv
 from pathlib import Path
 
+import httpx
 import pytest
 from packaging.requirements import Requirement
 from running_cluster import processes_of
@@ -112,6 +113,15 @@ def installed(tmp_path_factory):
 def test_a_volume_is_written_and_read(installed):
     installed.run("curve", "volume", "create", "v", "1GiB")
     assert installed.run("python", "-c", USE_A_VOLUME).stdout == "wheel\n"
+
+
+def test_every_file_of_the_dashboard_is_served(installed):
+    [address] = json.loads(installed.run("curve", "dashboard", "--json").stdout)["addresses"]
+    source = ROOT / "metaserver/entrypoints/dashboard"
+    with httpx.Client(base_url=address, trust_env=False) as http:
+        assert http.get("/").content == (source / "index.html").read_bytes()
+        for file in filter(Path.is_file, source.rglob("*")):
+            assert http.get(f"/assets/{file.relative_to(source)}").content == file.read_bytes()
 
 
 def test_the_suites_are_installed(installed):

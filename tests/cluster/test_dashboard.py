@@ -1,0 +1,313 @@
+"""The dashboard in headless Chromium, served by a real cluster."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shutil
+import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from playwright.sync_api import expect, sync_playwright
+from running_cluster import RunningCluster, processes_of
+
+from curve_py.client.directory import ClusterDirectory
+from curve_py.proto import meta_pb2 as pb
+
+CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
+pytestmark = pytest.mark.skipif(not CHROMIUM, reason="no chromium or google-chrome in PATH")
+
+# These keep the browser off the network.
+CHROMIUM_FLAGS = [
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+]
+PATIENCE_MS = 60_000
+MIB, GIB = 2**20, 2**30
+MARKUP = '<img src="x"><b>bold</b>&amp;'
+NOT_ZERO = re.compile("^[1-9]")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    """Has a fourth chunkserver, on which lost replicas can be rebuilt."""
+    running = RunningCluster(tmp_path_factory.mktemp("dashboard"))
+    try:
+        running.up("--metaservers", "1", "--chunkservers", "4")
+        yield running
+    finally:
+        for pid in processes_of(running.directory):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        shutil.rmtree(running.directory, ignore_errors=True)
+
+
+@pytest.fixture
+def client(cluster):
+    with cluster.connect() as connected:
+        yield connected
+
+
+@pytest.fixture(scope="module")
+def link(cluster):
+    return cluster.curve("dashboard")["url"]
+
+
+@pytest.fixture(scope="module")
+def browser():
+    expect.set_options(timeout=PATIENCE_MS)
+    with sync_playwright() as playwright:
+        launched = playwright.chromium.launch(executable_path=CHROMIUM, args=CHROMIUM_FLAGS)
+        yield launched
+        launched.close()
+
+
+@pytest.fixture
+def page(browser, link):
+    """Is signed in. An exception, a breach of the policy or a request elsewhere fails the test."""
+    with browser.new_context() as context:
+        context.set_default_timeout(PATIENCE_MS)
+        opened, errors, messages, urls = context.new_page(), [], [], []
+        opened.on("pageerror", lambda error: errors.append(error.stack))
+        opened.on("console", lambda message: messages.append(message.text))
+        opened.on("request", lambda request: urls.append(request.url))
+        opened.goto(link)
+        expect(opened.get_by_role("heading", name="Overview")).to_be_visible()
+        yield opened
+    assert errors == []
+    assert [text for text in messages if "Content Security Policy" in text] == []
+    assert [url for url in urls if not url.startswith(link.partition("#")[0])] == []
+
+
+def card(page, title):
+    return page.get_by_role("region", name=title)
+
+
+def figure(page, title, name):
+    return card(page, title).locator(f"dt:text-is('{name}') + dd")
+
+
+def button(within, name):
+    return within.get_by_role("button", name=name, exact=True)
+
+
+def follow(page, *links):
+    for name in links:
+        page.get_by_role("link", name=name, exact=True).first.click()
+
+
+def submit(page, *values):
+    """Fills the open form's fields in order, and sends it."""
+    for index, value in enumerate(values):
+        page.get_by_role("dialog").get_by_role("textbox").nth(index).fill(value)
+    page.keyboard.press("Enter")
+
+
+def act(page, action, *values):
+    button(page, action).click()
+    submit(page, *values)
+    expect(page.locator("dialog")).to_have_count(0)
+
+
+def tab_to(page, target):
+    expect(target).to_be_visible()
+    for _ in range(30):
+        page.keyboard.press("Tab")
+        if target.and_(page.locator(":focus")).count():
+            return
+    pytest.fail(f"the Tab key does not reach {target}")
+
+
+def configure(cluster, service, **settings):
+    path = ClusterDirectory(cluster.directory).config_file(service)
+    kept = [line for line in path.read_text().splitlines() if line.split(" ")[0] not in settings]
+    path.write_text("\n".join([*(f"{key} = {value!r}" for key, value in settings.items()), *kept]))
+
+
+@contextlib.contextmanager
+def writing(client, name):
+    stop = threading.Event()
+
+    def write():
+        while not stop.wait(0.02):
+            volume.write(0, b"w" * 4096)
+
+    with client.volumes().open(name) as volume, ThreadPoolExecutor() as threads:
+        writer = threads.submit(write)
+        try:
+            yield
+        finally:
+            stop.set()
+            writer.result()
+
+
+def test_capacity_and_live_io_are_shown(page, client):
+    client.volumes().create("busy", GIB)
+    status = client.status()
+    with writing(client, "busy"):
+        ratio = 3 * status.volume_bytes / status.capacity_bytes
+        expect(figure(page, "Capacity", "Overcommitment")).to_have_text(f"{ratio:.2f}×")
+        for plot in ("IOPS", "Throughput", "Mean latency"):
+            expect(figure(page, plot, "write")).to_have_text(NOT_ZERO)
+        expect(figure(page, "IOPS", "read")).to_have_text("0")
+        follow(page, "busy")
+        expect(card(page, "Details")).to_contain_text("exclusive")
+        expect(figure(page, "IOPS", "write")).to_have_text(NOT_ZERO)
+        follow(page, "Volumes")
+        expect(page.get_by_role("row", name="busy")).to_contain_text("KiB/s")
+
+
+def test_a_volume_is_created_resized_snapshotted_cloned_and_deleted(page, client):
+    follow(page, "Volumes")
+    button(page, "Create volume").click()
+    submit(page, "data", "plenty")
+    expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text("10GiB")
+    submit(page, "data", "1GiB")
+    expect(figure(page, "Details", "Size")).to_have_text("1 GiB")
+    act(page, "Resize", "2GiB")
+    assert client.volumes().get("data").size_bytes == 2 * GIB
+    act(page, "Snapshot", "monday")
+    act(page, "Clone data@monday", "copy")
+    act(page, "Clone", "twin")
+    assert [client.volumes().get(name).source for name in ("copy", "twin")] == [
+        "data@monday",
+        "data",
+    ]
+    expect(card(page, "Snapshots and clones").locator("li li li a")).to_have_text("copy")
+    act(page, "Delete data@monday", "data@monday")
+    assert client.volumes().get("data").snapshot_count == 0
+
+    button(page, "Delete").click()
+    submit(page, "dat")
+    expect(button(page.get_by_role("dialog"), "Delete")).to_be_disabled()
+    with client.volumes().open("data"):
+        submit(page, "data")
+        expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text("attached")
+    submit(page, "data")
+    expect(page.get_by_role("status")).to_have_text("Deleted data.")
+    assert "data" not in [volume.name for volume in client.volumes().list()]
+
+
+def test_a_backup_appears_when_it_ends(page, client, tmp_path):
+    client.volumes().create("saved", GIB)
+    client.snapshots().create("saved@night")
+    follow(page, "Volumes", "saved")
+    expect(card(page, "Backups")).to_contain_text("no backup")
+    client.backups().create("saved@night", tmp_path.as_uri())
+    expect(page.get_by_role("row", name="saved@night complete")).to_contain_text(tmp_path.as_uri())
+
+
+def test_markup_in_labels_and_searches_stays_text(page, client):
+    labels = {"kubernetes.claim": MARKUP, MARKUP: MARKUP}
+    request = pb.CreateVolumeRequest(name="marked", size_bytes=GIB, labels=labels)
+    client.client.call("CreateVolume", request)
+    follow(page, "Volumes")
+    page.get_by_role("searchbox").fill(MARKUP * 2)
+    expect(page.get_by_text("No volume matches")).to_contain_text(MARKUP * 2)
+    page.get_by_role("searchbox").fill(MARKUP)
+    expect(page.locator("tbody tr")).to_contain_text(MARKUP)
+    follow(page, "marked")
+    expect(figure(page, "Details", "Labels")).to_contain_text(f"{MARKUP}={MARKUP}")
+    expect(page.locator("main img, main b")).to_have_count(0)
+    page.go_back()
+    expect(page.get_by_role("searchbox")).to_have_value(MARKUP)
+
+
+def test_the_keyboard_is_enough(page, client):
+    client.volumes().create("typed", GIB)
+    keys = page.keyboard
+    tab_to(page, page.get_by_role("link", name="Volumes"))
+    keys.press("Enter")
+    expect(page.get_by_role("searchbox")).to_be_visible()
+    keys.type("/typed")
+    expect(page).to_have_url(re.compile("search=typed$"))
+    expect(page.locator("tbody tr")).to_have_count(1)
+    tab_to(page, page.get_by_role("link", name="typed"))
+    keys.press("Enter")
+    tab_to(page, button(page, "Resize"))
+    keys.press("Enter")
+    expect(page.get_by_label("New size")).to_be_focused()
+    keys.press("Escape")
+    expect(button(page, "Resize")).to_be_focused()
+    keys.press("Enter")
+    keys.type("3GiB\n")
+    expect(figure(page, "Details", "Size")).to_have_text("3 GiB")
+
+
+def test_the_theme_follows_the_system_until_one_is_chosen(page):
+    white = ("background-color", "rgb(255, 255, 255)")
+    expect(card(page, "Health")).to_have_css(*white)
+    page.emulate_media(color_scheme="dark")
+    expect(card(page, "Health")).not_to_have_css(*white)
+    page.get_by_label("Theme").select_option("Light")
+    page.reload()
+    expect(card(page, "Health")).to_have_css(*white)
+
+
+def test_without_a_valid_token_the_page_says_how_to_sign_in(page, cluster, link):
+    assert "token" not in page.url
+    page.goto(cluster.curve("dashboard", "--valid-for", "1s")["url"])
+    expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
+    expect(page.get_by_role("alert")).to_contain_text("expired")
+    page.goto(link)
+    button(page, "Sign out").click()
+    expect(page.get_by_role("main")).to_contain_text("curve dashboard")
+
+
+@pytest.mark.parametrize("count", [150, pytest.param(10_000, marks=pytest.mark.long)])
+def test_many_volumes_are_searched_and_paged(page, client, count):
+    prefix = f"of{count}-"
+    with ThreadPoolExecutor(16) as threads:
+        created = threads.map(
+            lambda n: client.volumes().create(f"{prefix}{n:05}", GIB), range(count)
+        )
+        names = [volume.name for volume in sorted(created, key=lambda volume: volume.volume_id)]
+    shown = page.locator("tbody a")
+    follow(page, "Volumes")
+    page.get_by_role("searchbox").fill(prefix)
+    expect(page).to_have_url(re.compile(prefix))
+    expect(page.get_by_label("Pages")).to_contain_text(f"{count:,} volumes")
+    for turn, first in (("Next", 50), ("Next", 100), ("Previous", 50)):
+        button(page, turn).click()
+        expect(shown).to_have_text(names[first : first + 50])
+    for name in (names[0], names[-1]):
+        page.get_by_role("searchbox").fill(name)
+        expect(shown).to_have_text([name])
+
+
+def test_the_open_page_follows_failures_and_recovery(page, cluster, client):
+    """Comes last, because it removes a chunkserver."""
+    client.volumes().create("spread", GIB, stripe_unit_bytes=MIB, stripe_count=16)
+    with client.volumes().open("spread") as volume:
+        volume.write(0, b"s" * 32 * MIB)
+    lost = cluster.chunkserver(client, "chunkserver-4")
+
+    cluster.kill("metaserver-1")
+    expect(page.get_by_role("alert")).to_contain_text("does not answer")
+    expect(page.get_by_role("banner")).to_contain_text("Health unknown")
+    configure(cluster, "metaserver-1", sync_bytes_per_second=MIB // 4)  # slow enough to be seen
+    cluster.up()
+    expect(page.get_by_role("alert")).to_have_count(0)
+    expect(figure(page, "Health", "Disks up")).to_have_text("4 of 4")
+
+    cluster.kill("chunkserver-4")
+    expect(figure(page, "Health", "Disks up")).to_have_text("3 of 4")
+    [down] = [each for each in client.health().findings if each.code == "chunkserver_down"]
+    expect(card(page, "Health")).to_contain_text(down.remedy.replace("`", ""))
+    follow(page, "Topology")
+    host = card(page, f"Zone {lost.zone}").locator(".host", has_text=lost.server)
+    expect(host.locator("li", has_text="No heartbeat")).to_contain_text(lost.data_address)
+
+    client.remove_chunkserver(lost.store_id, lost=True)
+    moves = card(page, "Recovery").get_by_role("row", name="Backfilling")
+    expect(moves.get_by_role("progressbar").first).to_be_visible()
+    expect(host.locator("li")).to_have_count(3)
