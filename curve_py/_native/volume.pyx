@@ -71,6 +71,7 @@ cdef extern from "native/export/volume_node.h" namespace "curve::exports" nogil:
     cdef cppclass ClientStats "curve::client::ClientStats":
         uint64_t reads, writes, read_bytes, written_bytes, retries, reconnects, leader_changes, inflight, longest_ns
         uint64_t errors, read_ns, write_ns, completed
+        uint64_t unanswered, throttled
     cdef cppclass NbdStats:
         uint64_t connections, requests, errors, read_bytes, written_bytes
     cdef cppclass FuseStats:
@@ -272,7 +273,8 @@ cdef class VolumeNode:
         return {"reads": s.reads, "writes": s.writes, "read_bytes": s.read_bytes, "written_bytes": s.written_bytes,
                 "retries": s.retries, "reconnects": s.reconnects, "leader_changes": s.leader_changes,
                 "inflight": s.inflight, "longest_ns": s.longest_ns, "errors": s.errors,
-                "read_ns": s.read_ns, "write_ns": s.write_ns, "completed": s.completed}
+                "read_ns": s.read_ns, "write_ns": s.write_ns, "completed": s.completed,
+                "unanswered": s.unanswered, "throttled": s.throttled}
 
     def transfer(self, uint64_t volume, int operation, uint64_t offset, uint64_t size, memory=None, bint no_unmap=False,
                  uint64_t changed_since=0):

@@ -17,8 +17,10 @@ class StallWatch:
         self._since = now
 
     def look(self, stats: Mapping[str, int], now: float) -> bool:
-        """Whether requests wait and none has completed for long, by the client's statistics."""
+        """Whether requests wait and none has completed for long, by the client's statistics.
+        Waiting for the volume's I/O limits does not count.
+        """
         completed = stats["completed"]
-        if completed != self._completed or not stats["inflight"]:
+        if completed != self._completed or not stats["unanswered"]:
             self._completed, self._since = completed, now
         return now - self._since >= STALL_SECONDS

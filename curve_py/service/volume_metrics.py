@@ -23,6 +23,7 @@ _COUNTS = declare(
     read_bytes="Bytes read from the volume.",
     written_bytes="Bytes written to the volume.",
     errors="Requests to the volume that failed.",
+    throttled="Requests that had to wait for the I/O limits of the volume.",
     retries="Requests that the client sent again.",
     reconnects="Times that the client connected to a chunkserver again.",
     leader_changes="Times that the client turned to another leader of a copyset.",

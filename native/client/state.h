@@ -121,6 +121,8 @@ struct VolumeClientState {
   base::List<IoRequest> flushes;    // until there are none of those
   io::Timer later;                  // runs `completed`, ends close()
   io::Timer watch;                  // looks for silence while answers are owed
+  Throttle throttle;                // holds requests instead of `waiting` while there are limits
+  io::Timer throttle_due;
   bool fenced = false;
   bool closing = false;
   std::function<void()> closed;
@@ -132,6 +134,10 @@ struct VolumeClientState {
   void submit(IoRequest* request);
   void disown(IoRequest* request);
   void admit();
+  void admit_throttled();
+  bool has_room() const;
+  uint32_t admit_piece(IoRequest* request);  // returns the bytes of data that it transfers
+  void end_split(IoRequest* request);
   void finish_piece(Piece* piece, Code code);
   void finish_request(IoRequest* request);
   void finish_later(IoRequest* request);

@@ -43,11 +43,15 @@ VolumeClientState::VolumeClientState(io::Loop& the_loop, base::BufferPool& the_p
     pieces[slot].slot = slot;
     free_pieces.push_back(slot);
   }
-  later.owner = watch.owner = this;
+  later.owner = watch.owner = throttle_due.owner = this;
   later.fire = [](io::Timer* timer) { static_cast<VolumeClientState*>(timer->owner)->run_later(); };
   watch.fire = [](io::Timer* timer) {
     static_cast<VolumeClientState*>(timer->owner)->look_for_silence();
   };
+  throttle_due.fire = [](io::Timer* timer) {
+    static_cast<VolumeClientState*>(timer->owner)->admit();
+  };
+  throttle.set_limits(map.qos, loop.now_ns());
   adopt_stores();
   adopt_copysets();
   dial_reached_stores();
@@ -84,6 +88,12 @@ void VolumeClientState::submit(IoRequest* request) {
     request->split_bytes = request->bytes;
     return finish_later(request);
   }
+  if (throttle.applies_to(*request)) {
+    throttle.hold(request);
+    admit();
+    if (request->split_bytes < request->bytes) ++stats.throttled;
+    return;
+  }
   waiting.push_back(request);
   admit();
 }
@@ -92,17 +102,43 @@ void VolumeClientState::submit(IoRequest* request) {
 void VolumeClientState::admit() {
   while (IoRequest* request = waiting.front()) {
     while (request->split_bytes < request->bytes) {
-      if (free_pieces.empty() || inflight_bytes >= options.inflight_bytes_max) return;
-      Piece* piece = &pieces[free_pieces.back()];
-      if (!make_piece(request, piece)) continue;
-      free_pieces.pop_back();
-      inflight_bytes += piece->payload || piece->type == wire::FrameType::kRead ? piece->bytes : 0;
-      ++request->pieces_left;
-      dispatch(piece);
+      if (!has_room()) return;
+      admit_piece(request);
     }
-    request->unlink();
-    if (request->pieces_left == 0) finish_later(request);  // a discard of edges only
+    end_split(request);
   }
+  if (throttle.holds_any()) admit_throttled();
+}
+
+void VolumeClientState::admit_throttled() {
+  while (throttle.holds_any() && has_room()) {
+    IoRequest* request = throttle.next(loop.now_ns());
+    if (!request) return loop.arm(&throttle_due, throttle.due_ns());
+    const bool is_first = request->split_bytes == 0;
+    throttle.charge(*request, is_first, admit_piece(request));
+    if (request->split_bytes == request->bytes) end_split(request);
+  }
+}
+
+bool VolumeClientState::has_room() const {
+  return !free_pieces.empty() && inflight_bytes < options.inflight_bytes_max;
+}
+
+uint32_t VolumeClientState::admit_piece(IoRequest* request) {
+  Piece* piece = &pieces[free_pieces.back()];
+  if (!make_piece(request, piece)) return 0;
+  free_pieces.pop_back();
+  const bool has_data = piece->payload || piece->type == wire::FrameType::kRead;
+  const uint32_t data_bytes = has_data ? piece->wanted_bytes : 0;
+  inflight_bytes += has_data ? piece->bytes : 0;
+  ++request->pieces_left;
+  dispatch(piece);
+  return data_bytes;
+}
+
+void VolumeClientState::end_split(IoRequest* request) {
+  request->unlink();
+  if (request->pieces_left == 0) finish_later(request);  // a discard of edges only
 }
 
 // A piece has a copy of what it writes; what no piece was made of is still in the owner's memory.
@@ -112,7 +148,7 @@ void VolumeClientState::disown(IoRequest* request) {
   if (is_change(request->type) && !std::exchange(request->disowned_change, true))
     ++disowned_changes;
   if (request->split_bytes == request->bytes) return;
-  request->unlink();  // from `waiting`; whoever is behind it waits for the same room
+  request->unlink();  // from `waiting` or the throttle; the next one waits for the same event
   request->bytes = request->split_bytes;
   request->code = Code::kCancelled;
   if (request->pieces_left == 0) finish_later(request);
@@ -134,7 +170,7 @@ void VolumeClientState::finish_piece(Piece* piece, Code code) {
   release(piece);
   if (code != Code::kOk && request->code == Code::kOk) request->code = code;
   const bool last = --request->pieces_left == 0 && request->split_bytes == request->bytes;
-  if (!waiting.empty()) admit();
+  if (!waiting.empty() || throttle.holds_any()) admit();
   if (last) finish_request(request);
 }
 
@@ -195,6 +231,8 @@ void VolumeClientState::fail_all(Code code) {
     if (--request->pieces_left == 0 && request->split_bytes == request->bytes)
       finish_later(request);
   }
+  loop.disarm(&throttle_due);
+  while (IoRequest* request = throttle.pop()) waiting.push_back(request);
   while (IoRequest* request = waiting.pop_front()) {
     request->code = code;
     request->split_bytes = request->bytes;
@@ -274,13 +312,14 @@ VolumeClient::~VolumeClient() {
     while (copyset->waiting.pop_front()) {
     }
   }
-  while (s.waiting.pop_front()) {
+  while (s.waiting.pop_front() || s.throttle.pop()) {
   }
   while (s.flushes.pop_front()) {
   }
   while (s.completed.pop_front()) {
   }
   s.loop.disarm(&s.later);
+  s.loop.disarm(&s.throttle_due);
   s.loop.disarm(&s.watch);
 }
 
@@ -290,7 +329,12 @@ uint64_t VolumeClient::size_bytes() const { return state_->map.size_bytes; }
 bool VolumeClient::read_only() const { return state_->map.read_only; }
 bool VolumeClient::fenced() const { return state_->fenced; }
 void VolumeClient::lose() { state_->lose(); }
-ClientStats VolumeClient::stats() const { return state_->stats; }
+
+ClientStats VolumeClient::stats() const {
+  ClientStats stats = state_->stats;
+  stats.unanswered = state_->options.inflight_pieces_max - state_->free_pieces.size();
+  return stats;
+}
 
 void VolumeClient::update_map(VolumeMap map) {
   State& s = *state_;
@@ -310,6 +354,8 @@ void VolumeClient::update_map(VolumeMap map) {
   s.adopt_stores();
   s.adopt_copysets();
   s.dial_reached_stores();
+  s.throttle.set_limits(s.map.qos, s.loop.now_ns());
+  if (s.throttle.holds_any()) s.admit();
 }
 
 void VolumeClient::close(std::function<void()> closed) {

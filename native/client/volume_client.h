@@ -17,6 +17,7 @@
 #include "native/base/placement.h"
 #include "native/base/status.h"
 #include "native/client/block_device.h"
+#include "native/client/throttle.h"
 #include "native/io/io.h"
 
 namespace curve::client {
@@ -40,6 +41,7 @@ struct VolumeMap {
   uint32_t pool = 0;
   std::vector<StoreAddress> stores;
   std::vector<CopysetRoute> copysets;  // power of two
+  QosLimits qos;
 };
 Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes);
 
@@ -62,6 +64,8 @@ struct ClientStats {
   uint64_t completed = 0;              // requests of any type, with any result
   uint64_t longest_ns = 0;
   uint64_t checksum_failures = 0;  // of data read; such a read is repeated
+  uint64_t unanswered = 0;         // pieces that wait for a store, and not for the I/O limits
+  uint64_t throttled = 0;          // requests that could not be sent at once under the I/O limits
 };
 
 class VolumeClient final : public BlockDevice {
@@ -78,7 +82,7 @@ class VolumeClient final : public BlockDevice {
   void disown(IoRequest* request);
   uint64_t size_bytes() const override;
   bool read_only() const override;
-  void update_map(VolumeMap map);  // newer version: size, addresses, routes; same volume and epoch
+  void update_map(VolumeMap map);  // newer version: size, routes, limits; same volume and epoch
   bool fenced() const;
   // R12: the attachment is over, as the metaservers say; no store may be there to say so.
   void lose();

@@ -13,7 +13,8 @@ namespace curve::client {
 namespace {
 
 constexpr size_t kHeaderBytes = 76, kStoreBytes = 36, kCopysetBytes = 16, kChecksumBytes = 4;
-constexpr uint16_t kFormatVersion = 1, kFlagReadOnly = 1, kNoStore = 0xffff;
+constexpr size_t kQosBytes = 64;
+constexpr uint16_t kFormatVersion = 1, kFlagReadOnly = 1, kFlagQos = 2, kNoStore = 0xffff;
 
 Error malformed(const std::string& what) {
   return Error{Code::kInvalid, "The volume map is malformed: " + what + "."};
@@ -44,6 +45,21 @@ bool read_copyset(base::Reader& reader, size_t stores, CopysetRoute& out) {
   return true;
 }
 
+bool read_qos(base::Reader& reader, QosLimits& out) {
+  for (double& rate : out.iops) rate = static_cast<double>(reader.get<uint64_t>());
+  for (double& rate : out.bandwidth) rate = static_cast<double>(reader.get<uint64_t>());
+  out.burst_seconds = reader.get<uint64_t>();
+  const auto attachments = reader.get<uint32_t>();
+  const auto writers = reader.get<uint32_t>();
+  if (attachments == 0 || writers == 0) return false;
+  for (size_t scope = 0; scope < QosLimits::kScopes; ++scope) {
+    const uint32_t parts = scope == QosLimits::kWrites ? writers : attachments;
+    out.iops[scope] /= parts;
+    out.bandwidth[scope] /= parts;
+  }
+  return true;
+}
+
 }  // namespace
 
 Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes) {
@@ -70,16 +86,17 @@ Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes) {
   const auto stores = reader.get<uint32_t>();
   const auto pool = reader.get<uint64_t>();
   if (!reader.ok()) return malformed("shorter than its header");
+  const size_t qos_bytes = flags & kFlagQos ? kQosBytes : 0;
   // 64-bit arithmetic on 32-bit counts: no overflow, and nothing was reserved for them yet.
-  if (total != bytes.size() ||
-      total != kHeaderBytes + stores * kStoreBytes + copysets * kCopysetBytes + kChecksumBytes) {
+  if (total != bytes.size() || total != kHeaderBytes + stores * kStoreBytes +
+                                            copysets * kCopysetBytes + qos_bytes + kChecksumBytes) {
     return malformed("its counts do not add up to its size");
   }
   uint32_t crc;
   std::memcpy(&crc, bytes.data() + total - kChecksumBytes, sizeof(crc));
   if (base::crc32c(bytes.first(total - kChecksumBytes)) != crc)
     return malformed("its checksum does not match");
-  if (flags & ~kFlagReadOnly) return malformed("unknown flags");
+  if (flags & ~(kFlagReadOnly | kFlagQos)) return malformed("unknown flags");
   if (!std::has_single_bit(copysets)) return malformed("the copyset count is not a power of two");
   if (stores >= kNoStore) return malformed("too many stores");
   const uint32_t unit = map.layout.stripe_unit_bytes;
@@ -107,6 +124,8 @@ Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes) {
     if (!read_copyset(reader, stores, copyset))
       return malformed("a copyset names a replica that is not there");
   }
+  if (qos_bytes && !read_qos(reader, map.qos))
+    return malformed("its I/O limits are divided among no attachments");
   return map;
 }
 

@@ -16,13 +16,13 @@ namespace {
 using Bytes = std::vector<std::byte>;
 
 Bytes encode(uint32_t copysets = 2, uint32_t stripe_unit = 1 << 20, uint16_t last_slot = 1,
-             uint16_t flags = 1, uint16_t region_shift = 10) {
+             uint16_t flags = 1, uint16_t region_shift = 10, uint32_t writers = 2) {
   Bytes out;
   base::Writer w(out);
   for (char c : {'C', 'V', 'M', 'P'}) w.put(c);
   w.put<uint16_t>(1);
   w.put(flags);
-  w.put<uint32_t>(76 + 2 * 36 + copysets * 16 + 4);
+  w.put<uint32_t>(76 + 2 * 36 + copysets * 16 + (flags & 2 ? 64 : 0) + 4);
   for (uint64_t v : {9, 5, 4}) w.put<uint64_t>(v);  // version, volume, placement
   w.put<uint64_t>(1 << 30);
   w.put<uint64_t>(77);  // epoch
@@ -47,6 +47,11 @@ Bytes encode(uint32_t copysets = 2, uint32_t stripe_unit = 1 << 20, uint16_t las
     w.put<uint16_t>(0);
     w.put(last_slot);
     for (int i = 0; i < 5; ++i) w.put<uint16_t>(0xffff);
+  }
+  if (flags & 2) {
+    for (uint64_t limit : {1, 20, 30, 400, 0, 600, 7}) w.put(limit);
+    w.put<uint32_t>(4);  // attachments
+    w.put(writers);
   }
   w.put(base::crc32c(out));
   return out;
@@ -73,12 +78,21 @@ TEST(VolumeMapTest, ReadsWhatTheFormatSays) {
   EXPECT_EQ(map->copysets[1].preferred, 1u);
 }
 
+TEST(VolumeMapTest, DividesTheLimitsAmongTheAttachments) {
+  auto map = decode_volume_map(encode(2, 65536, 1, 2));
+  ASSERT_TRUE(map.ok()) << map.error().message;
+  EXPECT_EQ(map->qos.iops, (std::array<double, 3>{0.25, 5, 15}));
+  EXPECT_EQ(map->qos.bandwidth, (std::array<double, 3>{100, 0, 300}));
+  EXPECT_EQ(map->qos.burst_seconds, 7u);
+  EXPECT_FALSE(decode_volume_map(encode(2, 65536, 1, 2, 10, 0)).ok());
+}
+
 TEST(VolumeMapTest, RefusesWhatIsOutOfRange) {
   EXPECT_FALSE(decode_volume_map(encode(3)).ok());               // no power of two
   EXPECT_FALSE(decode_volume_map(encode(2, 12345)).ok());        // stripe unit
   EXPECT_FALSE(decode_volume_map(encode(2, 4096)).ok());         // stripe unit
   EXPECT_FALSE(decode_volume_map(encode(2, 65536, 2)).ok());     // no such store
-  EXPECT_FALSE(decode_volume_map(encode(2, 65536, 1, 2)).ok());  // unknown flag
+  EXPECT_FALSE(decode_volume_map(encode(2, 65536, 1, 4)).ok());  // unknown flag
   for (uint16_t shift : {17, 32, 65535})
     EXPECT_FALSE(decode_volume_map(encode(2, 65536, 1, 1, shift)).ok()) << shift;
 }

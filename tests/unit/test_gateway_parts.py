@@ -47,10 +47,14 @@ def test_a_port_in_use_ends_the_start(tmp_path, capsys):
 
 @pytest.mark.parametrize(
     ("stats", "is_stalled"),
-    [({"inflight": 1}, True), ({"inflight": 1, "completed": 1}, False), ({}, False)],
+    [
+        ({"unanswered": 1}, True),
+        ({"unanswered": 1, "completed": 1}, False),
+        ({"inflight": 1}, False),
+    ],
 )
 def test_a_stall_needs_waiting_requests_and_no_progress(stats, is_stalled):
-    keys = ("completed", "inflight")
+    keys = ("completed", "unanswered")
     watch, stats = StallWatch(0), dict.fromkeys(keys, 0) | stats
     assert not watch.look(stats, STALL_SECONDS - 1)
     assert watch.look(stats, STALL_SECONDS) == is_stalled
