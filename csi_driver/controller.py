@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from csi_driver import qos
 from csi_driver.backups import loads, remote
 from csi_driver.capabilities import parse_access, parse_accesses, wants_share
 from csi_driver.capacity import BYTES_MAX, MIB, size_for
@@ -62,6 +63,7 @@ _CAPABILITIES = (
     _Rpc.LIST_SNAPSHOTS,
     _Rpc.GET_SNAPSHOT,
     _Rpc.CLONE_VOLUME,
+    _Rpc.MODIFY_VOLUME,
 )
 
 
@@ -107,6 +109,7 @@ class Controller(SnapshotController):
                 if not volume.schedules:  # older metaservers drop them silently
                     await set_schedules(self._client, volume.id, wanted.parameters.schedules)
                 answer = describe_volume(volume).volume
+            await qos.limit_new_volume(self._client, answer.volume_id, wanted.parameters.limits)
         answer.accessible_topology.extend(topology)
         return csi.CreateVolumeResponse(volume=answer)
 
@@ -237,8 +240,7 @@ class Controller(SnapshotController):
         else:
             volume = await self._existing(request.volume_id)
         try:
-            if request.mutable_parameters:
-                raise invalid("This driver has no parameters that can be changed.")
+            qos.checked_limits(request.volume_id, request.mutable_parameters)
             file_system = context_of(volume).get(CONTEXT_FILE_SYSTEM, "") if volume else ""
             accesses = parse_accesses(
                 request.volume_capabilities, file_system, of_share=share is not None
@@ -255,6 +257,7 @@ class Controller(SnapshotController):
                 volume_context=request.volume_context,
                 volume_capabilities=request.volume_capabilities,
                 parameters=request.parameters,
+                mutable_parameters=request.mutable_parameters,
             )
         )
 
@@ -318,6 +321,15 @@ class Controller(SnapshotController):
         return csi.ControllerExpandVolumeResponse(
             capacity_bytes=size_bytes, node_expansion_required=True
         )
+
+    async def ControllerModifyVolume(
+        self, request: csi.ControllerModifyVolumeRequest, _: Any
+    ) -> csi.ControllerModifyVolumeResponse:
+        if not request.volume_id:
+            raise invalid("The request names no volume.")
+        with self._in_flight.holding(request.volume_id):
+            await qos.modify(self._client, request.volume_id, request.mutable_parameters)
+        return csi.ControllerModifyVolumeResponse()
 
     async def ControllerGetCapabilities(
         self, request: csi.ControllerGetCapabilitiesRequest, _: Any

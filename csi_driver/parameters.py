@@ -27,6 +27,7 @@ from csi_driver.handle import Transport
 from csi_driver.mkfs_options import split_mkfs_options
 from csi_driver.snapshots.schedule_parameters import Schedules, parse_schedules
 from curve_py.errors import CurveError
+from curve_py.qos import check_limits
 from curve_py.sizes import exact_size, parse_size
 from curve_py.types import NAME_CHARACTERS_MAX, VOLUME_BYTES_MAX
 
@@ -88,6 +89,8 @@ class Parameters:
     transport: Transport = Transport.AGENT
     schedules: Schedules = field(default_factory=Schedules)
     image: SourceImage | None = None
+    # By field of QosLimits. They can change later, so they are not in the normal form.
+    limits: Mapping[str, int] = field(default_factory=dict)
 
     def context(self) -> dict[str, str]:
         """What nodes are told (volume_context); the same for ever."""
@@ -168,8 +171,29 @@ MEANINGS = {
     "`retain`, leaves them in the share.",
     "enforceSize": "`true` (default) limits a directory to its claim's size with an XFS project "
     "quota. `false` sets no limit.",
+    "iops": "[Limits](../guides/qos.md) the reads and writes per second together. Default: `0`, "
+    "no limit. A VolumeAttributesClass can change this parameter and those below.",
+    "readIops": "Limits the reads per second.",
+    "writeIops": "Limits the writes per second.",
+    "bandwidth": "Limits the data read and written per second, such as `100Mi`.",
+    "readBandwidth": "Limits the data read per second.",
+    "writeBandwidth": "Limits the data written per second.",
+    "burstSeconds": "The volume saves up unused I/O of at most so many seconds. Default: `0`.",
 }
 _KEYS = frozenset(MEANINGS)
+_LIMIT_FIELDS = {
+    "iops": "iops",
+    "readIops": "read_iops",
+    "writeIops": "write_iops",
+    "bandwidth": "bandwidth",
+    "readBandwidth": "read_bandwidth",
+    "writeBandwidth": "write_bandwidth",
+    "burstSeconds": "burst_seconds",
+}
+NO_DIRECTORY_LIMITS = (
+    "A directory of a share cannot have I/O limits of its own. Remove them from the class, and "
+    "limit the whole share with `curve volume qos`."
+)
 
 
 def parse_parameters(
@@ -199,7 +223,36 @@ def parse_parameters(
         transport=parse_transport(ours),
         schedules=parse_schedules(ours, parse_backup_class(ours, secrets or {})),
         image=parse_source_image(ours),
+        limits=_limits(ours),
     )
+
+
+def parse_mutable_parameters(given: Mapping[str, str]) -> dict[str, int]:
+    """The limits that a VolumeAttributesClass names, by field of QosLimits. Raises CsiError."""
+    for key in sorted(given):
+        if key not in _LIMIT_FIELDS and not key.startswith(KUBERNETES_PREFIX):
+            raise invalid(
+                f"The parameter {key!r:.80} cannot be changed; these can: "
+                f"{', '.join(_LIMIT_FIELDS)}."
+            )
+    return _limits(given)
+
+
+def _limits(given: Mapping[str, str]) -> dict[str, int]:
+    limits = {}
+    for key in sorted(_LIMIT_FIELDS.keys() & given.keys()):
+        name, text = _LIMIT_FIELDS[key], given[key]
+        if name.endswith("bandwidth"):
+            limits[name] = _size(key, text.removesuffix("/s"))
+        elif re.fullmatch(r"[0-9]{1,20}", text):
+            limits[name] = int(text)
+        else:
+            raise invalid(f"{key} is a whole number, or 0 for none, not {text!r:.80}.")
+        try:
+            check_limits({name: limits[name]})
+        except CurveError as error:
+            raise invalid(f"{key}: {error}") from None
+    return limits
 
 
 def parse_transport(given: Mapping[str, str]) -> Transport:

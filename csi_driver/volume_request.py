@@ -22,7 +22,14 @@ from csi_driver.capacity import check_range, in_range
 from csi_driver.failures import CsiError, already_exists, invalid
 from csi_driver.handle import Transport, parse_snapshot_handle
 from csi_driver.mkfs_options import checked_mkfs_options
-from csi_driver.parameters import CONTEXT_KEYS, KUBERNETES_PREFIX, Parameters, parse_parameters
+from csi_driver.parameters import (
+    CONTEXT_KEYS,
+    KUBERNETES_PREFIX,
+    NO_DIRECTORY_LIMITS,
+    Parameters,
+    parse_mutable_parameters,
+    parse_parameters,
+)
 from csi_driver.proto import csi_pb2 as csi
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import share_pb2
@@ -112,8 +119,6 @@ def parse_request(
     if len(request.name) > NAME_CHARACTERS_MAX:
         raise invalid(f"A volume's name has at most {NAME_CHARACTERS_MAX} characters.")
     source = _source_of(request)
-    if request.mutable_parameters:
-        raise invalid("This driver has no parameters that can be changed.")
     check_range(request.capacity_range)
     given = request.parameters
     claim = "/".join(
@@ -129,7 +134,7 @@ def parse_request(
         )
     requirement = request.accessibility_requirements
     zones = [topology.segments.get(topology_key) for topology in requirement.requisite]
-    parameters = parse_parameters(given, request.secrets)
+    parameters = _parameters_of(request)
     is_share = parameters.directory is not None or wants_share(request.volume_capabilities)
     if like is not None:
         mounts = [each.mount for each in request.volume_capabilities if each.HasField("mount")]
@@ -160,6 +165,15 @@ def parse_request(
         is_share,
         source,
     )
+
+
+def _parameters_of(request: csi.CreateVolumeRequest) -> Parameters:
+    """The limits of a VolumeAttributesClass take precedence over those of the StorageClass."""
+    parameters = parse_parameters(request.parameters, request.secrets)
+    limits = {**parameters.limits, **parse_mutable_parameters(request.mutable_parameters)}
+    if parameters.directory and any(limits.values()):
+        raise invalid(NO_DIRECTORY_LIMITS)
+    return replace(parameters, limits=limits)
 
 
 def _source_of(request: csi.CreateVolumeRequest) -> str:

@@ -242,6 +242,11 @@ class ControllerStub:
                 request_serializer=csi__driver_dot_proto_dot_csi__pb2.ControllerGetVolumeRequest.SerializeToString,
                 response_deserializer=csi__driver_dot_proto_dot_csi__pb2.ControllerGetVolumeResponse.FromString,
                 _registered_method=True)
+        self.ControllerModifyVolume = channel.unary_unary(
+                '/csi.v1.Controller/ControllerModifyVolume',
+                request_serializer=csi__driver_dot_proto_dot_csi__pb2.ControllerModifyVolumeRequest.SerializeToString,
+                response_deserializer=csi__driver_dot_proto_dot_csi__pb2.ControllerModifyVolumeResponse.FromString,
+                _registered_method=True)
         self.CreateSnapshot = channel.unary_unary(
                 '/csi.v1.Controller/CreateSnapshot',
                 request_serializer=csi__driver_dot_proto_dot_csi__pb2.CreateSnapshotRequest.SerializeToString,
@@ -327,6 +332,12 @@ class ControllerServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ControllerModifyVolume(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def CreateSnapshot(self, request, context):
         """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -403,6 +414,11 @@ def add_ControllerServicer_to_server(servicer, server):
                     servicer.ControllerGetVolume,
                     request_deserializer=csi__driver_dot_proto_dot_csi__pb2.ControllerGetVolumeRequest.FromString,
                     response_serializer=csi__driver_dot_proto_dot_csi__pb2.ControllerGetVolumeResponse.SerializeToString,
+            ),
+            'ControllerModifyVolume': grpc.unary_unary_rpc_method_handler(
+                    servicer.ControllerModifyVolume,
+                    request_deserializer=csi__driver_dot_proto_dot_csi__pb2.ControllerModifyVolumeRequest.FromString,
+                    response_serializer=csi__driver_dot_proto_dot_csi__pb2.ControllerModifyVolumeResponse.SerializeToString,
             ),
             'CreateSnapshot': grpc.unary_unary_rpc_method_handler(
                     servicer.CreateSnapshot,
@@ -695,6 +711,33 @@ class Controller:
             '/csi.v1.Controller/ControllerGetVolume',
             csi__driver_dot_proto_dot_csi__pb2.ControllerGetVolumeRequest.SerializeToString,
             csi__driver_dot_proto_dot_csi__pb2.ControllerGetVolumeResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ControllerModifyVolume(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/csi.v1.Controller/ControllerModifyVolume',
+            csi__driver_dot_proto_dot_csi__pb2.ControllerModifyVolumeRequest.SerializeToString,
+            csi__driver_dot_proto_dot_csi__pb2.ControllerModifyVolumeResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -11,15 +11,15 @@ import pytest
 from csi_harness import GIB, CsiNode
 
 SANITY = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "csi-sanity"
-# Volume modification is the one thing that the driver does not have.
-MODIFICATION = ("ModifyVolume", "volume attribute class")
-RAN_LEAST = 87
+RAN_LEAST = 95
 
 
 @pytest.mark.parametrize("access", ["mount", "block"])
 def test_csi_sanity(node: CsiNode, access: str) -> None:
     assert SANITY.exists(), f"{SANITY} is missing; tools/test --only csi installs it"
     report = node.directory / "report.json"
+    mutable = node.directory / "mutable.yaml"
+    mutable.write_text('iops: "5000"\nbandwidth: 200Mi\n')
     done = subprocess.run(
         [
             str(SANITY),
@@ -29,6 +29,7 @@ def test_csi_sanity(node: CsiNode, access: str) -> None:
             f"--csi.testvolumesize={GIB}",
             f"--csi.testvolumeexpandsize={2 * GIB}",
             f"--csi.testvolumeaccesstype={access}",
+            f"--csi.testvolumemutableparameters={mutable}",
             "--csi.testnodevolumeattachlimit",
             f"--ginkgo.json-report={report}",
             "--ginkgo.no-color",
@@ -49,8 +50,7 @@ def test_csi_sanity(node: CsiNode, access: str) -> None:
         done.stdout[-6000:] + node.log("csi")
     )
     assert done.returncode == 0, done.stdout[-6000:]
-    skipped = [name for name, state in specs if state == "skipped"]
-    assert not [name for name in skipped if not any(word in name for word in MODIFICATION)]
+    assert not [name for name, state in specs if state == "skipped"]
     assert states.count("passed") >= RAN_LEAST
     assert node.devices() == []
     assert node.mounts() == []

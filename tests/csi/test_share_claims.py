@@ -329,7 +329,8 @@ def test_csi_sanity_of_the_controller_with_directories(driver):
             f"--csi.testvolumeparameters={parameters}",
             f"--csi.testvolumesize={MIB}",
             "--ginkgo.focus=Controller",
-            "--ginkgo.skip=Snapshot|existing source",  # a directory has no snapshots or clones
+            # A directory has no snapshots, clones or I/O limits.
+            "--ginkgo.skip=Snapshot|existing source|ModifyVolume|volume attribute class",
             "--ginkgo.no-color",
         ],
         capture_output=True,

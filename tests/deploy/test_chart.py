@@ -211,6 +211,14 @@ def test_the_resizer_fits_the_version_of_kubernetes(version, is_off):
     assert ("--feature-gates=RecoverVolumeExpansionFailure=false" in resizer["args"]) == is_off
 
 
+@pytest.mark.parametrize(("api", "gated"), [("v1beta1", ["provisioner", "resizer"]), ("v1", [])])
+def test_the_sidecars_read_attributes_classes_only_where_their_api_is_served(api, gated):
+    objects = render(apis=[f"storage.k8s.io/{api}/VolumeAttributesClass"])
+    containers = pods(objects)["curve-csi-controller"]["containers"]
+    gate = "--feature-gates=VolumeAttributesClass=true"
+    assert [each["name"] for each in containers if gate in each.get("args", ())] == gated
+
+
 @pytest.mark.parametrize(
     ("ip", "host", "anywhere"),
     [("10.0.0.5", "10.0.0.5", "0.0.0.0"), ("fd00::5", "[fd00::5]", "[::]")],

@@ -281,3 +281,36 @@ async def test_what_can_be_confirmed(cluster: Cluster, controller: Controller) -
     )
     assert not await confirmed(WRITER)  # it holds xfs, not ext4
     assert await confirmed(SHARED)
+
+
+async def test_classes_set_and_change_the_limits(controller: Controller, cluster: Cluster) -> None:
+    async def limits() -> tuple[int, int, int]:
+        qos = (await cluster.call("GetVolume", pb.GetVolumeRequest(name="pvc"))).qos
+        return qos.iops, qos.write_bandwidth, qos.burst_seconds
+
+    async def modify(volume_id: str, **parameters: str) -> None:
+        change = csi.ControllerModifyVolumeRequest(
+            volume_id=volume_id, mutable_parameters=parameters
+        )
+        await controller.ControllerModifyVolume(change, None)
+
+    classes = {
+        "parameters": {"iops": "100", "writeBandwidth": "1Gi"},
+        "mutable_parameters": {"iops": "200"},
+    }
+    volume = await create(controller, "pvc", **classes)
+    assert await limits() == (200, GIB, 0)
+    await modify(volume.volume_id, iops="0", burstSeconds="5")
+    assert await create(controller, "pvc", **classes) == volume
+
+    directory = volume.volume_id.replace("curve-", "curve-share-") + "-1"
+    for call in (
+        modify(volume.volume_id, iops="7", pool="other"),
+        modify(volume.volume_id, iops="-1"),
+        modify(volume.volume_id, bandwidth="100"),
+        modify(directory, iops="7"),
+        create(controller, "other", parameters={"share": "s", "shareSize": "9Gi", "iops": "7"}),
+    ):
+        assert await refused(call) is grpc.StatusCode.INVALID_ARGUMENT
+    assert await refused(modify("gone", iops="7")) is grpc.StatusCode.NOT_FOUND
+    assert await limits() == (0, GIB, 5)

@@ -1,6 +1,8 @@
 {{- $name := include "curve.name" . -}}
 {{- $snapshots := include "curve.snapshots" . | fromYaml -}}
 {{- $backups := include "curve.backups" . | fromYaml -}}
+{{- /* The default sidecars read the beta API, and the resizer would wait for it for ever. */ -}}
+{{- $attributes := .Capabilities.APIVersions.Has "storage.k8s.io/v1beta1/VolumeAttributesClass" -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -93,6 +95,9 @@ spec:
             - --leader-election
             - --extra-create-metadata
             - --feature-gates=Topology=true
+            {{- if $attributes }}
+            - --feature-gates=VolumeAttributesClass=true
+            {{- end }}
             - --timeout=60s
             - --worker-threads=32
           securityContext: &restricted
@@ -116,6 +121,9 @@ spec:
             - --csi-address=/csi/csi.sock
             - --leader-election
             - --timeout=60s
+            {{- if $attributes }}
+            - --feature-gates=VolumeAttributesClass=true
+            {{- end }}
             {{- if semverCompare "<1.32.0-0" .Capabilities.KubeVersion.Version }}
             # The API server drops the fields of a claim that this feature writes.
             - --feature-gates=RecoverVolumeExpansionFailure=false
