@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from curve_py.addresses import is_loopback, parse_address
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import calls
 from curve_py.client.discovery import resolve
@@ -37,7 +37,7 @@ def run(
     token: Annotated[
         bool, typer.Option("--token", help="Print only the token, for the REST API.")
     ] = False,
-    dir: DirOption = None,  # noqa: A002
+    dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Print a link that signs in to the dashboard, or a token for the REST API."""

@@ -7,12 +7,21 @@ Thread: the asyncio loop. The build runs on another thread, while the loop goes 
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Sequence
 
+from starlette.responses import JSONResponse
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from curve_py.service.meta_client import AsyncMetaClient
 from metaserver.service.replicator import Replicator
+
+_log = logging.getLogger(__name__)
+_NOT_LOADED = {
+    "kind": "internal",
+    "message": "The metaserver cannot load the REST API.",
+    "remedy": "Restart it if Curve was upgraded since its start. Its log has the details.",
+}
 
 
 class OnDemandApi:
@@ -28,9 +37,13 @@ class OnDemandApi:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async with self._building:
-            if self._app is None:
-                self._app = await asyncio.to_thread(self._build)
-        await self._app(scope, receive, send)
+            try:
+                app: ASGIApp = self._app or await asyncio.to_thread(self._build)
+                self._app = app
+            except Exception:  # as when the files on disk are newer than the loaded modules
+                _log.exception("the REST API cannot be loaded")
+                app = JSONResponse({"error": _NOT_LOADED}, 500)
+        await app(scope, receive, send)
 
     async def close(self) -> None:
         await self._client.close()

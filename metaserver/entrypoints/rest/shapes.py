@@ -30,8 +30,9 @@ PathName = Annotated[str, Path(min_length=1, max_length=TEXT_CHARACTERS_MAX)]
 Name = Annotated[str, Field(min_length=1, max_length=TEXT_CHARACTERS_MAX)]
 Text = Annotated[str, Field(max_length=TEXT_CHARACTERS_MAX)]
 Count = Annotated[int, Field(ge=1, lt=2**31)]
+Amount = Annotated[int, Field(ge=0, lt=ID_END)]
 Size = Annotated[
-    Annotated[int, Field(ge=0, lt=ID_END)] | Annotated[str, Field(max_length=64)],
+    Amount | Annotated[str, Field(max_length=64)],
     Field(description="Bytes, or a text with a unit.", examples=["10GiB"]),
 ]
 

@@ -51,6 +51,18 @@ class NewClone(shapes.Body):
     pool: shapes.Text = ""
 
 
+class QosChange(shapes.Body):
+    """A limit that is left out stays, and 0 removes it. Bandwidths are per second."""
+
+    iops: shapes.Amount | None = None
+    read_iops: shapes.Amount | None = None
+    write_iops: shapes.Amount | None = None
+    bandwidth: shapes.Size | None = None
+    read_bandwidth: shapes.Size | None = None
+    write_bandwidth: shapes.Size | None = None
+    burst_seconds: shapes.Amount | None = None
+
+
 def volume_of(info: VolumeInfo) -> Volume:
     return shapes.extended(Volume, info, claim=_claim(info.labels), nodes=_nodes(info))
 
@@ -109,6 +121,11 @@ async def get_volume_usage(cluster: Cluster, name: PathName) -> VolumeUsage:
 async def resize_volume(cluster: Cluster, name: PathName, body: NewSize) -> Volume:
     """A volume can only grow."""
     return volume_of(await cluster.run(operations.resize_volume(name, body.size)))
+
+
+@router.patch("/{name}/qos")
+async def set_volume_qos(cluster: Cluster, name: PathName, body: QosChange) -> Volume:
+    return volume_of(await cluster.run(operations.set_volume_qos(name, **body.model_dump())))
 
 
 @router.post("/{name}/clone", status_code=201)
