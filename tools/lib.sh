@@ -297,23 +297,23 @@ unpack_source() {
   rm -rf "$apt"
 }
 
-# Unpacks promtool from the distribution's package, which apt verifies. Installing that package
-# would start a Prometheus service on the machine. Debian 12 has promtool in the package
+# Unpacks Prometheus and promtool from the distribution's packages, which apt verifies. Installing
+# them would start a Prometheus service on the machine. Debian 12 has promtool in the package
 # prometheus; later releases have a package of its own.
 _unpack_promtool() {
-  local directory=$CURVE_BUILD/promtool package=prometheus
+  local directory=$CURVE_BUILD/promtool packages=(prometheus) package
   _private_apt "$directory"
-  [ -z "$(_apt "$directory" apt-cache madison promtool)" ] || package=promtool
-  _apt "$directory" apt-get download "$package" ||
-    die "apt cannot download the package $package, which has promtool; check the machine's" \
-      "apt sources (Ubuntu has it in universe)"
-  dpkg-deb --fsys-tarfile "$directory"/*.deb |
-    tar -x -C "$CURVE_BUILD/bin" --strip-components=3 ./usr/bin/promtool
+  [ -z "$(_apt "$directory" apt-cache madison promtool)" ] || packages+=(promtool)
+  _apt "$directory" apt-get download "${packages[@]}" ||
+    die "apt cannot download ${packages[*]}; check the machine's apt sources" \
+      "(Ubuntu has Prometheus in universe)"
+  for package in "$directory"/*.deb; do dpkg-deb --extract "$package" "$directory/root"; done
+  mv "$directory"/root/usr/bin/{prometheus,promtool} "$CURVE_BUILD/bin"
   rm -rf "$directory"
 }
 install_promtool() {
   mkdir -p "$CURVE_BUILD/bin"
-  _once "$CURVE_BUILD/bin/.promtool" "$(sha256sum </etc/os-release)" _unpack_promtool
+  _once "$CURVE_BUILD/bin/.prometheus" "$(sha256sum </etc/os-release)" _unpack_promtool
 }
 
 # Unpacks NFS-Ganesha, and the libraries of it that the machine lacks, from the distribution's

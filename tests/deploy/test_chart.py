@@ -91,6 +91,7 @@ def test_the_servers_claims_name_the_host_class_even_if_curve_is_the_default():
         ({"hostDirectory": "relative"}, "hostDirectory"),
         ({"chunkserver": {"dataBytes": "1'; reboot; '"}}, "dataBytes"),
         ({"monitoring": {"podMonitor": {"interval": "31s"}}}, "interval"),
+        ({"monitoring": {"grafanaDashboard": {"labels": {"a": 1}}}}, "grafanaDashboard"),
         ({"monitoring": {"job": 'a"b'}}, "job"),
         ({"shares": {"leaseSeconds": 30}}, "Raise shares.graceSeconds"),
         ({"shares": {"directory": "/"}}, "directory"),
@@ -422,6 +423,16 @@ def test_the_pod_monitor_selects_the_servers_of_all_zones_by_a_port_that_they_ha
                 scraped.add(name)
     chunkservers = {f"curve-chunkserver-{zone}" for zone in "abc"}
     assert scraped == {"curve-metaserver", "curve-gateway", "curve-worker", *chunkservers}
+
+
+@pytest.mark.parametrize("labels", [{}, {"dashboards": "storage"}])
+def test_the_grafana_dashboard_is_an_optional_labelled_config_map(labels):
+    objects = render({"monitoring": {"grafanaDashboard": {"enabled": True, "labels": labels}}})
+    (added,) = (objects[key] for key in objects.keys() - render().keys())
+    assert added["kind"] == "ConfigMap"
+    assert added["data"] == {"curve.json": (CHART / "files/grafana-dashboard.json").read_text()}
+    selected = {key: value for key, value in added["metadata"]["labels"].items() if "/" not in key}
+    assert selected == (labels or {"grafana_dashboard": "1"})
 
 
 def test_an_alert_can_be_left_out():

@@ -301,6 +301,11 @@ monitoring:
     enabled: false
     # Names of alerts to leave out.
     disabledAlerts: []
+  grafanaDashboard:
+    # Create a ConfigMap with the dashboard `files/grafana-dashboard.json`.
+    enabled: false
+    # The labels by which Grafana's sidecar selects dashboards. Empty: `grafana_dashboard: "1"`.
+    labels: {}
 
 seccomp:
   # The runtimes' default profiles forbid io_uring, so with no profile here the servers run

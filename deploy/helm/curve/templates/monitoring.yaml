@@ -77,3 +77,14 @@ metadata:
 spec:
   groups: {{- toYaml $groups | nindent 4 }}
 {{- end }}
+{{- if dig "grafanaDashboard" "enabled" false $monitoring }}
+{{- $selected := $monitoring.grafanaDashboard.labels | default (dict "grafana_dashboard" "1") }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-grafana
+  labels: {{- toYaml (merge (include "curve.labels" . | fromYaml) $selected) | nindent 4 }}
+data:
+  curve.json: {{ .Files.Get "files/grafana-dashboard.json" | quote }}
+{{- end }}
