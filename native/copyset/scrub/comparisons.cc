@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstring>
 #include <functional>
-#include <numeric>
 
 #include "native/base/crc32c.h"
 #include "native/base/log.h"
@@ -50,6 +49,10 @@ Comparisons::Comparisons(const Store& store, const Copysets& copysets, WaitQueue
       copysets_(copysets),
       queue_(queue),
       restorer_(restorer),
+      reconciler_(store, copysets, restorer,
+                  [this](Copyset& copyset, const ChunkKey& chunk) {
+                    compare(copyset, chunk, Comparison::Cause::kFollowUp);
+                  }),
       status_(status),
       on_tick_(std::move(on_tick)) {
   bind_timer<&Comparisons::expire>(expire_timer_, this);
@@ -64,6 +67,7 @@ void Comparisons::start() { next_id_ = store_.loop.random_u64(); }
 
 void Comparisons::stop() {
   stopped_ = true;
+  reconciler_.stop();
   if (expire_timer_.armed()) store_.loop.disarm(&expire_timer_);
   while (!comparisons_.empty()) end(comparisons_.begin()->first, Code::kShuttingDown);
 }
@@ -74,10 +78,14 @@ bool Comparisons::is_expected(const StoreId& member) const {
   return closed != closed_ns_.end() && store_.now_ns() < closed->second + kAwayNs;
 }
 
-void Comparisons::compare(Copyset& copyset, const ChunkKey& chunk, bool verify,
+void Comparisons::compare(Copyset& copyset, const ChunkKey& chunk, Comparison::Cause cause,
+                          const std::shared_ptr<const void>& check,
                           std::function<void(Comparison&, Code)> done) {
   auto made = std::make_unique<Comparison>();
   Comparison& comparison = *made;
+  const bool verify = check != nullptr;
+  comparison.cause = cause;
+  comparison.check = check;
   comparison.id = ++next_id_;
   comparison.copyset = copyset.id;
   comparison.chunk = chunk;
@@ -289,7 +297,7 @@ void Comparisons::expire() {
   on_tick_();
   for (const Compared& each : std::exchange(again_, {})) {
     if (Copyset* copyset = copysets_.find_led(each.copyset))
-      compare(*copyset, each.chunk, false, [](Comparison&, Code) {});
+      compare(*copyset, each.chunk, Comparison::Cause::kNewLeader);
   }
   if (!comparisons_.empty() && !stopped_)
     store_.loop.arm(&expire_timer_, store_.now_ns() + kExpireNs);
@@ -317,7 +325,7 @@ void Comparisons::end(uint64_t id, Code code) {
   if (it == comparisons_.end()) return;
   std::unique_ptr<Comparison> comparison = std::move(it->second);
   comparisons_.erase(it);
-  if (code == Code::kOk) {
+  if (code == Code::kOk && !reconciler_.is_repetition(*comparison)) {
     ++status_.chunks_compared;
     const Digests wanted = most(*comparison, store_.id);
     bool differs = false;
@@ -334,68 +342,15 @@ void Comparisons::end(uint64_t id, Code code) {
                  {"store", store.text()},
                  {"blocks", blocks}});
     }
-    if (differs) {
-      ++status_.chunks_differ;
-      restore(*comparison, wanted);
-    }
+    if (differs) ++status_.chunks_differ;
   }
-  comparison->done(*comparison, code);
-}
-
-// A block is restored only if all members have answered and a majority holds the leader's content.
-void Comparisons::restore(Comparison& comparison, const Digests& wanted) {
-  auto own = comparison.answers.find(store_.id);
-  if (own == comparison.answers.end() || comparison.answers.size() != comparison.members.size())
-    return;
-  std::vector<uint16_t> odd;  // here
-  for (uint16_t block = 0; block < kBlocksPerChunk; ++block) {
-    size_t same = 0;
-    for (const auto& [store, answer] : comparison.answers)
-      same += answer.digests[block] == wanted[block];
-    if (same == comparison.answers.size()) continue;
-    const bool most_have = 2 * same > comparison.members.size();
-    if (most_have && own->second.digests[block] == wanted[block]) {
-      restorer_.restore_block(comparison.copyset, comparison.chunk, block);
-    } else {
-      odd.push_back(block);
-    }
-  }
-  if (odd.empty() || hand_over(comparison, wanted)) return;
-  for (uint16_t block : odd) {
-    base::log(base::LogLevel::kError, "difference_not_repaired",
-              {{"copyset", comparison.copyset},
-               {"volume", comparison.chunk.volume},
-               {"chunk", uint64_t{comparison.chunk.chunk}},
-               {"block", uint64_t{block}},
-               {"why", std::string("there is nothing that most replicas hold, or their store "
-                                   "cannot lead now")}});
-  }
-}
-
-// Hands over to the member that differs least from the majority, if it differs less than the
-// leader. That member compares again and can restore more, so the hand-overs come to an end.
-bool Comparisons::hand_over(Comparison& comparison, const Digests& wanted) {
-  const auto differs = [&](const Answer& answer) {
-    return std::inner_product(wanted.begin(), wanted.end(), answer.digests.begin(), size_t{0},
-                              std::plus<>(), std::not_equal_to<>());
-  };
-  const auto best = std::min_element(
-      comparison.answers.begin(), comparison.answers.end(),
-      [&](const auto& a, const auto& b) { return differs(a.second) < differs(b.second); });
-  const Copyset* copyset = copysets_.find_replica(comparison.copyset);
-  if (!copyset || differs(best->second) >= differs(comparison.answers.at(store_.id))) return false;
-  raft::Group& raft = copyset->raft();
-  if (raft.transfer_to(best->first, store_.now_ns()) != Code::kOk) return false;
-  base::log(base::LogLevel::kWarning, "leader_differs",
-            {{"copyset", comparison.copyset},
-             {"volume", comparison.chunk.volume},
-             {"chunk", uint64_t{comparison.chunk.chunk}},
-             {"now_leads", best->first.text()}});
-  return true;
+  reconciler_.compared(*comparison, code);
+  if (comparison->done) comparison->done(*comparison, code);
 }
 
 // The comparisons are repeated from a timer, because this call comes from inside Raft.
 void Comparisons::became_leader(const Copyset& copyset) {
+  reconciler_.became_leader();
   const uint64_t now = store_.now_ns();
   std::erase_if(compared_, [&](const Compared& each) {
     if (each.copyset != copyset.id) return false;

@@ -1,7 +1,6 @@
 // Comparisons finds replicas whose content differs. The leader appends a kDigest entry, and each
 // replica reports what it holds of the chunk at exactly that index, whatever is written meanwhile
-// (R6). If a follower differs from the majority, the leader restores the block. If the leader
-// itself differs, it hands over its leadership, and the new leader compares again.
+// (R6). Reconciler acts on the result.
 #pragma once
 
 #include <deque>
@@ -11,7 +10,7 @@
 #include <vector>
 
 #include "native/copyset/scrub/messages.h"
-#include "native/copyset/scrub/restorer.h"
+#include "native/copyset/scrub/reconciler.h"
 
 namespace curve::copyset {
 
@@ -20,6 +19,13 @@ struct Comparison {
     uint32_t damaged_blocks = 0;
     Digests digests{};
   };
+  enum class Cause : uint8_t {
+    kRequest,    // of scrub or a volume check
+    kNewLeader,  // the previous leader has just compared the chunk
+    kFollowUp,   // of Reconciler
+  };
+  Cause cause = Cause::kRequest;
+  std::weak_ptr<const void> check;  // the volume check that asked, if one did
   uint64_t id = 0;
   CopysetId copyset = 0;
   ChunkKey chunk;
@@ -41,9 +47,10 @@ class Comparisons {
   bool stopped() const { return stopped_; }
   bool idle() const { return readers_.empty(); }
 
-  // On the leader. With `verify`, each replica also reads the chunk from its device.
-  void compare(Copyset& copyset, const ChunkKey& chunk, bool verify,
-               std::function<void(Comparison&, Code)> done);
+  // On the leader. For a volume `check`, each replica also reads the chunk from its device.
+  void compare(Copyset& copyset, const ChunkKey& chunk, Comparison::Cause cause,
+               const std::shared_ptr<const void>& check = {},
+               std::function<void(Comparison&, Code)> done = {});
   // For each block, the digest that most replicas hold; in a tie, that of `self`.
   static Digests most(const Comparison& comparison, const StoreId& self);
   void look_soon();
@@ -74,13 +81,12 @@ class Comparisons {
   void expire();
   bool is_expected(const StoreId& member) const;  // connected, or likely to be back soon
   static bool has_all(const Comparison& comparison);
-  void restore(Comparison& comparison, const Digests& wanted);
-  bool hand_over(Comparison& comparison, const Digests& wanted);
 
   const Store store_;
   const Copysets& copysets_;
   WaitQueue& queue_;
   Restorer& restorer_;
+  Reconciler reconciler_;
   ScrubStatus& status_;
   std::function<void()> on_tick_;
   bool stopped_ = false;

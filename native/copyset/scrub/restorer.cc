@@ -29,6 +29,7 @@ void Restorer::restore_block(CopysetId id, const ChunkKey& chunk, uint16_t block
   };
   auto content = std::make_shared<Content>();
   content->bytes = store_.pool.take(kBlockBytes);
+  ++reading_;
   repair_.want({.copyset = id,
                 .chunk = chunk,
                 .block = block,
@@ -36,6 +37,7 @@ void Restorer::restore_block(CopysetId id, const ChunkKey& chunk, uint16_t block
                 .into = content->bytes.data(),
                 .crcs = content->crcs.data(),
                 .done = [this, id, chunk, block, content](bool ok) {
+                  --reading_;
                   Copyset* copyset = copysets_.find(id);
                   if (!ok || repair_.stopped() || !copyset) return;
                   propose_restore(*copyset, chunk, block, content->bytes.bytes().first(kBlockBytes),
@@ -60,7 +62,7 @@ bool Restorer::change_is_coming(Copyset& copyset, const ChunkKey& chunk, uint16_
 void Restorer::propose_restore(Copyset& copyset, const ChunkKey& chunk, uint16_t block,
                                std::span<const std::byte> content, std::span<const uint32_t> crcs) {
   if (!copyset.is_led_here()) return;
-  // R11, R14: nothing that was appended since may be overtaken; the next pass looks again.
+  // R11, R14: nothing that was appended since may be overtaken; Reconciler tries again.
   if (merges_.is_locked(copyset, chunk) || change_is_coming(copyset, chunk, block)) return;
   const uint32_t first = block * kSectorsPerBlock;
   for (uint32_t s = 0; s < kSectorsPerBlock; ++s)

@@ -31,6 +31,7 @@ class Restorer {
   // The block could not be read. Returns true if that counts as corruption.
   bool repair_block(CopysetId copyset, const ChunkKey& chunk, uint16_t block);
   void restore_block(CopysetId id, const ChunkKey& chunk, uint16_t block);
+  bool idle() const { return reading_ == 0; }
 
  private:
   bool change_is_coming(Copyset& copyset, const ChunkKey& chunk, uint16_t block) const;
@@ -42,6 +43,7 @@ class Restorer {
   Repair& repair_;
   Reservations& reservations_;
   const Merges& merges_;
+  size_t reading_ = 0;  // blocks that are being read to be restored
 };
 
 }  // namespace curve::copyset

@@ -4,7 +4,8 @@
 #include <optional>
 
 #include "native/base/placement.h"
-#include "native/copyset/testing/simulated_spine.h"
+#include "native/copyset/state/commands.h"
+#include "native/copyset/testing/layered_spine.h"
 
 namespace curve::copyset {
 namespace {
@@ -172,6 +173,182 @@ TEST_F(SimulatedScrub, WhatAPassLeftWhenItWasCutOffIsNoDamage) {
   EXPECT_EQ(servers[cut_off]->status(false).scrub.blocks_done, 1u);
   EXPECT_EQ(servers[cut_off]->status(false).scrub.damaged_blocks, 0u);
   EXPECT_TRUE(check().differences.empty());
+}
+
+// R11: one scrub pass of a leader that differs gives every replica the majority's content.
+struct OddLeader : SimulatedScrub {
+  // Writes `mebibytes` to each of the copyset's first chunks, and stops the servers.
+  void write_and_stop(size_t chunk_count, uint64_t mebibytes = 1) {
+    auto data = pattern(1u << 20, 1);
+    for (uint32_t chunk = 0; chunks.size() < chunk_count; ++chunk) {
+      if (base::copyset_id(kPool, base::copyset_index(5, chunk, kCopysets)) != copyset) continue;
+      chunks.push_back({5, chunk});
+      for (uint64_t i = 0; i < mebibytes; ++i)
+        ASSERT_EQ(io(client::IoType::kWrite, uint64_t{chunk} * kChunkBytes + (i << 20), data),
+                  Code::kOk);
+    }
+    run_until([] {}, [&] { return in_step(); });
+    checkpoint_all();
+    written = contents(odd);
+    close_client();
+    stop_servers();
+  }
+  // The store loses the sectors of `mask` in these blocks of every chunk. Its checksums stay valid.
+  void lose(int i, uint16_t first_block, uint16_t blocks = 1, uint16_t mask = 1) {
+    change_store(i, [&](chunkstore::ChunkStore& store) {
+      for (const ChunkKey& chunk : chunks)
+        for (uint16_t block = first_block; block < first_block + blocks; ++block)
+          store.clear(copyset, chunk, block, mask, 1);
+    });
+  }
+  void start() {
+    start_servers();
+    run_until([] {}, [&] { return in_step() && leader_of(copyset) == odd; });
+  }
+  void scrub_and_wait(uint64_t seconds) {
+    run_until([&] { servers[odd]->scrub(8u << 20); }, [] { return true; });
+    wait(seconds * kSecond);
+  }
+  void expect_repaired() {
+    for (int i = 0; i < 3; ++i) EXPECT_TRUE(contents(i) == written) << "store " << i;
+  }
+  Term term() {
+    for (const CopysetStatus& status : servers[odd]->status(true).copysets)
+      if (status.copyset == copyset) return status.term;
+    return 0;
+  }
+  const int odd = static_cast<int>(copyset & 0xffffffff) % 3;  // the preferred leader
+  const int second = (odd + 1) % 3, third = (odd + 2) % 3;
+  std::vector<ChunkKey> chunks;
+  Contents written;
+};
+
+TEST_F(OddLeader, IsRepairedInEveryChunkWithOneHandOverAndLeadsAgain) {
+  write_and_stop(6);
+  lose(odd, 3);
+  start();
+  const Term before = term();
+  scrub_and_wait(5);
+  expect_repaired();
+  wait(120 * kSecond);
+  EXPECT_EQ(leader_of(copyset), odd);
+  EXPECT_EQ(term(), before + 2);
+}
+
+TEST_F(OddLeader, IsRepairedInEveryBlockOfAChunk) {
+  write_and_stop(1, 16);
+  lose(odd, 0, kBlocksPerChunk);
+  start();
+  scrub_and_wait(20);
+  expect_repaired();
+}
+
+TEST_F(OddLeader, IsRepairedThoughEachReplicaDiffersSomewhere) {
+  write_and_stop(1);
+  for (uint16_t i = 0; i < 3; ++i) lose(i, i);
+  start();
+  scrub_and_wait(5);
+  expect_repaired();
+}
+
+TEST_F(OddLeader, IsRepairedThoughTheFirstHandOverFails) {
+  write_and_stop(1);
+  lose(odd, 3);
+  start();
+  // The follower with the lowest id is tried first. It cannot make its vote durable in time.
+  const bool second_first = servers[second]->store_id() < servers[third]->store_id();
+  const int slow = second_first ? second : third;
+  slow_disk(slow, 3600 * kSecond, 3000);
+  scrub_and_wait(10);
+  slow_disk(slow, 0, 1);
+  expect_repaired();
+}
+
+TEST_F(OddLeader, IsRepairedOnceAnAbsentReplicaDecidesTheTie) {
+  write_and_stop(1);
+  lose(odd, 3);
+  start();
+  stop_server(third);
+  scrub_and_wait(8);
+  EXPECT_TRUE(contents(second) == written);
+  EXPECT_FALSE(contents(odd) == written);
+  start_again(third);
+  wait(15 * kSecond);
+  expect_repaired();
+}
+
+TEST_F(OddLeader, IsRepairedOnlyWhereAMajorityAgrees) {
+  write_and_stop(1);
+  for (int i = 0; i < 3; ++i) lose(i, 0, 2, static_cast<uint16_t>(1 << i));
+  start();
+  const Contents expected[] = {contents(0), contents(1), contents(2)};
+  stop_servers();
+  lose(odd, 3);
+  start();
+  const Term before = term();
+  scrub_and_wait(10);
+  for (int i = 0; i < 3; ++i) EXPECT_TRUE(contents(i) == expected[i]) << "store " << i;
+  EXPECT_EQ(term(), before + 1);
+}
+
+TEST_F(OddLeader, IsReportedByTheCheckThatFindsIt) {
+  write_and_stop(6);
+  lose(odd, 3);
+  start();
+  const CheckReport report = check();
+  EXPECT_EQ(report.differences.size(), 6u);
+  for (const auto& each : report.differences) EXPECT_EQ(each.store, servers[odd]->store_id());
+  wait(5 * kSecond);
+  expect_repaired();
+}
+
+struct OddLeaderThatReturnsSoon : OddLeader {
+  OddLeaderThatReturnsSoon() { options.raft.prefer_after_ns = 50 * kMillisecond; }
+};
+
+TEST_F(OddLeaderThatReturnsSoon, StopsHandingOverIfNoReplicaCanRepairIt) {
+  write_and_stop(1);
+  lose(odd, 0, 1, 0xffff);
+  const auto data = pattern(1u << 20, 1);
+  for (const int i : {second, third})
+    ASSERT_GT(damage_all(i, "data", std::span(data).first(kSectorBytes)), 0);
+  start();
+  const Term before = term();
+  scrub_and_wait(100);
+  const Term after = term();
+  EXPECT_GT(after, before + 2);
+  wait(70 * kSecond);
+  EXPECT_EQ(term(), after);
+  for (const int i : {second, third}) EXPECT_TRUE(contents(i) == written);
+}
+
+using OddLeaderWithSnapshot = LayeredSpine;
+
+TEST_F(OddLeaderWithSnapshot, IsRepairedInEachLayerWhileTheClientWrites) {
+  start();
+  write(0, 1u << 20);
+  snapshot(kVolume, 6);
+  const LayerId head = serial | kNewLayerBit;
+  write(kSectorBytes, kSectorBytes);
+  discard(kBlockBytes, kSectorBytes);
+  settle();
+  const int odd = leader_of(copyset());
+  stop_server(odd);
+  change_store(odd, [&](chunkstore::ChunkStore& store) {
+    EXPECT_TRUE(store.punch(copyset(), {head, 0}, 0, 0x8000, 0));  // hides the snapshot's sector
+    store.clear(copyset(), {head, 0}, 1, 1, 0);                    // uncovers one
+    store.clear(copyset(), {kVolume, 0}, 2, 1, 0);
+  });
+  open_server(odd);
+  introduce(odd);
+  run_until([] {}, [&] { return in_step() && leader_of(copyset()) == odd; });
+  run_until([&] { servers[odd]->scrub(8u << 20); }, [] { return true; });
+  for (const uint64_t end_ns = world->now_ns() + kSecond; world->now_ns() < end_ns;)
+    write(kSectorBytes, kSectorBytes);
+  wait(120 * kSecond);
+  ASSERT_EQ(leader_of(copyset()), odd);
+  expect_all_content();
+  EXPECT_TRUE(check(kVolume).differences.empty());
 }
 
 struct HourlyScrub : SimulatedScrub {

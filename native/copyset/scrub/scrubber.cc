@@ -226,7 +226,7 @@ void Scrubber::block_done(int32_t result) {
 void Scrubber::chunk_done() {
   Copyset* copyset = copysets_.find_led(at_.copyset);
   if (copyset && !copyset->is_dropped(at_.chunk.volume))
-    comparisons_.compare(*copyset, at_.chunk, false, [](Comparison&, Code) {});
+    comparisons_.compare(*copyset, at_.chunk, Comparison::Cause::kRequest);
 }
 
 void Scrubber::finish() {

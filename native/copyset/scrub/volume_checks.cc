@@ -134,7 +134,7 @@ bool VolumeChecks::check_chunk(const std::shared_ptr<Check>& check, const ChunkK
   }
   const uint32_t counts = is_empty(*copyset, key) ? 1 : kEmptyAtOnce / kChecksAtOnce;
   check->running += counts;
-  comparisons_.compare(*copyset, key, true,
+  comparisons_.compare(*copyset, key, Comparison::Cause::kRequest, check,
                        [this, check, counts](Comparison& comparison, Code code) {
                          check->running -= counts;
                          checked(check, comparison, code);
