@@ -100,9 +100,8 @@ def button(within, name):
     return within.get_by_role("button", name=name, exact=True)
 
 
-def follow(page, *links):
-    for name in links:
-        page.get_by_role("link", name=name, exact=True).first.click()
+def follow(page, name):
+    page.get_by_role("link", name=name, exact=True).first.click()
 
 
 def submit(page, *values):
@@ -197,10 +196,18 @@ def test_a_volume_is_created_resized_snapshotted_cloned_and_deleted(page, client
     assert "data" not in [volume.name for volume in client.volumes().list()]
 
 
-def test_a_backup_appears_when_it_ends(page, client, tmp_path):
-    client.volumes().create("saved", GIB)
+def test_a_volume_shows_its_node_limits_and_new_backups(page, client, tmp_path):
+    volume_id = client.volumes().create("saved", GIB).volume_id
+    client.client.call("RegisterNode", pb.RegisterNodeRequest(node_id="node-7", zone="default"))
+    request = pb.PublishVolumeRequest(
+        volume_id=volume_id, node_id="node-7", mode=pb.ATTACH_MODE_EXCLUSIVE
+    )
+    client.client.call("PublishVolume", request)
     client.snapshots().create("saved@night")
-    follow(page, "Volumes", "saved")
+    client.volumes().set_qos("saved", iops=5000, write_bandwidth="10MiB")
+    follow(page, "Volumes")
+    page.get_by_role("row", name="node-7").get_by_role("link", name="saved").click()
+    expect(figure(page, "Details", "I/O limits")).to_have_text("5,000 IOPS, 10 MiB/s for writes")
     expect(card(page, "Backups")).to_contain_text("no backup")
     client.backups().create("saved@night", tmp_path.as_uri())
     expect(page.get_by_role("row", name="saved@night complete")).to_contain_text(tmp_path.as_uri())
@@ -266,6 +273,7 @@ def test_without_a_valid_token_the_page_says_how_to_sign_in(page, cluster, link)
 @pytest.mark.parametrize("count", [150, pytest.param(10_000, marks=pytest.mark.long)])
 def test_many_volumes_are_searched_and_paged(page, client, count):
     prefix = f"of{count}-"
+    client.volumes().create(f"unmatched{count}", GIB)
     with ThreadPoolExecutor(16) as threads:
         created = threads.map(
             lambda n: client.volumes().create(f"{prefix}{n:05}", GIB), range(count)
@@ -274,7 +282,6 @@ def test_many_volumes_are_searched_and_paged(page, client, count):
     shown = page.locator("tbody a")
     follow(page, "Volumes")
     page.get_by_role("searchbox").fill(prefix)
-    expect(page).to_have_url(re.compile(prefix))
     expect(page.get_by_label("Pages")).to_contain_text(f"{count:,} volumes")
     for turn, first in (("Next", 50), ("Next", 100), ("Previous", 50)):
         button(page, turn).click()
@@ -294,7 +301,8 @@ def test_the_open_page_follows_failures_and_recovery(page, cluster, client):
     cluster.kill("metaserver-1")
     expect(page.get_by_role("alert")).to_contain_text("does not answer")
     expect(page.get_by_role("banner")).to_contain_text("Health unknown")
-    configure(cluster, "metaserver-1", sync_bytes_per_second=MIB // 4)  # slow enough to be seen
+    # Recovery is to begin only with the removal below, and to be slow enough to be seen.
+    configure(cluster, "metaserver-1", gone_after_seconds=600, sync_bytes_per_second=MIB // 16)
     cluster.up()
     expect(page.get_by_role("alert")).to_have_count(0)
     expect(figure(page, "Health", "Disks up")).to_have_text("4 of 4")

@@ -56,8 +56,7 @@ export const status = () => get("status");
 export const health = () => get("health");
 export const activity = () => get("activity", { limit: BUSIEST_MAX });
 export const pools = async () => (await get("pools", { limit: LIST_MAX })).pools;
-export const moves = async () => (await get("tasks")).running;
-export const transfers = async () => (await get("tasks")).transfers;
+export const tasks = () => get("tasks");
 
 export const volumes = (search, after) =>
   get("volumes", { search, after, limit: VOLUMES_PER_PAGE });

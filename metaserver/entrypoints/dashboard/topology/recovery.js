@@ -21,7 +21,7 @@ const COLUMNS = [
   { title: "Reason", cell: (task) => html`<span title=${task.why}>${task.reason}</span>` },
   {
     title: "Step",
-    cell: (task) => html`${STEPS[task.step]}<p class="muted">${task.waits_for}</p>`,
+    cell: (task) => STEPS[task.step] + (task.waits_for && ` (${task.waits_for})`),
   },
   {
     title: "Progress",
@@ -47,8 +47,10 @@ export function Recovery({ status }) {
 }
 
 /** @param {api.Answer} recovery */
-function Moves({ running, queued, left_bytes, bytes_per_second, seconds_left }) {
-  const { data, error } = usePoll(api.moves);
+function Moves(recovery) {
+  const { data, error } = usePoll(api.tasks);
+  const { running, queued, left_bytes, bytes_per_second, seconds_left } =
+    data?.progress ?? recovery;
   return html`
     <dl class="figures">
       <div><dt>Replicas moving</dt><dd>${count(running)}</dd></div>
@@ -58,5 +60,7 @@ function Moves({ running, queued, left_bytes, bytes_per_second, seconds_left }) 
       <div><dt>Time left</dt><dd>${seconds_left === null ? "–" : duration(seconds_left)}</dd></div>
     </dl>
     <${Problem} error=${error} />
-    <${Table} columns=${COLUMNS} rows=${data} id="task_id" empty="No move is running." />`;
+    <div class="moves">
+      <${Table} columns=${COLUMNS} rows=${data?.running} id="task_id" empty="No move is running." />
+    </div>`;
 }

@@ -21,7 +21,7 @@ const COLUMNS = [
 
 /** @param {{name: string}} props */
 export function Backups({ name }) {
-  const transfers = usePoll(api.transfers).data ?? [];
+  const transfers = usePoll(api.tasks).data?.transfers ?? [];
   const tasks = transfers.filter(
     (task) => task.kind === "backup" && task.name.startsWith(`${name}@`),
   );

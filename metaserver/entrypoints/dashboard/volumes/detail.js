@@ -1,7 +1,7 @@
 // One volume: its actions, live I/O, facts and labels, snapshots and clones, and backups.
 
 import * as api from "../api.js";
-import { date, duration, size } from "../format.js";
+import { count, date, duration, size, throughput } from "../format.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { useHistory } from "../rates.js";
@@ -58,6 +58,7 @@ function Details({ volume }) {
     Claim: volume.claim || null,
     Node: volume.nodes.join(", ") || null,
     "Attached by": lines(volume.attachments, ({ holder, mode }) => `${holder} (${mode})`),
+    "I/O limits": limits(volume.qos).join(", ") || "None",
     Schedules: lines(volume.schedules, schedule),
     Labels: lines(
       Object.entries(volume.labels).sort(),
@@ -65,4 +66,14 @@ function Details({ volume }) {
     ),
   };
   return html`<${Card} title="Details"><${Facts} facts=${facts} /><//>`;
+}
+
+/** @type {(qos: api.Answer) => string[]} */
+function limits(qos) {
+  const scopes = { "": "", read_: " for reads", write_: " for writes" };
+  const texts = Object.entries(scopes).flatMap(([prefix, scope]) => {
+    const [iops, bandwidth] = [qos[`${prefix}iops`], qos[`${prefix}bandwidth`]];
+    return [iops && `${count(iops)} IOPS${scope}`, bandwidth && `${throughput(bandwidth)}${scope}`];
+  });
+  return texts.filter(Boolean);
 }

@@ -92,7 +92,11 @@ function reading({ rates }, { field }, way) {
 
 /** @type {(metric: Metric, onPoint: (index: number | null) => void) => object} */
 function options({ text, steps }, onPoint) {
-  const axis = { stroke: COLOURS.axis, font: "11px system-ui, sans-serif", ticks: { show: false } };
+  const axis = {
+    stroke: COLOURS.axis,
+    font: "11px Inter, system-ui, sans-serif",
+    ticks: { show: false },
+  };
   const times = (_, ticks) => ticks.map((seconds) => format.clock(seconds * 1000));
   const values = (_, ticks) => ticks.map(text);
   const line = (colour) => ({
@@ -119,7 +123,7 @@ function options({ text, steps }, onPoint) {
       { ...axis, size: 22, space: 75, values: times, grid: { show: false } },
       {
         ...axis,
-        size: 66,
+        size: 74,
         space: 24,
         values,
         incrs: steps,
