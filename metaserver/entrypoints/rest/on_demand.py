@@ -38,8 +38,9 @@ class OnDemandApi:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         async with self._building:
             try:
-                app: ASGIApp = self._app or await asyncio.to_thread(self._build)
-                self._app = app
+                if self._app is None:
+                    self._app = await asyncio.to_thread(self._build)
+                app = self._app
             except Exception:  # as when the files on disk are newer than the loaded modules
                 _log.exception("the REST API cannot be loaded")
                 app = JSONResponse({"error": _NOT_LOADED}, 500)
