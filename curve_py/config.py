@@ -112,7 +112,9 @@ class ServiceSettings(BaseSettings):
 
     secret_file: UserPath = Field(description="File with the cluster's secret, mode 0600.")
     http_listen: OptionalAddress = Field(
-        "", description="HOST:PORT for /metrics, /healthz and /readyz. Empty: no HTTP port."
+        "",
+        description="HOST:PORT for /metrics, /healthz and /readyz, and for a metaserver's REST API "
+        "and dashboard. Empty: no HTTP port.",
     )
     log_level: Literal["DEBUG", "INFO", "WARNING", "ERROR"] = Field(
         "INFO", description="Lowest level that is logged: DEBUG, INFO, WARNING or ERROR."

@@ -12,7 +12,7 @@ _PORT = re.compile(r"\{ name: (\w+), containerPort: (\d+) \}")
 _USES = {
     ("metaserver", "grpc"): "`grpc_listen`: gRPC for clients, chunkservers, agents and the driver",
     ("metaserver", "peer"): "`peer_listen`: Raft among the metaservers",
-    ("metaserver", "http"): "`http_listen`: metrics and health checks",
+    ("metaserver", "http"): "`http_listen`: REST API, dashboard, metrics and health checks",
     ("chunkserver", "data"): "`data_listen`: I/O of clients, and replication among chunkservers",
     ("chunkserver", "admin"): "`admin_listen`: gRPC for the metaservers",
     ("chunkserver", "http"): "`http_listen`: metrics and health checks",
