@@ -178,7 +178,7 @@ def restore(
 
     yield from _call("PrepareWorker", pb.PrepareWorkerRequest())  # it starts during the look-up
     yield Blocking(look_up)
-    return (yield from _load(request))
+    return (yield from load(request))
 
 
 def import_image(
@@ -201,14 +201,14 @@ def import_image(
         load_here(*cluster, volume, progress)
 
     yield Blocking(look_up)
-    volume = yield from _load(request)
+    volume = yield from load(request)
     if not request.source.local:
         return volume
     yield Blocking(load_locally)
     return (yield from get_volume(volume.name))
 
 
-def _load(request: meta_pb2.LoadVolumeRequest) -> Operation[VolumeInfo]:
+def load(request: meta_pb2.LoadVolumeRequest) -> Operation[VolumeInfo]:
     """Waits briefly until a worker has opened the source, which protects a backup from deletion."""
     volume = volume_info((yield from _call("LoadVolume", request, FENCE_SECONDS)))
     deadline = time.monotonic() + _START_SECONDS

@@ -178,7 +178,7 @@ async def restore_backup(cluster: Cluster, credentials: Credentials, body: Resto
     request = transfer_operations.load_options(body.name, body.size, body.pool, body.rate)
     access = await access_to(cluster, await cluster.current_state(), body.url, credentials)
     request.MergeFrom(await off_loop(lambda: _look_up(access, body.backup)))
-    return volume_of(await cluster.run(transfer_operations._load(request)))
+    return volume_of(await cluster.run(transfer_operations.load(request)))
 
 
 def _look_up(access: Access, backup: str) -> LoadVolumeRequest:
