@@ -76,11 +76,14 @@ def measure(observer: Observer, path: IoPath, runs: int, seconds: float) -> list
         ExitStack() as paths,
     ):
         wait_caught_up(cluster.client)
-        loads = _Loads(cluster, CurveSystem(local, path), seconds)
+        system = CurveSystem(local, path)
+        loads = _Loads(cluster, system, seconds)
         loads.prepare(paths)
+        system.wait_drained()
         observer.note("rates under a limit")
-        iops = [loads.run(_WRITES, _IOPS)["iops"]]
-        bandwidth = [loads.run(_STREAM, _BANDWIDTH)["mib_per_second"]]
+        bandwidth = [loads.run(_STREAM, _BANDWIDTH)["mib_per_second"] for _ in range(runs)]
+        iops = [loads.run(_WRITES, _IOPS)["iops"] for _ in range(runs)]
+        system.wait_drained()
         observer.note("the cost of a limit that is not reached")
         unlimited, unreached = [], []
         for _ in range(runs):

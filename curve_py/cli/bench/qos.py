@@ -17,7 +17,7 @@ from curve_py.cli.output import Output
 
 @ended_in_order()
 def run(
-    runs: Annotated[int, typer.Option(min=1, max=50, help="Runs of each comparison.")] = 3,
+    runs: Annotated[int, typer.Option(min=1, max=50, help="Runs of each measurement.")] = 3,
     seconds: Annotated[
         float, typer.Option(min=1, callback=finite_seconds, help="Length of each run of fio.")
     ] = 2.0,
@@ -44,7 +44,7 @@ def run(
         {"path": str(path), "seconds": seconds, "figures": [asdict(each) for each in figures]},
         ("figure", "#measured", "#baseline", "#ratio", "within 5 %"),
         [_row(figure) for figure in figures],
-        title=f"fio through {path}; comparisons are medians of {runs} runs",
+        title=f"Medians of {runs} runs; fio through {path}",
     )
     if check and any(figure.kept is False for figure in figures):
         raise typer.Exit(1)
