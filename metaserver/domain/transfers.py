@@ -77,7 +77,7 @@ def end(state: MetaState, transfer: Transfer, how: TransferState, at_ms: int) ->
             changed = replace(snapshot, version=state.next_version())
             state.put_volume(without_attachments(changed, others))
     if how is not TransferState.FAILED:
-        transfer = replace(transfer, remote=Remote(transfer.remote.url))
+        transfer = replace(transfer, remote=replace(transfer.remote, secrets=""))
         if base := state.volumes.get(transfer.base_id):
             remove_volume(state, base)
     state.put_transfer(replace(transfer, state=how, ended_at_ms=at_ms))

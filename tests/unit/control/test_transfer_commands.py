@@ -125,6 +125,8 @@ def test_an_unfinished_backup_keeps_its_key_and_follows_its_schedule(world):
     assert (only(world).remote.keep, only(world).run) == (5, 2)
     world.run(replace(update, remove=("s",)))
     assert not world.state.transfers.open
+    (ended,) = world.state.transfers.ended.values()
+    assert (ended.remote.recipient, ended.remote.secrets) == (schedule.backup.recipient, "")
 
 
 def test_no_schedule_is_due_after_a_restore_of_the_metadata(world):
