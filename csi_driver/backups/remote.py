@@ -62,7 +62,7 @@ async def delete(handle: BackupHandle, credentials: TransferSecrets, identity: s
             manifests = ((each, repository.readable_manifest(each)) for each in attempts)
             attempts = [each for each, m in manifests if not m or m.snapshot.identity == identity]
         elif attempts:
-            repository.find(handle.name)  # it refuses an ambiguous name
+            attempts = repository.attempts(repository.find(handle.name))  # refused if ambiguous
         for backup in attempts:
             repository.check_unread(backup)
         repository.delete(attempts)

@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from csi_driver.backups import remote
+from csi_driver.handle import BackupHandle
 from curve_py.backup import chains, writer
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.documents import SEGMENT_BYTES, Description, Manifest, compress
@@ -316,11 +318,15 @@ def test_a_repeated_backup_does_not_pass_an_old_one_off_as_new(history):
         history.back_up(snapshot)
 
 
-def test_a_deletion_spares_a_running_backup_of_the_same_name(history):
+@pytest.mark.parametrize("by_csi", [False, True])
+async def test_a_deletion_spares_a_running_backup_of_the_same_name(history, by_csi):
     other = History(history.path, born=5000).snapshot([0]).description
     running, _ = chains.begin(history.repository, chains.Order(other, {}, b"other"))
     history.back_up(history.snapshot([0]))
-    history.catalog.delete("disk@s1")
+    if by_csi:
+        await remote.delete(BackupHandle(history.url, "disk@s1"), None, "")
+    else:
+        history.catalog.delete("disk@s1")
     assert [each.backup_id for each in history.catalog.list()] == [running.backup_id]
 
 
