@@ -19,7 +19,8 @@ class Feature:
 
 LAYERS = Feature("layers", 1, 5, "snapshots and clones")
 LOADING = Feature("loading", 2, 6, "backups and imports")
-FEATURES = (LAYERS, LOADING)
+GUARDS = Feature("guards", 4, 10, "lasting safeguards")
+FEATURES = (LAYERS, LOADING, GUARDS)
 
 
 def feature_names(mask: int) -> tuple[str, ...]:

@@ -23,7 +23,8 @@ TRANSFERS = 6
 QOS = 7
 ADMINISTRATION = 8  # events, the trash, limits of pools, maintenance, the list of metaservers
 KEYS = 9
-LOG_VERSION = KEYS  # the newest that this program reads
+GUARDS = 10
+LOG_VERSION = GUARDS  # the newest that this program reads
 
 
 async def ask_all(

@@ -7,6 +7,7 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
+from curve_py.features import GUARDS
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import Agreement, Done, Result
 from metaserver.domain.state import MetaState
@@ -20,6 +21,11 @@ def is_newly_founded(state: MetaState) -> bool:
     """True while the state remembers such a founding, which is for REMEMBERED_MAX requests."""
     founding = state.remembered.get(FOUNDING_REQUEST_ID)
     return founding is not None and founding.command == cmd.InitCluster.__name__
+
+
+def has_guards(state: MetaState) -> bool:
+    """Whether commands, fields and rules of log version 10 may be used."""
+    return bool(state.agreement.enabled & GUARDS.bit)
 
 
 def require_features(state: MetaState, command: cmd.RequireFeatures) -> Result:

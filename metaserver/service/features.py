@@ -22,11 +22,11 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import NoReturn
 
 from curve_py.errors import ConflictError, UnavailableError
-from curve_py.features import FEATURES, LAYERS, LOADING, Feature, feature_names
+from curve_py.features import FEATURES, GUARDS, LAYERS, LOADING, Feature, feature_names
 from curve_py.version import UNREPORTED_VERSION
 from metaserver.domain.commands import ConfirmFeatures, RequireFeatures
 from metaserver.domain.entities import Chunkserver
-from metaserver.domain.features import is_newly_founded
+from metaserver.domain.features import has_guards, is_newly_founded
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError
 from metaserver.service.health import Health
@@ -83,6 +83,12 @@ class Features:
         await self.require_layers()
         if not self._replicator.state.agreement.enabled & LOADING.bit:
             await self._agree(LOADING)
+
+    async def require_guards(self) -> None:
+        """Like `require_layers`, for log version 10."""
+        await self.require_loading()
+        if not has_guards(self._replicator.state):
+            await self._agree(GUARDS)
 
     def check_program(self, data_address: str, version: str, supported: int) -> None:
         """Raises ConflictError if a chunkserver's program lacks a feature that is required."""
