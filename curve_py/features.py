@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from curve_py.errors import InvalidError
+
 
 @dataclass(frozen=True, slots=True)
 class Feature:
@@ -20,7 +22,18 @@ class Feature:
 LAYERS = Feature("layers", 1, 5, "snapshots and clones")
 LOADING = Feature("loading", 2, 6, "backups and imports")
 GUARDS = Feature("guards", 4, 10, "lasting safeguards")
-FEATURES = (LAYERS, LOADING, GUARDS)
+FEATURES = (LAYERS, LOADING, GUARDS)  # each needs those before it
+
+
+def feature_named(name: str) -> Feature:
+    """Raises InvalidError."""
+    for feature in FEATURES:
+        if feature.name == name:
+            return feature
+    raise InvalidError(
+        f"The metaservers know no feature {name!r:.40}.",
+        f"Use one of: {', '.join(feature.name for feature in FEATURES)}.",
+    )
 
 
 def feature_names(mask: int) -> tuple[str, ...]:
@@ -29,3 +42,11 @@ def feature_names(mask: int) -> tuple[str, ...]:
     return tuple(
         known.get(1 << bit, f"bit {bit}") for bit in range(mask.bit_length()) if mask >> bit & 1
     )
+
+
+def stated_log_version(mask: int) -> int:
+    """The field `log_version` of a record with these features; 0 leaves the field out.
+
+    A metaserver of version 0.2.0 accepts unknown bits in a mask, but stops at an unknown field.
+    """
+    return GUARDS.log_version if mask & GUARDS.bit else 0

@@ -230,6 +230,10 @@ _GROUPS = {
             "ca": "security.ca",
         },
     ),
+    "feature": _group(
+        "Storage formats that all servers must agree to.",
+        {"list": "feature.list_features", "enable": "feature.enable"},
+    ),
     "task": _group(
         "What the cluster does by itself, and why.",
         {

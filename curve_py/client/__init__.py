@@ -17,6 +17,7 @@ from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.backups import AsyncBackups, Backups
 from curve_py.client.cluster import Cluster, Volumes
 from curve_py.client.events import Event, EventList
+from curve_py.client.feature_states import AwaitedServer, FeatureState
 from curve_py.client.findings import Finding, HealthReport, Severity
 from curve_py.client.gateway_records import (
     ExportHostInfo,
@@ -85,6 +86,7 @@ __all__ = [
     "AsyncVolumes",
     "AttachMode",
     "AttachmentInfo",
+    "AwaitedServer",
     "BackupPlan",
     "Backups",
     "ChunkserverInfo",
@@ -96,6 +98,7 @@ __all__ = [
     "ExportHostInfo",
     "ExportInfo",
     "ExportPathInfo",
+    "FeatureState",
     "Finding",
     "GatewayInfo",
     "GatewayList",

@@ -31,6 +31,8 @@ from curve_py.client.backups import AsyncBackups
 from curve_py.client.calls import run_async
 from curve_py.client.discovery import resolve
 from curve_py.client.events import EventList, list_events, start_events
+from curve_py.client.feature_operations import enable_feature, list_features
+from curve_py.client.feature_states import FeatureState
 from curve_py.client.findings import HealthReport
 from curve_py.client.gateways import AsyncGateways
 from curve_py.client.headroom import VolumeHeadroom
@@ -159,6 +161,14 @@ class AsyncCluster:
     async def start_events(self) -> None:
         """Begins to record events in an upgraded cluster, which rules out its downgrade."""
         await run_async(self.client, start_events())
+
+    async def features(self) -> list[FeatureState]:
+        """Returns the state of each feature, and the servers that it waits for."""
+        return await run_async(self.client, list_features())
+
+    async def enable_feature(self, name: str | None = None) -> None:
+        """Enables a feature and the earlier ones, by default all. That rules out a downgrade."""
+        await run_async(self.client, enable_feature(name))
 
     async def pools(self) -> list[PoolInfo]:
         """Returns all pools."""

@@ -32,6 +32,8 @@ from curve_py.client.backups import Backups
 from curve_py.client.calls import run
 from curve_py.client.discovery import resolve
 from curve_py.client.events import EventList, list_events, start_events
+from curve_py.client.feature_operations import enable_feature, list_features
+from curve_py.client.feature_states import FeatureState
 from curve_py.client.findings import HealthReport
 from curve_py.client.gateways import Gateways
 from curve_py.client.headroom import VolumeHeadroom
@@ -165,6 +167,14 @@ class Cluster:
     def start_events(self) -> None:
         """Begins to record events in an upgraded cluster, which rules out its downgrade."""
         run(self._client, start_events())
+
+    def features(self) -> list[FeatureState]:
+        """Returns the state of each feature, and the servers that it waits for."""
+        return run(self._client, list_features())
+
+    def enable_feature(self, name: str | None = None) -> None:
+        """Enables a feature and the earlier ones, by default all. That rules out a downgrade."""
+        run(self._client, enable_feature(name))
 
     def pools(self) -> list[PoolInfo]:
         """Returns all pools."""

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from curve_py.client.feature_states import feature_findings
 from curve_py.client.findings import NEARLY_FULL_PERCENT, Finding, HealthReport, finding, report_of
 from curve_py.client.gateway_diagnosis import gateway_findings
 from curve_py.client.gateway_records import GatewayList
@@ -79,6 +80,7 @@ def diagnose(survey: Survey) -> HealthReport:
     found += transfer_findings(status.transfers)
     if survey.security:
         found += security_findings(survey.security, time.time_ns() // 1_000_000)
+    found += feature_findings(survey)
     if not status.pools:
         remedy = "Start all chunkservers, then run `curve pool create`."
         found.append(finding("no_pool", "", "The cluster has no pool.", remedy))

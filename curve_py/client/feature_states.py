@@ -8,12 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
-from curve_py.client.diagnosis import Survey
+from curve_py.client.findings import Finding, finding
 from curve_py.client.records import chunkserver_info
-from curve_py.features import FEATURES, Feature
+from curve_py.features import FEATURES, GUARDS, Feature
 from curve_py.proto import meta_pb2 as pb
 from curve_py.version import UNREPORTED_VERSION
+
+if TYPE_CHECKING:
+    from curve_py.client.diagnosis import Survey
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +38,20 @@ class FeatureState:
 
 def feature_states(survey: Survey) -> list[FeatureState]:
     return [_feature_state(feature, survey) for feature in FEATURES]
+
+
+def feature_findings(survey: Survey) -> Iterator[Finding]:
+    """The other features need no notice, because their first use enables them."""
+    status, guards = survey.status, _feature_state(GUARDS, survey)
+    is_possible = status.leader.log_version >= GUARDS.log_version and not guards.waits_for
+    if guards.state == "off" and is_possible and not status.features_automatic & GUARDS.bit:
+        yield finding(
+            "feature_off",
+            GUARDS.name,
+            f"All servers support the feature '{GUARDS.name}', but it is off, so some safeguards "
+            "against data loss are inactive.",
+            "Run `curve feature enable` once you are sure that you will not downgrade.",
+        )
 
 
 def _feature_state(feature: Feature, survey: Survey) -> FeatureState:

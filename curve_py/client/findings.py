@@ -108,6 +108,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     ),
     "security_change_waiting": (_WARN, "A server or a client holds up a change of the keyring."),
     "not_strict": (Severity.OK, "The cluster is open. This is a notice, and not a finding."),
+    "feature_off": (Severity.OK, "An upgraded cluster can enable the feature `guards`. A notice."),
 }
 
 

@@ -58,6 +58,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.GetClusterStatusRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.ClusterStatus.FromString,
                 _registered_method=True)
+        self.EnableFeature = channel.unary_unary(
+                '/curve.v1.MetaService/EnableFeature',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.EnableFeatureRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
         self.RegisterChunkserver = channel.unary_unary(
                 '/curve.v1.MetaService/RegisterChunkserver',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.RegisterChunkserverRequest.SerializeToString,
@@ -473,6 +478,13 @@ class MetaServiceServicer:
 
     def GetClusterStatus(self, request, context):
         """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def EnableFeature(self, request, context):
+        """Enables a feature and all earlier ones, which rules out a downgrade. CONFLICT: a server is too old or down.
+        """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -1032,6 +1044,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.GetClusterStatusRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.ClusterStatus.SerializeToString,
             ),
+            'EnableFeature': grpc.unary_unary_rpc_method_handler(
+                    servicer.EnableFeature,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.EnableFeatureRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
             'RegisterChunkserver': grpc.unary_unary_rpc_method_handler(
                     servicer.RegisterChunkserver,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.RegisterChunkserverRequest.FromString,
@@ -1509,6 +1526,33 @@ class MetaService:
             '/curve.v1.MetaService/GetClusterStatus',
             curve__py_dot_proto_dot_meta__pb2.GetClusterStatusRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.ClusterStatus.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def EnableFeature(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/EnableFeature',
+            curve__py_dot_proto_dot_meta__pb2.EnableFeatureRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -55,7 +55,9 @@ _PAUSE_SECONDS_MAX = 0.5
 # Calls that take as long as disks take, or as somebody wants: as long as the connection lives.
 # Keepalive ends it when the server is stopped.
 _LONG_TRY_SECONDS = 24 * 3600.0
-_LONG_METHODS = frozenset({"CheckCopyset", "ReadMetadata", "RestoreMetadata", "TraceVolume"})
+_LONG_METHODS = frozenset(
+    {"CheckCopyset", "EnableFeature", "ReadMetadata", "RestoreMetadata", "TraceVolume"}
+)
 # Also those that wait for chunkservers, share servers or gateways, which may be stopped.
 _SLOW_METHODS = frozenset(
     {

@@ -72,6 +72,7 @@ class RequireFeatures:
 
     features: int
     request_id: bytes = b""
+    log_version: int = 0  # shuts out metaservers of version 0.2.0
 
 
 @dataclass(frozen=True, slots=True)

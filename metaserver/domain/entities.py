@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from curve_py.features import stated_log_version
 from curve_py.qos import NO_LIMITS, QosLimits
 from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER
 from metaserver.domain.key_records import KeyRevoked
@@ -57,6 +58,10 @@ class Agreement:
 
     required: int = 0  # of every server; the stores are enabling them, or have done so
     enabled: int = 0  # by every store that has replicas, so they may be used
+    log_version: int = 0  # follows from `required`, and shuts out metaservers of version 0.2.0
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "log_version", stated_log_version(self.required))
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,20 +7,31 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
-from curve_py.features import GUARDS
+from curve_py.features import GUARDS, LAYERS, LOADING
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import Agreement, Done, Result
 from metaserver.domain.state import MetaState
 
-# The request id of InitCluster in a cluster that this version or a later one has founded. A field
-# could not say so: older metaservers may be among the founders, and they stop at unknown fields.
-FOUNDING_REQUEST_ID = b"founded by log 5"
+# The request id of InitCluster says which version has founded the cluster. A field could not say
+# so: older metaservers may be among the founders, and they stop at unknown fields.
+FOUNDING_REQUEST_ID = b"founded by log10"
+_FOUNDERS_FEATURES = {
+    b"founded by log 5": LAYERS.bit | LOADING.bit,  # version 0.2.0
+    FOUNDING_REQUEST_ID: LAYERS.bit | LOADING.bit | GUARDS.bit,
+}
 
 
-def is_newly_founded(state: MetaState) -> bool:
-    """True while the state remembers such a founding, which is for REMEMBERED_MAX requests."""
-    founding = state.remembered.get(FOUNDING_REQUEST_ID)
-    return founding is not None and founding.command == cmd.InitCluster.__name__
+def automatic_features(state: MetaState) -> int:
+    """The features that the cluster enables by itself, which are those that its founder knew.
+
+    An upgrade alone therefore never rules out a downgrade. The state remembers its founding for
+    REMEMBERED_MAX requests.
+    """
+    for request_id, features in _FOUNDERS_FEATURES.items():
+        founding = state.remembered.get(request_id)
+        if founding is not None and founding.command == cmd.InitCluster.__name__:
+            return features
+    return 0
 
 
 def has_guards(state: MetaState) -> bool:

@@ -15,8 +15,10 @@ from typing import Any
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Adoption, Keyring
 from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundError
+from curve_py.features import FEATURES, feature_named, feature_names
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.activity_pb2 import Activity, GetActivityRequest
+from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import NO_LIMITS, QosLimits, check_limits
 from curve_py.service.callers import caller
@@ -33,6 +35,7 @@ from metaserver.domain.entities import (
     Detached,
     Volume,
 )
+from metaserver.domain.features import automatic_features
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import NodeView, RaftNode
 from metaserver.domain.publications import is_first_long_name
@@ -49,7 +52,9 @@ from metaserver.entrypoints.snapshot_servicer import SnapshotServicer
 from metaserver.entrypoints.transfer_servicer import TransferServicer
 from metaserver.entrypoints.trash_servicer import TrashServicer
 from metaserver.service.activity import ActivityMeter
+from metaserver.service.audit import record_change
 from metaserver.service.copyset_condition import CopysetCounts, count_by_pool
+from metaserver.service.event_texts import Text
 from metaserver.service.gateways import Gateways
 from metaserver.service.headroom import Headroom
 from metaserver.service.health import ReportOrder
@@ -188,7 +193,17 @@ class MetaServicer(
             export_count=len(state.exports),
             features_required=state.agreement.required,
             features_enabled=state.agreement.enabled,
+            features_automatic=automatic_features(state),
         )
+
+    async def EnableFeature(self, request: pb.EnableFeatureRequest, _: Any) -> Empty:
+        convert.check_header(request.header)
+        before = (await self._replicator.read_barrier()).agreement.enabled
+        feature = feature_named(request.name) if request.HasField("name") else FEATURES[-1]
+        await self._meta.features.require(feature)
+        for name in feature_names(self._replicator.state.agreement.enabled & ~before):
+            await record_change(self._replicator, Text("feature.enable", name))
+        return Empty()
 
     def _cluster_info(self) -> pb.ClusterInfo:
         cluster = self._replicator.state.cluster

@@ -22,11 +22,19 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import NoReturn
 
 from curve_py.errors import ConflictError, UnavailableError
-from curve_py.features import FEATURES, GUARDS, LAYERS, LOADING, Feature, feature_names
+from curve_py.features import (
+    FEATURES,
+    GUARDS,
+    LAYERS,
+    LOADING,
+    Feature,
+    feature_names,
+    stated_log_version,
+)
 from curve_py.version import UNREPORTED_VERSION
 from metaserver.domain.commands import ConfirmFeatures, RequireFeatures
 from metaserver.domain.entities import Chunkserver
-from metaserver.domain.features import has_guards, is_newly_founded
+from metaserver.domain.features import automatic_features
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError
 from metaserver.service.health import Health
@@ -69,26 +77,29 @@ class Features:
     def all(self) -> list[Callable[[], Awaitable[None]]]:
         return [self._keep_agreed, self._keep_stores_enabled]
 
-    async def require_layers(self) -> None:
-        """Returns once layers may be used, and with them every form of log version 5.
+    async def require(self, feature: Feature) -> None:
+        """Returns once the feature and all earlier ones may be used, with their log versions.
 
         Raises ConflictError that names the servers which are too old or down, and other CurveErrors
         if this metaserver does not lead or has not heard the chunkservers yet.
         """
-        if not self._replicator.state.agreement.enabled & LAYERS.bit:
-            await self._agree(LAYERS)
+        agreement = self._replicator.state.agreement
+        wanted = FEATURES[: FEATURES.index(feature) + 1]
+        missing = [each for each in wanted if not agreement.enabled & each.bit]
+        if len(missing) > 1 and not agreement.required & feature.bit:
+            await self._replicator.read_barrier()
+            await self._check_support(feature)  # a refusal must leave the earlier ones off too
+        for each in missing:
+            await self._agree(each)
+
+    async def require_layers(self) -> None:
+        await self.require(LAYERS)
 
     async def require_loading(self) -> None:
-        """Like `require_layers`, for backups, loads and log version 6."""
-        await self.require_layers()
-        if not self._replicator.state.agreement.enabled & LOADING.bit:
-            await self._agree(LOADING)
+        await self.require(LOADING)
 
     async def require_guards(self) -> None:
-        """Like `require_layers`, for log version 10."""
-        await self.require_loading()
-        if not has_guards(self._replicator.state):
-            await self._agree(GUARDS)
+        await self.require(GUARDS)
 
     def check_program(self, data_address: str, version: str, supported: int) -> None:
         """Raises ConflictError if a chunkserver's program lacks a feature that is required."""
@@ -145,7 +156,7 @@ class Features:
             return False
         if state.agreement.required & feature.bit:
             return True
-        return bool(state.pools) and is_newly_founded(state)
+        return bool(state.pools and automatic_features(state) & feature.bit)
 
     async def _agree(self, feature: Feature) -> None:
         state = await self._replicator.read_barrier()
@@ -153,7 +164,8 @@ class Features:
             return
         if not state.agreement.required & feature.bit:
             await self._check_support(feature)
-            await self._replicator.submit(RequireFeatures(feature.bit))
+            version = stated_log_version(feature.bit)
+            await self._replicator.submit(RequireFeatures(feature.bit, log_version=version))
         # A store that registers after this point has no replica, and enables before it gets one.
         await self._ask_stores(feature, self._enable)
         await self._replicator.submit(ConfirmFeatures(feature.bit))

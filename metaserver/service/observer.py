@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 
 from curve_py.errors import ConflictError
 from curve_py.types import EventKind
-from metaserver.domain.features import is_newly_founded
+from metaserver.domain.features import automatic_features
 from metaserver.domain.health_view import StoreState
 from metaserver.service.event_origin import event_of
 from metaserver.service.event_texts import Text, store_name
@@ -60,7 +60,7 @@ class Observer:
         with self._replicator.watches.servers() as changed:
             while not (state := self._replicator.state).events.is_recording:
                 changed.clear()
-                is_due = bool(state.agreement.required) or is_newly_founded(state)
+                is_due = bool(state.agreement.required or automatic_features(state))
                 try:
                     if is_due:
                         await self._require_log_version("Recording events")

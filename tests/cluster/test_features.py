@@ -7,9 +7,9 @@ from curve_py.version import VERSION
 
 def test_a_new_cluster_has_all_features_without_being_asked(cluster):
     with cluster.connect() as connected:
-        while not all("loading" in each.features_enabled for each in connected.chunkservers()):
+        while not all("guards" in each.features_enabled for each in connected.chunkservers()):
             time.sleep(0.1)
-        while "loading" not in connected.status().features_enabled:
+        while "guards" not in connected.status().features_enabled:
             time.sleep(0.1)
     assert (
         "\nfeature    layers (snapshots and clones): on\n"
@@ -17,4 +17,6 @@ def test_a_new_cluster_has_all_features_without_being_asked(cluster):
     )
     listed = cluster.curve("chunkserver", "list")["chunkservers"]
     shown = [(each["version"], each["features_enabled"]) for each in listed]
-    assert shown == [(VERSION, ["layers", "loading"])] * 3
+    assert shown == [(VERSION, ["layers", "loading", "guards"])] * 3
+    assert [each["state"] for each in cluster.curve("feature", "list")["features"]] == ["on"] * 3
+    assert cluster.curve("feature", "enable") == {"enabled": ["layers", "loading", "guards"]}

@@ -58,7 +58,8 @@ RPCS = {
     "AW": "WorkerHeartbeat",
     "A": """CreatePool GrowPool UpdatePool DeletePool RecoverCopysets StartEvents DrainChunkserver
         RemoveChunkserver SetMaintenance RemoveGateway ChangeMetaservers ScheduleMetadata
-        ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken""",
+        ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken
+        EnableFeature""",
     "": """RegisterChunkserver Heartbeat ReportMisses RecordRefusal GetKeyringState
         InstallKeyring AdmitNode""",
 }

@@ -119,7 +119,7 @@ class MixedCluster(RunningCluster):
 
     def layers(self):
         """The feature's state, and what it needs of each server."""
-        layers, _ = self.curve("status")["features"]
+        layers, *_ = self.curve("status")["features"]
         return layers["state"], {each["address"]: each["needs"] for each in layers["waits_for"]}
 
     def refusal(self):

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from curve_py.cli.chunkserver.names import Names
 from curve_py.client.feature_states import AwaitedServer, FeatureState
+from curve_py.features import GUARDS
 
 _SHOWN_MAX = 10  # for people; JSON has all
 _INDENT = " " * len("feature    ")
@@ -15,7 +16,8 @@ def feature_lines(features: Sequence[FeatureState], names: Names) -> Iterator[st
     for feature in features:
         line = f"feature    {feature.name} ({feature.purpose}): {feature.state}"
         if feature.state == "off" and not feature.waits_for:
-            line += " until its first use, which rules out a downgrade"
+            cause = "`curve feature enable`" if feature.name == GUARDS.name else "its first use"
+            line += f" until {cause}, which rules out a downgrade"
         yield line
         for server in feature.waits_for[:_SHOWN_MAX]:
             yield f"{_INDENT}waits for {names.told(_awaited(server))}"

@@ -69,7 +69,10 @@ _ROWS: tuple[tuple[str, Grant], ...] = (
     ("ReadMetadata", _to(Role.WORKER, when=only.during_metadata_backup)),
     # The cluster
     ("CreatePool GrowPool UpdatePool DeletePool RecoverCopysets StartEvents", CLUSTER_ADMINS),
-    ("DrainChunkserver RemoveChunkserver SetMaintenance RemoveGateway", CLUSTER_ADMINS),
+    (
+        "DrainChunkserver RemoveChunkserver SetMaintenance RemoveGateway EnableFeature",
+        CLUSTER_ADMINS,
+    ),
     ("ChangeMetaservers ScheduleMetadata RestoreMetadata", CLUSTER_ADMINS),
     ("CreateKey RevokeKey ChangeSecurity IssueJoinToken", CLUSTER_ADMINS),
 )

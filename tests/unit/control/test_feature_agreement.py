@@ -2,7 +2,9 @@
 
 import pytest
 
-from curve_py.errors import ConflictError
+from curve_py.client import feature_operations, health
+from curve_py.client.calls import run_async
+from curve_py.errors import ConflictError, InvalidError
 from curve_py.proto import meta_pb2 as pb
 from metaserver.adapters import log_version
 from metaserver.domain import commands as cmd
@@ -31,7 +33,7 @@ def make_store(make_store):
         def enable_features(self, mask):
             if not self.stalls:
                 self.enabled |= mask & self.supported
-            return self._answer("FeaturesDone", self.enabled == mask)
+            return self._answer("FeaturesDone", self.enabled & mask == mask)
 
         def form_copysets(self, copysets):
             self._gets_replica()
@@ -213,3 +215,51 @@ def test_the_agreement_only_grows_and_is_in_snapshots_only_once_it_has_begun():
     ]:
         machine.execute(state, command)
         assert restore(Capture(state).slices()).agreement == expected
+
+
+@pytest.fixture
+def founded_by_0_2(monkeypatch, make_store):
+    monkeypatch.setattr(metaserver, "FOUNDING_REQUEST_ID", b"founded by log 5")
+    make_store.supported = 7
+
+
+async def test_an_upgrade_from_0_2_leaves_guards_to_the_admin(
+    founded_by_0_2, parts, cluster, eventually, monkeypatch
+):
+    async def is_noticed():
+        report = await run_async(cluster.client, health.check(cluster.addresses))
+        return "feature_off" in [each.code for each in report.notices]
+
+    async def enable(name):
+        await run_async(cluster.client, feature_operations.enable_feature(name))
+
+    await cluster.ready(eventually)
+    state = parts[0].replicator.state
+    await eventually(lambda: state.agreement.enabled == 3 and state.events.is_recording)
+    await eventually(is_noticed)
+    with monkeypatch.context() as older:
+        older.setattr(log_version, "LOG_VERSION", log_version.KEYS)
+        assert not await is_noticed()
+        with pytest.raises(ConflictError, match="is too old"):
+            await enable(None)
+    for name in ("", "gaurds"):
+        with pytest.raises(InvalidError, match="no feature"):
+            await enable(name)
+    await enable("loading")
+    assert await masks(cluster) == (3, 3)
+    assert b"log_version" not in b"".join(Capture(state).slices())
+    assert not any(b"log_version" in data for _, data in cluster.group.log)
+
+    await enable(None)
+    assert [store.enabled for store in cluster.stores] == [7] * 3
+    assert not await is_noticed()
+    assert any(each.action == "feature.enable" for each in state.events.newest_first(None))
+    # Version 0.2.0 stops at this field, in the log and in a snapshot.
+    assert cmd.RequireFeatures(4, log_version=10) in logged(cluster)
+    assert b'"log_version":10' in b"".join(Capture(state).slices())
+
+
+async def test_a_refused_feature_leaves_the_earlier_ones_off(upgraded):
+    with pytest.raises(ConflictError, match="'guards'"):
+        await upgraded.call("EnableFeature", pb.EnableFeatureRequest())
+    assert await masks(upgraded) == (0, 0)

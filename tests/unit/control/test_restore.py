@@ -168,8 +168,8 @@ def test_a_wrong_clock_version_or_cluster_is_refused(scene):
 
 
 def test_a_feature_that_a_store_has_enabled_is_required(scene):
-    scene.features = 3
-    assert scene.restored()[0].agreement == Agreement(required=3)
+    scene.features = 7
+    assert scene.restored()[0].agreement == Agreement(required=7)
 
 
 def test_an_interrupted_restore_has_no_cluster_and_leaves_nothing_behind(scene):

@@ -1,0 +1,1 @@
+"""curve feature: storage formats that all servers must agree to."""

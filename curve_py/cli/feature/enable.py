@@ -1,0 +1,25 @@
+"""curve feature enable [NAME]."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+
+
+def run(
+    name: Annotated[
+        str | None, typer.Argument(help="Only this feature and the earlier ones. Default: all.")
+    ] = None,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Enable features after an upgrade. This rules out a downgrade."""
+    with Cluster.connect(dir) as cluster:
+        cluster.enable_feature(name)
+        enabled = cluster.status().features_enabled
+    Output(json).result({"enabled": enabled}, f"These features are on: {', '.join(enabled)}.")
