@@ -30,7 +30,7 @@ from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.repository import Backup, Repository
 from curve_py.sources.source import WINDOW_BYTES
 from curve_py.sources.zeros import ZERO_BLOCK
-from curve_py.types import BLOCK_BYTES
+from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
 
 _THREADS = 6
 _SAVE_SECONDS = 1.0  # and as much again for each thousand segments in the manifest
@@ -63,15 +63,15 @@ class BackupWriter:
         backup: Backup,
         manifest: Manifest,
         snapshot: Snapshot,
-        base_id: int,
+        base: tuple[int, int],
         throttle: Throttle,
     ) -> None:
-        """`base_id` is the id of the snapshot of `manifest.base`, or 0."""
+        """`base` is the id and the size of the snapshot of `manifest.base`, or two zeros."""
         self._repository = repository
         self._backup = backup
         self._manifest = manifest
         self._snapshot = snapshot
-        self._base_id = base_id
+        self._base_id, self._base_bytes = base
         self._throttle = throttle
         self._first_window = manifest.next_window or 0
         self._key = Key(manifest.encryption.recipient) if manifest.encryption else None
@@ -109,8 +109,7 @@ class BackupWriter:
         self._throttle.admit()
         offset = number * SEGMENT_BYTES
         size = min(SEGMENT_BYTES, self._manifest.snapshot.size_bytes - offset)
-        bitmap = self._snapshot.block_status(offset, size, changed_since=self._base_id)
-        bitmap = bitmap.rstrip(b"\0")
+        bitmap = self._changed_sectors(offset, size).rstrip(b"\0")
         masks: dict[int, int] = {}
         # The 16 sectors of a block are two bytes of the bitmap.
         for block, sectors in enumerate(memoryview(bitmap + bytes(len(bitmap) % 2)).cast("H")):
@@ -118,6 +117,16 @@ class BackupWriter:
             if sectors and number * SEGMENT_WINDOWS + window >= self._first_window:
                 masks[window] = masks.get(window, 0) | 1 << block % WINDOW_BLOCKS
         return masks
+
+    def _changed_sectors(self, offset: int, size: int) -> bytes:
+        """The base's backup has nothing beyond the base's end, even where its layers have data."""
+        status, common = self._snapshot.block_status, self._base_bytes - offset
+        if not 0 < common < size:
+            return status(offset, size, changed_since=self._base_id if common > 0 else 0)
+        changed = int.from_bytes(status(offset, size, changed_since=self._base_id), "little")
+        allocated, shift = status(offset, size), common // SECTOR_BYTES
+        beyond = int.from_bytes(allocated, "little") >> shift << shift
+        return (changed | beyond).to_bytes(len(allocated), "little")
 
     def _plan(self, numbers: list[int], open_index: Index | None) -> Iterator[_Pack]:
         for number in numbers:

@@ -44,18 +44,30 @@ def check_opened(snapshot: SnapshotInfo, opened_id: int) -> None:
 class RangeScan:
     """A position in a snapshot. Call `take` with the bitmap of each of the `windows` in turn."""
 
-    def __init__(self, size_bytes: int, offset: int) -> None:
+    def __init__(self, size_bytes: int, offset: int, base: SnapshotInfo | None = None) -> None:
         if not 0 <= offset <= size_bytes:
             raise InvalidError(
                 f"Offset {offset} is outside the snapshot.", f"Give one from 0 to {size_bytes}."
             )
         self._size_bytes = size_bytes
+        self._base_id = base.snapshot_id if base else 0
+        self._common_bytes = min(base.size_bytes, size_bytes) if base else 0
         self._first = offset - offset % SECTOR_BYTES
         self._start = self._end = 0  # of the last range, which the next window may continue
 
     def windows(self) -> Iterator[Range]:
-        for offset in range(self._first, self._size_bytes, WINDOW_BYTES):
-            yield offset, min(WINDOW_BYTES, self._size_bytes - offset)
+        middle = max(self._first, self._common_bytes)
+        for start, end in (self._first, middle), (middle, self._size_bytes):
+            for offset in range(start, end, WINDOW_BYTES):
+                yield offset, min(WINDOW_BYTES, end - offset)
+
+    def base_of(self, window: Range) -> int:
+        """The `changed_since` for a window. Beyond the base's end, all data counts as changed.
+
+        The chunkservers compare layers, and know no sizes. After a restore of the metadata has
+        undone a resize, a base's layers can hold data that no reader of the base has seen.
+        """
+        return self._base_id if window[0] < self._common_bytes else 0
 
     def take(self, window: Range, bitmap: bytes) -> Iterator[Range]:
         """Yields the ranges that are complete with this window."""

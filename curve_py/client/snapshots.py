@@ -77,14 +77,14 @@ class Snapshots:
         The snapshots stay attached until the generator ends or is closed.
         """
         found = run(self._client, look_up(snapshot, base))
-        scan = RangeScan(found[0].size_bytes, offset)
-        base_id = 0 if base is None else found[1].snapshot_id
+        scan = RangeScan(found[0].size_bytes, offset, *found[1:])
         with ExitStack() as stack:
             for each in reversed(found):  # the attachment of the base keeps it from being deleted
                 volume = stack.enter_context(self._cluster.volumes().open(each.name))
                 check_opened(each, volume.attachment.volume_id)
             for window in scan.windows():
-                yield from scan.take(window, volume.block_status(*window, changed_since=base_id))
+                bitmap = volume.block_status(*window, changed_since=scan.base_of(window))
+                yield from scan.take(window, bitmap)
 
     def schedule(
         self,
@@ -163,15 +163,14 @@ class AsyncSnapshots:
         uses `contextlib.aclosing`, so that the snapshots are detached at once.
         """
         found = await run_async(self._client, look_up(snapshot, base))
-        scan = RangeScan(found[0].size_bytes, offset)
-        base_id = 0 if base is None else found[1].snapshot_id
+        scan = RangeScan(found[0].size_bytes, offset, *found[1:])
         async with AsyncExitStack() as stack:
             for each in reversed(found):  # the attachment of the base keeps it from being deleted
                 volume = await self._cluster.volumes().open(each.name)
                 await stack.enter_async_context(volume)
                 check_opened(each, volume.attachment.volume_id)
             for window in scan.windows():
-                bitmap = await volume.block_status(*window, changed_since=base_id)
+                bitmap = await volume.block_status(*window, changed_since=scan.base_of(window))
                 for extent in scan.take(window, bitmap):
                     yield extent
 

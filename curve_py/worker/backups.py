@@ -82,8 +82,9 @@ class BackupJob(Job):
 
             # The attachment of the base keeps it from being deleted.
             base_id = attach(manifest.base).attachment.volume_id if manifest.base else 0
+            base = base_id, family[manifest.base].size_bytes if base_id else 0
             snapshot = attach(backup.name)
-            writer = BackupWriter(repository, backup, manifest, snapshot, base_id, self._throttle)
+            writer = BackupWriter(repository, backup, manifest, snapshot, base, self._throttle)
             writer.run(lambda total_bytes: self._report_progress(manifest, total_bytes))
 
     def _report_progress(self, manifest: Manifest, total_bytes: int) -> None:

@@ -92,7 +92,8 @@ class History:
         if not backup.is_complete:
             throttle, base_id = Throttle(), int(manifest.base.removeprefix("disk@s") or 0)
             throttle.step_bytes = MIB
-            writer.BackupWriter(repository, backup, manifest, snapshot, base_id, throttle).run(int)
+            base = base_id, SIZE
+            writer.BackupWriter(repository, backup, manifest, snapshot, base, throttle).run(int)
         return manifest
 
     def check(self, snapshot, key=None):
