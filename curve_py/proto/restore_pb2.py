@@ -25,19 +25,23 @@ _sym_db = _symbol_database.Default()
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1c\x63urve_py/proto/restore.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\"E\n\rStatedStripes\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\x12\n\nunit_bytes\x18\x02 \x01(\x04\x12\r\n\x05\x63ount\x18\x03 \x01(\r\"\xcf\x01\n\x16RestoreMetadataRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0e\n\x06\x62\x61\x63kup\x18\x02 \x01(\x0c\x12(\n\x07stripes\x18\x03 \x03(\x0b\x32\x17.curve.v1.StatedStripes\x12\x14\n\x0cwait_seconds\x18\x04 \x01(\r\x12\x0f\n\x07\x64ry_run\x18\x05 \x01(\x08\x12\x15\n\rallow_missing\x18\x06 \x01(\x08\x12\x14\n\x0cskip_unknown\x18\x07 \x01(\x08\"P\n\x11RestoreDifference\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12\x0c\n\x04text\x18\x03 \x01(\t\x12\x0e\n\x06remedy\x18\x04 \x01(\t\"\x8a\x01\n\rRestoreReport\x12\x30\n\x0b\x64ifferences\x18\x01 \x03(\x0b\x32\x1b.curve.v1.RestoreDifference\x12\x15\n\romitted_count\x18\x02 \x01(\r\x12\x16\n\x0erestored_at_ms\x18\x03 \x01(\x04\x12\x18\n\x10\x61lready_restored\x18\x04 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1c\x63urve_py/proto/restore.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\"E\n\rStatedStripes\x12\x11\n\tvolume_id\x18\x01 \x01(\x04\x12\x12\n\nunit_bytes\x18\x02 \x01(\x04\x12\r\n\x05\x63ount\x18\x03 \x01(\r\"\xc8\x02\n\x16RestoreMetadataRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0e\n\x06\x62\x61\x63kup\x18\x02 \x01(\x0c\x12(\n\x07stripes\x18\x03 \x03(\x0b\x32\x17.curve.v1.StatedStripes\x12\x14\n\x0cwait_seconds\x18\x04 \x01(\r\x12\x0f\n\x07\x64ry_run\x18\x05 \x01(\x08\x12\x15\n\rallow_missing\x18\x06 \x01(\x08\x12\x14\n\x0cskip_unknown\x18\x07 \x01(\x08\x12\x44\n\nplacements\x18\x08 \x03(\x0b\x32\x30.curve.v1.RestoreMetadataRequest.PlacementsEntry\x1a\x31\n\x0fPlacementsEntry\x12\x0b\n\x03key\x18\x01 \x01(\x04\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\"P\n\x11RestoreDifference\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0f\n\x07subject\x18\x02 \x01(\t\x12\x0c\n\x04text\x18\x03 \x01(\t\x12\x0e\n\x06remedy\x18\x04 \x01(\t\"\x8a\x01\n\rRestoreReport\x12\x30\n\x0b\x64ifferences\x18\x01 \x03(\x0b\x32\x1b.curve.v1.RestoreDifference\x12\x15\n\romitted_count\x18\x02 \x01(\r\x12\x16\n\x0erestored_at_ms\x18\x03 \x01(\x04\x12\x18\n\x10\x61lready_restored\x18\x04 \x01(\x08\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'curve_py.proto.restore_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
+  _globals['_RESTOREMETADATAREQUEST_PLACEMENTSENTRY']._loaded_options = None
+  _globals['_RESTOREMETADATAREQUEST_PLACEMENTSENTRY']._serialized_options = b'8\001'
   _globals['_STATEDSTRIPES']._serialized_start=71
   _globals['_STATEDSTRIPES']._serialized_end=140
   _globals['_RESTOREMETADATAREQUEST']._serialized_start=143
-  _globals['_RESTOREMETADATAREQUEST']._serialized_end=350
-  _globals['_RESTOREDIFFERENCE']._serialized_start=352
-  _globals['_RESTOREDIFFERENCE']._serialized_end=432
-  _globals['_RESTOREREPORT']._serialized_start=435
-  _globals['_RESTOREREPORT']._serialized_end=573
+  _globals['_RESTOREMETADATAREQUEST']._serialized_end=471
+  _globals['_RESTOREMETADATAREQUEST_PLACEMENTSENTRY']._serialized_start=422
+  _globals['_RESTOREMETADATAREQUEST_PLACEMENTSENTRY']._serialized_end=471
+  _globals['_RESTOREDIFFERENCE']._serialized_start=473
+  _globals['_RESTOREDIFFERENCE']._serialized_end=553
+  _globals['_RESTOREREPORT']._serialized_start=556
+  _globals['_RESTOREREPORT']._serialized_end=694
 # @@protoc_insertion_point(module_scope)

@@ -18,7 +18,14 @@ class StatedStripes(_message.Message):
     def __init__(self, volume_id: _Optional[int] = ..., unit_bytes: _Optional[int] = ..., count: _Optional[int] = ...) -> None: ...
 
 class RestoreMetadataRequest(_message.Message):
-    __slots__ = ("header", "backup", "stripes", "wait_seconds", "dry_run", "allow_missing", "skip_unknown")
+    __slots__ = ("header", "backup", "stripes", "wait_seconds", "dry_run", "allow_missing", "skip_unknown", "placements")
+    class PlacementsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: int
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[int] = ...) -> None: ...
     HEADER_FIELD_NUMBER: _ClassVar[int]
     BACKUP_FIELD_NUMBER: _ClassVar[int]
     STRIPES_FIELD_NUMBER: _ClassVar[int]
@@ -26,6 +33,7 @@ class RestoreMetadataRequest(_message.Message):
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     ALLOW_MISSING_FIELD_NUMBER: _ClassVar[int]
     SKIP_UNKNOWN_FIELD_NUMBER: _ClassVar[int]
+    PLACEMENTS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     backup: bytes
     stripes: _containers.RepeatedCompositeFieldContainer[StatedStripes]
@@ -33,7 +41,8 @@ class RestoreMetadataRequest(_message.Message):
     dry_run: bool
     allow_missing: bool
     skip_unknown: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., backup: _Optional[bytes] = ..., stripes: _Optional[_Iterable[_Union[StatedStripes, _Mapping]]] = ..., wait_seconds: _Optional[int] = ..., dry_run: _Optional[bool] = ..., allow_missing: _Optional[bool] = ..., skip_unknown: _Optional[bool] = ...) -> None: ...
+    placements: _containers.ScalarMap[int, int]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., backup: _Optional[bytes] = ..., stripes: _Optional[_Iterable[_Union[StatedStripes, _Mapping]]] = ..., wait_seconds: _Optional[int] = ..., dry_run: _Optional[bool] = ..., allow_missing: _Optional[bool] = ..., skip_unknown: _Optional[bool] = ..., placements: _Optional[_Mapping[int, int]] = ...) -> None: ...
 
 class RestoreDifference(_message.Message):
     __slots__ = ("kind", "subject", "text", "remedy")

@@ -22,6 +22,8 @@ from metaserver.domain.volumes import new_relative
 
 CLONES_PER_PLACEMENT = 32  # with so many on each placement, the snapshot gets another copy
 COPIES_MAX = 63
+# The chunkservers do not store placements, so a restore of the metadata must be able to try all.
+COPY_PLACEMENTS = range(1 << 40, (1 << 40) + 1024)
 
 
 def placements_of(state: MetaState, snapshot: Volume) -> list[Volume]:

@@ -10,6 +10,7 @@ from curve_py.proto import restore_pb2 as pb
 from curve_py.proto.meta_pb2_grpc import MetaServiceServicer
 from curve_py.types import REGION_CHUNKS
 from metaserver.domain.limits import check_layout
+from metaserver.domain.restore.layouts import Stated
 from metaserver.entrypoints import convert
 from metaserver.service.metadata_restore import MetadataRestore, RestoreOrder
 
@@ -23,9 +24,10 @@ class RestoreServicer(MetaServiceServicer):
         for each in request.stripes:
             if complaint := check_layout(each.unit_bytes, each.count, REGION_CHUNKS):
                 raise InvalidError(complaint, "Correct --stripes.")
+        stripes = {each.volume_id: (each.unit_bytes, each.count) for each in request.stripes}
         order = RestoreOrder(
             request.backup,
-            {each.volume_id: (each.unit_bytes, each.count) for each in request.stripes},
+            Stated(stripes, dict(request.placements)),
             request.wait_seconds,
             request.dry_run,
             request.allow_missing,

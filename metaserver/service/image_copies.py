@@ -89,7 +89,7 @@ class ImageCopies:
         return True
 
     async def _copy(self, snapshot: Volume) -> None:
-        candidates = [secrets.randbits(52) for _ in range(_CANDIDATE_COUNT)]
+        candidates = [secrets.choice(policy.COPY_PLACEMENTS) for _ in range(_CANDIDATE_COUNT)]
         placement_id = policy.best_placement(self._state, snapshot, candidates)
         self._check_space(policy.placed(self._state, snapshot, placement_id))
         command = cmd.BeginImageCopy(now_ms(), snapshot.volume_id, placement_id)

@@ -13,7 +13,7 @@ import asyncio
 import hashlib
 import logging
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 import zstandard
@@ -27,7 +27,7 @@ from metaserver.domain.ports import UnreachableError
 from metaserver.domain.restoration import Difference, Restoration
 from metaserver.domain.restore.access import in_use, report_keys
 from metaserver.domain.restore.copysets import MISSING_KINDS
-from metaserver.domain.restore.layouts import Stripes
+from metaserver.domain.restore.layouts import Stated
 from metaserver.domain.restore.numbers import Numbers
 from metaserver.domain.restore.reconcile import reconcile
 from metaserver.domain.restore.seed import commands_of
@@ -51,7 +51,7 @@ _FENCED_SECONDS = 60.0  # of patience, once clients have been fenced
 @dataclass(frozen=True, slots=True)
 class RestoreOrder:
     backup: bytes  # one Zstandard frame
-    stripes: Mapping[int, Stripes]  # by volume
+    stated: Stated
     wait_seconds: float
     dry_run: bool
     allow_missing: bool
@@ -113,7 +113,7 @@ class MetadataRestore:
             try:
                 survey = await self._settled_survey(state)
                 differences = await asyncio.to_thread(
-                    reconcile, state, survey, numbers, order.stripes
+                    reconcile, state, survey, numbers, order.stated
                 )
                 _check(order, differences)
                 if fenced is None:

@@ -178,6 +178,43 @@ def test_volumes_come_back_as_they_were_when_the_metaservers_were_lost(site, min
         model.verify("next", "kept", "kept@next")
 
 
+def test_backups_and_clones_have_the_data_that_is_newer_than_the_metadata(site, tmp_path):
+    site.up("--metaservers", "1", "--chunkservers", "1")
+    with site.connect() as client:
+        volumes, snapshots, end, tail = client.volumes(), client.snapshots(), 20 * KIB, b"t" * MIB
+        volumes.create("data", end)
+        site.back_up()
+        volumes.resize("data", end + MIB)
+        with volumes.open("data") as volume:
+            volume.write(end, tail)
+        snapshots.create("data@forgotten")
+        volumes.create("template", 70 * GIB)
+        offsets = range(0, 70 * GIB, 16 * GIB)
+        with volumes.open("template") as volume:
+            for offset in offsets:
+                volume.write(offset, tail)
+        flat = f"recovered-{volumes.clone('template', 'flat').volume_id}"
+        volumes.flatten("flat")
+        volumes.delete("template")
+        until(lambda: not client.status().deletions_pending, "the copysets have the deletion")
+        site.lose_metaservers()
+
+        report = site.restore()
+        assert report["size_uncertain"] == {"data"}
+        for offset in offsets:
+            assert_content(client, flat, tail, offset)
+        assert_content(client, next(snapshots.list("data")).name, tail, end)
+        snapshots.create("data@short")  # its layers have the tail, but its readers do not get it
+        site.curve("backup", "create", "data@short", "--to", site.url)
+        volumes.resize("data", end + MIB)
+        snapshots.create("data@whole")
+        assert list(snapshots.diff("data@whole", "data@short")) == [(end, MIB)]
+        site.curve("backup", "create", "data@whole", "--to", site.url)
+        image = tmp_path / "image"
+        site.curve("backup", "restore", "data@whole", "--from", site.url, "--output", str(image))
+        assert image.read_bytes().find(tail) == end
+
+
 @pytest.mark.long
 def test_a_second_restore_from_one_backup_repeats_no_id_and_finds_a_skipped_volume(site):
     site.up("--metaservers", "1")

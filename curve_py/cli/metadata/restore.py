@@ -41,6 +41,13 @@ def run(
             help="The stripes of a volume that is newer than the backup, like 17=64KiB:4.",
         ),
     ] = None,
+    placement: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="ID=NUMBER",
+            help="Another of the placements that the report lists for a volume, like 17=12.",
+        ),
+    ] = None,
     skip_unknown: Annotated[
         bool, typer.Option("--skip-unknown", help="Leave out volumes whose layout is unknown.")
     ] = False,
@@ -60,11 +67,13 @@ def run(
     """
     output = Output(json)
     stated = [_parse_stripes(text) for text in stripes or ()]
+    placements = dict(map(_parse_placement, placement or ()))
     addresses, credential = resolve(dir, None, None)
     backup, pieces = metadata.fetch(url, name, key_file)
     request = pb.RestoreMetadataRequest(
         backup=_compressed(pieces),
         stripes=stated,
+        placements=placements,
         wait_seconds=timeout,
         dry_run=dry_run,
         allow_missing=allow_missing,
@@ -101,6 +110,16 @@ def _parse_stripes(text: str) -> pb.StatedStripes:
     return pb.StatedStripes(
         volume_id=int(match[1]), unit_bytes=parse_size(match[2]), count=int(match[3])
     )
+
+
+def _parse_placement(text: str) -> tuple[int, int]:
+    match = re.fullmatch(r"([0-9]{1,19})=([1-9][0-9]{0,18})", text)
+    if not match:
+        raise InvalidError(
+            f"'{text}' is not a volume id with a placement.",
+            "Write it like 17=12, with the numbers of a `placement_assumed` line in the report.",
+        )
+    return int(match[1]), int(match[2])
 
 
 def _compressed(pieces: Iterable[bytes]) -> bytes:

@@ -14,7 +14,7 @@ from curve_py.sizes import format_size
 from metaserver.domain.entities import Deletion, Volume, VolumeContent
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.restoration import Difference
-from metaserver.domain.restore.layouts import size_with
+from metaserver.domain.restore.layouts import size_covering, size_with
 from metaserver.domain.restore.survey import SeenLayer, Survey
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -115,10 +115,15 @@ class ChangedVolumes:
             )
 
     def _grow(self, volume: Volume) -> Iterator[Difference]:
+        """A volume grows only on proof, because it cannot shrink, and its user may have put
+        something at its very end, such as a copy of the partition table.
+        """
         state = self._state
-        chunk = max((chunk for _, chunk in self._survey.chunks(volume.volume_id)), default=0)
-        snapshots = (state.volumes[i] for i in state.snapshots.find(By.VOLUME_ID, volume.volume_id))
-        size_bytes = max([size_with(volume, chunk), *(each.size_bytes for each in snapshots)])
+        ids = volume.volume_id, *state.snapshots.find(By.VOLUME_ID, volume.volume_id)
+        chunks = [chunk for i in ids for _, chunk in self._survey.chunks(i)]
+        if not chunks:
+            return
+        size_bytes, covering = size_with(volume, max(chunks)), size_covering(volume, max(chunks))
         if size_bytes > volume.size_bytes:
             state.put_volume(replace(volume, size_bytes=size_bytes))
             yield Difference(
@@ -128,6 +133,14 @@ class ChangedVolumes:
                 f"has {format_size(size_bytes)} now.",
                 f"If it was larger, run `curve volume resize {volume.name} SIZE` first.",
             )
+        elif covering > size_bytes and not volume.hidden:
+            yield Difference(
+                "size_uncertain",
+                volume.name,
+                f"Volume '{volume.name}' has {format_size(size_bytes)}. If it was resized, it may "
+                f"have data up to {format_size(covering)}, which reads and backups now leave out.",
+                f"If it was larger, run `curve volume resize {volume.name} SIZE` first.",
+            )
 
     def _correct(self, volume: Volume) -> None:
         survey, branch = self._survey, volume.branch
@@ -135,6 +148,8 @@ class ChangedVolumes:
             survey.chunks(volume.volume_id) or self._reached(volume) & self._unread
         ):
             volume = replace(volume, content=VolumeContent.UNKNOWN)
+        if volume.source_id and self._is_flat(volume):
+            volume = replace(volume, source_id=0, source_name="", flattening=False)
         # Neither a later cut nor the deletion of its snapshot can precede a branch's confirmation.
         # Any other branch is sent again, which changes nothing in a copyset that has it.
         if branch and (
@@ -143,3 +158,9 @@ class ChangedVolumes:
         ):
             volume = replace(volume, branch=replace(branch, confirmed=True))
         self._state.put_volume(volume)
+
+    def _is_flat(self, clone: Volume) -> bool:
+        """Whether it has its branch everywhere, and reads no layer of another volume."""
+        owners = {layer.owner_id for layer in self._survey.layers(clone.volume_id)}
+        is_known = not (clone.is_branching or self._reached(clone) & self._unread)
+        return is_known and owners == {clone.volume_id}

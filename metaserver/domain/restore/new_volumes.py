@@ -6,19 +6,21 @@ whose layout cannot be inferred gets no record, and its data stays where it is. 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
 
+from curve_py.placement import CHUNK_BYTES, region_of
 from curve_py.sizes import format_size
 from metaserver.domain.entities import NO_EPOCHS, Branch, Reason, RefusedError, Snapshot, Volume
-from metaserver.domain.reach import copyset_count, reached_copysets
+from metaserver.domain.reach import copyset_count, reached_copysets, region_count
 from metaserver.domain.restoration import Difference
 from metaserver.domain.restore.layouts import (
     UNSTRIPED,
     Footprint,
     Layout,
-    Stripes,
+    Stated,
     families,
+    size_covering,
     size_with,
 )
 from metaserver.domain.restore.survey import SeenLayer, Survey
@@ -28,10 +30,8 @@ from metaserver.domain.state import MetaState
 class NewVolumes:
     """Changes the state in place, once. The state still has all volumes of the backup."""
 
-    def __init__(
-        self, state: MetaState, survey: Survey, stripes: Mapping[int, Stripes], at_ms: int
-    ) -> None:
-        self._state, self._survey, self._stripes, self._at_ms = state, survey, stripes, at_ms
+    def __init__(self, state: MetaState, survey: Survey, stated: Stated, at_ms: int) -> None:
+        self._state, self._survey, self._stated, self._at_ms = state, survey, stated, at_ms
         self._known = dict(state.volumes)
         self._layouts: dict[int, dict[Layout, None]] = {i: {} for i in state.pools}
         for volume in self._known.values():
@@ -45,11 +45,11 @@ class NewVolumes:
             for i in survey.volume_ids()
             if i not in self._known and i not in state.deletions and not survey.is_deleted(i)
         }
-        if strangers := self._stripes.keys() - new:
+        if strangers := {*self._stated.stripes, *self._stated.placements} - new:
             raise RefusedError(
                 Reason.INVALID,
                 f"No volume that is newer than the backup has the id {min(strangers)}.",
-                "Take the ids for --stripes from the report of --dry-run.",
+                "Take the ids for --stripes and --placement from the report of --dry-run.",
             )
         for family in families(survey, new):
             yield from self._recover_family(family, [i for i in family if i in new])
@@ -61,10 +61,22 @@ class NewVolumes:
         if pool.created_at_ms != self._at_ms:
             counts = [c for c in counts if c >= (pool.original_count or pool.copyset_count)]
         footprint = Footprint(self._survey, family, counts)
-        stated = next((self._stripes[i] for i in ids if i in self._stripes), None)
+        stated = next(filter(None, map(self._stated.stripes.get, ids)), None)
+        placement_id = next(filter(None, map(self._stated.placements.get, ids)), None)
         relative = next((self._known[i] for i in family if i in self._known), None)
-        layout = self._layout_of(relative) if relative else None
-        layout = layout or footprint.infer(stated or UNSTRIPED, self._layouts[pool.pool_id])
+        if relative:
+            layouts = [self._layout_of(relative)]
+        elif placement_id:
+            layouts = footprint.placed(stated or UNSTRIPED, placement_id)
+        else:
+            layouts = footprint.infer(stated or UNSTRIPED, self._layouts[pool.pool_id])
+        layout = next(iter(layouts), None)
+        if placement_id and not (layout and layout.placement_id == placement_id):
+            raise RefusedError(
+                Reason.INVALID,
+                f"The chunks of volume {ids[0]} do not lie as the stated placement would put them.",
+                "Correct --placement. The report of --dry-run has the placements that fit.",
+            )
         if stated and not (layout and (layout.stripe_unit_bytes, layout.stripe_count) == stated):
             raise RefusedError(
                 Reason.INVALID,
@@ -89,11 +101,15 @@ class NewVolumes:
             volume = self._record(volume_id, layout)
             self._state.put_volume(volume)
             yield from _report(volume)
-        if possible:
+        if layouts[1:]:
+            yield _report_rivals(ids[0], layouts)
+        is_borrowed = footprint.is_spread and layout.placement_id not in family
+        if possible or (is_borrowed and not (stated or relative)):
             yield Difference(
                 "layout_assumed",
                 str(ids[0]),
-                f"Volume {ids[0]} is taken as not striped, but these counts fit too: {fitting}.",
+                f"Volume {ids[0]} is taken as not striped"
+                + (f", but these counts fit too: {fitting}." if possible else "."),
                 f"If it is striped, do not write to it, and restore with {option}.",
             )
 
@@ -126,18 +142,44 @@ class NewVolumes:
             hidden=own.loading,
             **asdict(layout),
         )
-        chunks = [0, chain[-1].base_chunks - 1, *(chunk for _, chunk in survey.chunks(volume_id))]
-        volume = replace(volume, size_bytes=size_with(volume, max(chunks)))
+        chunk = max(chain[-1].base_chunks - 1, survey.last_chunk(volume_id))
+        volume = replace(volume, size_bytes=size_with(volume, chunk))
+        if volume.snapshot:
+            return replace(volume, size_bytes=self._snapshot_bytes(volume, layout, chunk))
         base = next((layer for layer in chain if layer.owner_id != volume_id), None)
-        if volume.snapshot or volume.hidden or base is None:
+        if volume.hidden or base is None:
             return volume
         source = state.volumes.get(base.name_id or base.owner_id)
+        if source and source.copy_of:
+            source = state.volumes.get(source.copy_of, source)
         return replace(
             volume,
-            source_id=base.name_id or base.owner_id,
+            source_id=source.volume_id if source else base.name_id or base.owner_id,
             source_name=source.name if source else f"recovered-{base.owner_id}",
             branch=self._unfinished_branch(chain),
         )
+
+    def _snapshot_bytes(self, snapshot: Volume, layout: Layout, chunk: int) -> int:
+        """A snapshot cannot be resized later, so its size covers all of its last chunk with data.
+
+        It ends before a copyset that never saw its volume, because a clone would fail there.
+        """
+        assert snapshot.snapshot is not None
+        survey, width = self._survey, layout.stripe_count
+        if survey.chunks(snapshot.volume_id):
+            snapshot = replace(snapshot, size_bytes=size_covering(snapshot, chunk))
+        seen = {*survey.traces(snapshot.volume_id), *survey.traces(snapshot.snapshot.volume_id)}
+        for region in range(region_of(chunk, width, layout.region_chunks), region_count(snapshot)):
+            copyset_id = snapshot.pool_id << 32 | layout.index_of(region)
+            row, column = divmod(region, width)
+            first_chunk = row * layout.region_chunks * width
+            if (
+                first_chunk + column > chunk
+                and copyset_id in survey.contents
+                and copyset_id not in seen
+            ):
+                return first_chunk * CHUNK_BYTES + column * layout.stripe_unit_bytes
+        return snapshot.size_bytes
 
     def _name(self, layer: SeenLayer) -> str:
         name = f"{'.' if layer.loading else ''}recovered-{layer.name_id}"
@@ -170,10 +212,23 @@ class NewVolumes:
         return Branch(head.serial, snapshot.volume_id, snapshot.size_bytes, snapshot.size_bytes)
 
 
+def _report_rivals(volume_id: int, layouts: Sequence[Layout]) -> Difference:
+    first, *others = (str(each.placement_id) for each in layouts)
+    return Difference(
+        "placement_assumed",
+        str(volume_id),
+        f"Volume {volume_id} is taken to have the placement {first}, but these fit too: "
+        f"{', '.join(others)}. With a wrong one, parts of it read as zeros.",
+        f"Check it read-only. If it lacks data, restore with --placement {volume_id}=NUMBER.",
+    )
+
+
 def _report(volume: Volume) -> Iterator[Difference]:
     name = volume.name
     if volume.snapshot:
-        yield Difference("snapshot_recovered", name, f"A snapshot was taken. It is now '{name}'.")
+        size = format_size(volume.size_bytes)
+        text = f"A snapshot was taken. It is now '{name}', with {size}, which covers all its data."
+        yield Difference("snapshot_recovered", name, text)
     elif not volume.hidden:
         origin = f"cloned from '{volume.source_name}'" if volume.source_id else "created"
         yield Difference(

@@ -13,7 +13,7 @@ It must not know the network or the clock. Any thread.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import reduce
 from operator import or_
@@ -25,7 +25,7 @@ from metaserver.domain.restore import access
 from metaserver.domain.restore.changed_volumes import ChangedVolumes
 from metaserver.domain.restore.copysets import CopysetReconciler
 from metaserver.domain.restore.layer_tree import rebuild_lineage
-from metaserver.domain.restore.layouts import Stripes
+from metaserver.domain.restore.layouts import Stated
 from metaserver.domain.restore.new_volumes import NewVolumes
 from metaserver.domain.restore.numbers import Numbers, counters_after
 from metaserver.domain.restore.survey import Survey
@@ -34,7 +34,7 @@ from metaserver.domain.state import MetaState
 
 
 def reconcile(
-    state: MetaState, survey: Survey, numbers: Numbers, stripes: Mapping[int, Stripes]
+    state: MetaState, survey: Survey, numbers: Numbers, stated: Stated
 ) -> list[Difference]:
     """Changes `state`, the backup, in place. Raises RefusedError, after which it is useless.
 
@@ -58,7 +58,7 @@ def reconcile(
     differences = [
         *_agree(state, survey),
         *copysets.run(),
-        *NewVolumes(state, survey, stripes, numbers.at_ms).run(),
+        *NewVolumes(state, survey, stated, numbers.at_ms).run(),
         *ChangedVolumes(state, survey, copysets.unread, backup_version).run(),
         *reconcile_transfers(state, survey, numbers),
         *delay_schedules(state, numbers.at_ms),

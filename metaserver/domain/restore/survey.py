@@ -128,6 +128,16 @@ class Survey:
             for chunk in contents.chunks.get(layer.layer_id, ())
         }
 
+    def last_chunk(self, volume_id: int) -> int:
+        """The highest chunk with data, or 0."""
+        return max((chunk for _, chunk in self.chunks(volume_id)), default=0)
+
+    def deleted_below(self, volume_id: int) -> Iterator[int]:
+        """In falling order."""
+        for first, last in reversed(self._deleted):
+            yield from range(min(last, volume_id - 1), first - 1, -1)
+            volume_id = min(volume_id, first)
+
     def is_deleted(self, volume_id: int) -> bool:
         """One copyset is proof enough, because a deletion is sent only after it is committed."""
         position = bisect_right(self._deleted, volume_id, key=lambda ids: ids[0])

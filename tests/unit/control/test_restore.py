@@ -31,8 +31,10 @@ from metaserver.domain.entities import (
     VolumeContent,
     VolumeIds,
 )
+from metaserver.domain.image_copies import COPY_PLACEMENTS
 from metaserver.domain.ports import CopysetOutcome, UnreachableError
 from metaserver.domain.restoration import Restoration
+from metaserver.domain.restore.layouts import Stated
 from metaserver.domain.restore.numbers import Numbers
 from metaserver.domain.restore.reconcile import reconcile
 from metaserver.domain.restore.seed import commands_of
@@ -113,11 +115,20 @@ class Scene:
         head = SeenLayer(NEW_LAYER_BIT | serial, parent_id, volume_id, volume_id, serial)
         table[head.layer_id] = head
 
+    def flat_clone(self, volume_id, placement_id, regions, written):
+        """Its source has left no layer, and it has data in the `written` regions."""
+        for region in range(regions):
+            copyset_id, chunk = home(placement_id, region), region * REGION_CHUNKS
+            self.branch(copyset_id, volume_id, 0, 100)
+            if region in written:
+                chunks, head = self.contents[copyset_id].chunks, NEW_LAYER_BIT | 100
+                chunks[head] = chunks.get(head, [chunk])[0], chunk
+
     def delete(self, copyset_id, volume_id):
         ids = (*self.contents[copyset_id].deleted, (volume_id, volume_id))
         self.contents[copyset_id] = replace(self.contents[copyset_id], deleted=ids)
 
-    def restored(self, at_ms=NOW_MS):
+    def restored(self, at_ms=NOW_MS, **stated):
         """The state as the log delivers it, and the kinds of the differences."""
         stores = {}
         for store in self.up:
@@ -129,7 +140,7 @@ class Scene:
             stores[store] = SeenStore(self.backup.chunkservers[store], replicas, 0, self.features)
         survey = Survey(stores, {i: replace(each) for i, each in self.contents.items()})
         state, seeded = restore([dump(self.backup)]), MetaState()
-        differences = reconcile(state, survey, Numbers(at_ms), {})
+        differences = reconcile(state, survey, Numbers(at_ms), Stated(**stated))
         for command in commands_of(state):
             machine.apply(seeded, encode_command(command))
         assert dump(seeded) == dump(state)
@@ -273,6 +284,62 @@ def test_the_layout_of_a_new_volume_or_a_flattened_clone_is_found(scene, placeme
     volume = scene.restored()[0].find_volume("recovered-9-1", 0)
     assert [home(volume.placement_id, region) for region in range(regions)] == homes
     assert volume.size_bytes == ((regions - 1) * REGION_CHUNKS + 2) * CHUNK_BYTES
+
+
+@pytest.mark.parametrize("placement_id", [8, COPY_PLACEMENTS[700]])
+@pytest.mark.parametrize(("regions", "step"), [(1, 1), (3, 1), (3, 2), (20, 9), (1024, 1)])
+def test_a_clone_of_a_deleted_volume_or_of_an_image_copy_is_found(
+    scene, placement_id, regions, step
+):
+    written = range(0, regions, step)
+    scene.delete(FIRST, 8)
+    scene.flat_clone(10, placement_id, regions, written)
+    state, kinds = scene.restored()
+    assert all(home(state.volumes[10].placement_id, r) == home(placement_id, r) for r in written)
+    assert "placement_assumed" not in kinds
+
+
+def test_a_random_placement_is_replaced_only_by_one_that_finds_all_data(scene):
+    lost = 0xABCDEF0123456
+    scene.flat_clone(10, lost, 3, range(3))
+    found = scene.restored()[0].volumes[10].placement_id
+    assert all(home(found, region) == home(lost, region) for region in range(3))
+    scene.flat_clone(10, lost, 100, range(100))
+    assert scene.restored()[1] == ["layout_unknown"]
+
+
+def test_the_operator_chooses_between_placements_that_show_different_data(scene):
+    ends = [r for r in range(1024) if home(8, r) == home(8)][:3]
+    rival = next(i for i in range(11, 10**6) if home(i) == home(i, ends[2]) == home(8))
+    scene.delete(FIRST, 8)
+    scene.delete(FIRST, rival)
+    scene.flat_clone(10**6, 8, 1024, ends)
+    assert "placement_assumed" in scene.restored()[1]
+    state, kinds = scene.restored(placements={10**6: 8})
+    assert (state.volumes[10**6].placement_id, "placement_assumed" in kinds) == (8, False)
+    with pytest.raises(RefusedError, match="stated placement"):
+        scene.restored(placements={10**6: 9})
+
+
+def test_a_later_flattening_counts_once_it_has_reached_all_copysets(scene):
+    scene.backup.put_volume(replace(scene.backup.volumes[1], source_id=7, source_name="gone"))
+    scene.flat_clone(1, PLACE, 2, [0])
+    assert scene.restored()[0].volumes[1].source_id == 0
+    scene.contents[home(PLACE, 1)].layers[7] = SeenLayer(7, 0, 7, 0)
+    scene.branch(home(PLACE, 1), 1, 7, 100)
+    assert scene.restored()[0].volumes[1].source_id == 7
+
+
+def test_a_later_snapshot_covers_its_last_chunk_but_no_copyset_without_its_cut(scene):
+    small = replace(scene.backup.volumes[1], size_bytes=4096)
+    scene.backup.put_volume(small)
+    scene.write(home(PLACE), 1)
+    scene.cut(home(PLACE), 2, 100)
+    state, kinds = scene.restored()
+    assert [each.size_bytes for each in state.volumes.values()] == [4096, CHUNK_BYTES]
+    assert kinds == ["snapshot_recovered", "size_uncertain"]
+    scene.backup.put_volume(replace(small, stripe_unit_bytes=65536, stripe_count=4))
+    assert scene.restored()[0].volumes[2].size_bytes == 65536
 
 
 def test_stripes_are_not_guessed(scene):
