@@ -16,7 +16,7 @@ from curve_py.access.keyring import Adoption, Authority, Keyring, Step
 @dataclass(frozen=True, slots=True)
 class Wanted:
     strict: bool | None = None  # None: as it is
-    data_tls: bool = False
+    data_tls: bool | None = None
     ca_secret: str = ""
     secret_rotation: int = 0
     ca_rotation: int = 0
@@ -46,7 +46,7 @@ def planned(kept: Kept, wanted: Wanted, users_authority: Authority | None) -> Ke
         if wanted.ca_rotation > kept.ca_rotation:
             goal = replace(goal, authority=users_authority or create_authority())
             kept = replace(kept, ca_rotation=wanted.ca_rotation)
-    if not keyring.generation and goal == steps.Goal(data_tls=False):
+    if not keyring.generation and goal in (steps.Goal(), steps.Goal(data_tls=False)):
         return kept  # Nothing is asked for, so servers of version 0.1.0 can still come back.
     new = steps.plan(keyring, goal)
     if new.steps and new.forced != wanted.force:

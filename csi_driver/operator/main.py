@@ -56,7 +56,7 @@ def _parser() -> argparse.ArgumentParser:
     run.add_argument("--keyring-secret", required=True)
     run.add_argument("--clients-secret", required=True)
     run.add_argument("--strict", action=argparse.BooleanOptionalAction)
-    run.add_argument("--data-tls", action="store_true")
+    run.add_argument("--data-tls", action=argparse.BooleanOptionalAction)
     run.add_argument("--ca-secret", default="")
     run.add_argument("--secret-rotation", type=int, default=0)
     run.add_argument("--ca-rotation", type=int, default=0)

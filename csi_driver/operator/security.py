@@ -106,7 +106,9 @@ class Security:
             )
         is_new = not record and not self.release.find(Secret, founding.secret_name)
         if is_new and founding.creates_secret and wanted.strict is not False:
-            keyring = steps.new_keyring(data_tls=wanted.data_tls, authority=self._users_authority())
+            keyring = steps.new_keyring(
+                data_tls=bool(wanted.data_tls), authority=self._users_authority()
+            )
             kept = Kept(replace(keyring, managed=True), wanted.secret_rotation, wanted.ca_rotation)
         else:
             kept = Kept(Keyring((founding.secret(),), managed=True))

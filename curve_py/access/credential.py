@@ -17,6 +17,7 @@ import os
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from urllib.parse import quote
 
@@ -176,6 +177,8 @@ def rank(held: Keyring | Key) -> tuple[int, str]:
     """Orders keyrings, also two that rival leaders have given one generation. Keys come first."""
     if isinstance(held, Key):
         return -1, ""
+    if not held.generation:  # equal to its bare secret, whatever a relocation has retired
+        held = replace(held, retired=())
     return held.generation, hashlib.sha256(encode(held).encode()).hexdigest()
 
 

@@ -105,6 +105,13 @@ class ClusterDirectory:
     def lock_file(self) -> Path:
         return self.path / "lock"
 
+    @property
+    def staged_secret_file(self) -> Path:
+        return self.path / "secret.staged"
+
+    def secret_updates(self) -> list[Path]:
+        return list(self.path.glob(f"{self.secret_file.name}.{16 * '[0-9a-f]'}.*"))
+
     def config_file(self, service: str) -> Path:
         return self.path / "etc" / f"{service}.toml"
 

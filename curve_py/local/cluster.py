@@ -61,6 +61,7 @@ _STORE_FILES = ("wal", "data", "identity.json")
 _DATA_FILES = re.compile(
     r"(wal|data|snapshot|state-[0-9]+|(identity|peers|members)\.json)(\.new)?"
     r"|(identity|members)\.new"
+    r"|protection\.(json|new)"
     f"|{RESTORE_MARK}"
 )  # of all services
 _CALL_SECONDS = 5.0
@@ -504,7 +505,7 @@ class LocalCluster:
         files += [*path.glob("log/exporter-*.log"), *path.glob("run/exporter-*.pid")]
         files += [*path.glob("run/exports/exporter-*")]
         files += [directory.config_file(name) for name in (*names, AGENT, SHARE_SERVER)]
-        files += [*path.glob(f"{directory.secret_file.name}.{16 * '[0-9a-f]'}.*")]  # its updates
+        files += [*directory.secret_updates(), directory.staged_secret_file]
         files += [directory.secret_file, directory.relocation_file, directory.place_file]
         files += [directory.description_file, directory.lock_file]
         for file in files:

@@ -20,6 +20,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from curve_py.access.files import read_file
+from curve_py.access.key import Key
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.origin import (
     Origin,
@@ -34,8 +36,8 @@ from curve_py.files import sync_folder, write_durably
 from curve_py.lists import split_list
 from curve_py.local.ports import free_addresses, is_free
 from curve_py.local.processes import AGENT, SHARE_SERVER, Processes
+from curve_py.local.rekeying import install_keyring, stage_keyring
 from curve_py.local.share_files import remove_share_server_files
-from curve_py.service.secret import create_secret
 from curve_py.user_files import decode_text, expand_home, read_toml
 from curve_py.volume_map import split_address
 
@@ -76,6 +78,11 @@ def relocate(directory: ClusterDirectory, *, is_moved: bool = False) -> list[str
     was_running = any(directory.run_dir.glob("*server-*.pid"))
     ports = _new_ports(directory, origin)
     files = _rewritten_files(directory, _Replacer(directory, origin, ports))
+    if ports and not stage_keyring(directory, _secret_files(directory, origin)):
+        notes.append(
+            "The directory had no secret or keyring, so the cluster is open, and cannot use the S3 "
+            "credentials that it has stored."
+        )
     # The records of processes and devices go first: with the new place.json they would count.
     _forget_original(directory, origin)
     write_durably(directory.relocation_file, json.dumps({"files": files, "secret": bool(ports)}))
@@ -204,6 +211,14 @@ def _new_ports(directory: ClusterDirectory, origin: Origin) -> dict[int, int]:
     return dict(zip(ports, map(_port_of, fresh), strict=True))
 
 
+def _secret_files(directory: ClusterDirectory, origin: Origin) -> set[Path]:
+    """Where the keyring may be: a metaserver's configuration can name a file of its own."""
+    replacer = _Replacer(directory, origin, {})
+    configs = (directory.config_file(each.name) for each in directory.load().metaservers)
+    named = (read_toml(config).get("secret_file") for config in configs if config.exists())
+    return {directory.secret_file, *(replacer.path(str(text)) for text in named if text)}
+
+
 def _port_of(text: str) -> int:
     """0 where the text is no address."""
     with contextlib.suppress(CurveError):
@@ -236,9 +251,15 @@ class _Replacer:
         inside = Path(path).relative_to(max(homes, key=lambda home: len(home.parts)))
         return text.removesuffix(written) + str(self._directory.path / inside)
 
+    def path(self, text: str) -> Path:
+        return Path("/", expand_home(self.value(text)))  # services run in /
+
     def toml(self, config: Path) -> str:
         # The new secret is also for a service that had its own copy of the old one.
         secret = read_toml(config).get("secret_file") if self._ports else None
+        with contextlib.suppress(ConfigError):
+            if isinstance(secret, str) and isinstance(read_file(self.path(secret)), Key):
+                secret = None  # a service with a key must not get the whole keyring
 
         def replace(token: re.Match[str]) -> str:
             if token[0].startswith("#"):
@@ -301,8 +322,6 @@ def _apply(directory: ClusterDirectory) -> None:
     for name, text in files.items():
         write_durably(directory.path / name, text)
     if has_new_secret:
-        directory.secret_file.unlink(missing_ok=True)
-        create_secret(directory.secret_file)
-        sync_folder(directory.path)
+        install_keyring(directory)
     directory.relocation_file.unlink()
     sync_folder(directory.path)

@@ -15,6 +15,7 @@ import grpc
 
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
+from curve_py.access.protection import check_protection, record_protection
 from curve_py.config import load_settings
 from curve_py.errors import ConfigError, CurveError
 from curve_py.files import write_durably
@@ -69,6 +70,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         )
         credential = Credential.load_for_server(settings.secret_file)
         _check_directory(settings)
+        check_protection(settings.data_dir, credential.keyring(), settings.secret_file)
     except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
     set_up_logging("metaserver", settings.log_level)
@@ -242,6 +244,10 @@ async def _run(
     def apply(keyring: Keyring) -> None:
         parts.node.set_keyring(keyring)
         parts.replicator.watches.notify_all()  # the watchers of maps need new tickets
+        try:
+            record_protection(settings.data_dir, keyring)
+        except (OSError, ConfigError) as error:  # a full disk must not stop a change of the keyring
+            _log.warning("the keyring's protections are not recorded", extra={"error": str(error)})
 
     rekeying = asyncio.create_task(credential.follow(apply))
     following = asyncio.create_task(listed.follow(parts.replicator, parts.node, save))

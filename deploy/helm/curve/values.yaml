@@ -22,8 +22,9 @@ security:
   # `true` makes the cluster strict and `false` opens it, both without downtime. With `auto`, a new
   # cluster is strict unless `existingSecret` exists, and an existing cluster stays as it is.
   strict: auto
-  # Encrypt data and replication with TLS.
-  dataTls: false
+  # Encrypt data and replication with TLS. With `auto`, it is off in a new cluster, and an existing
+  # cluster stays as it is.
+  dataTls: auto
   # A Secret of type `kubernetes.io/tls` with the certificate and key of your own CA. The cluster
   # follows its changes. Empty: the operator creates a CA.
   caSecret: ""

@@ -8,19 +8,28 @@ import signal
 import socket
 import sys
 import tomllib
+from dataclasses import replace
 
 import pytest
 
+from curve_py.access.credential import Credential, rank
+from curve_py.access.files import read_file, write_file
+from curve_py.access.key import Key
+from curve_py.access.keyring import Adoption
+from curve_py.access.protection import check_protection, record_protection
+from curve_py.access.steps import new_keyring
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.origin import find_origin
-from curve_py.errors import ConflictError
+from curve_py.errors import ConfigError, ConflictError
 from curve_py.local import relocation
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import Processes, stop_strays
 from curve_py.local.relocation import check_may_stop, relocate
 from curve_py.local.share_server import LocalShareServer
+from curve_py.proto.transfer_pb2 import TransferSecrets
 from curve_py.volume_map import split_address
+from metaserver.adapters.sealing import seal, unseal
 
 STORE = "chunkserver-1"
 
@@ -197,3 +206,49 @@ def test_a_copy_gets_its_own_share_server(original):
         assert new[key].startswith(f"{copy.path}/")
     assert copied_file.exists()
     assert not (copy.path / "share-server").exists()
+
+
+@pytest.mark.parametrize("kind", ["open", "created strict", "made strict"])
+def test_a_copy_keeps_its_protections_and_its_sealed_secrets(original, kind):
+    if kind == "created strict":
+        write_file(original.secret_file, new_keyring(data_tls=True))
+    old = Credential.load_for_server(original.secret_file)
+    if kind == "made strict":
+        old.update(new_keyring(data_tls=True))
+    stored, copy = TransferSecrets(access_key_id="tenant"), original
+    for name in "bc":
+        relocate(copy := copy_of(copy, name))
+    new = Credential.load_for_server(copy.secret_file)
+    assert old.secret() not in new.keyring().secrets
+    assert replace(new.keyring(), secrets=(old.secret(),), retired=()) == old.keyring()
+    assert unseal(new, seal(old, stored)) == stored
+    assert rank(read_file(copy.secret_file)) == rank(new.keyring())
+    assert (len(copy.secret_file.read_text()) == 65) == (kind == "open")
+
+
+def test_a_service_with_a_key_does_not_get_the_keyring(original):
+    write_file(original.path / "node.key", Key("node", bytes(32), "certificate"))
+    original.config_file("agent").write_text(f'secret_file = "{original.path}/node.key"')
+    relocate(copy := copy_of(original))
+    assert settings(copy, "agent")["secret_file"] == str(copy.path / "node.key")
+
+
+@pytest.mark.parametrize("left_out", ["secret*", "secret.*"])
+def test_a_strict_copy_without_its_keyring_is_refused(original, left_out):
+    Credential.load_for_server(original.secret_file).update(keyring := new_keyring())
+    record_protection(original.data_dir("metaserver-1"), keyring)
+    copy = copy_of(original, ignore=shutil.ignore_patterns(left_out))
+    before = contents(copy)
+    with pytest.raises(ConfigError, match="would lose strict access"):
+        relocate(copy)
+    assert contents(copy) == before
+
+
+def test_only_a_later_keyring_may_require_less(tmp_path):
+    keyring = replace(new_keyring(data_tls=True), generation=5)
+    record_protection(tmp_path, keyring)
+    earlier, later = (replace(keyring, generation=n, data_tls=Adoption.USED) for n in (4, 6))
+    record_protection(tmp_path, earlier)
+    with pytest.raises(ConfigError, match="would lose TLS for data"):
+        check_protection(tmp_path, earlier, tmp_path / "secret")
+    check_protection(tmp_path, later, tmp_path / "secret")

@@ -32,6 +32,12 @@ def test_the_default_values_change_nothing(kept):
     assert settle(kept, Wanted()) == (kept, [])
 
 
+def test_only_an_explicit_value_turns_data_tls_off():
+    kept, _ = settle(NEW, Wanted(data_tls=True))
+    assert settle(kept, Wanted()) == (kept, [])
+    assert settle(kept, Wanted(data_tls=False))[0].keyring.data_tls is Adoption.OFF
+
+
 def test_becoming_strict_ends_the_secret_that_nodes_had():
     kept, taken = settle(UPGRADED, Wanted(strict=True, data_tls=True))
     assert (kept.keyring.access, kept.keyring.data_tls) == (Adoption.REQUIRED, Adoption.REQUIRED)

@@ -53,8 +53,8 @@ spec:
             {{- if kindIs "bool" $security.strict }}
             - {{ $security.strict | ternary "--strict" "--no-strict" }}
             {{- end }}
-            {{- if $security.dataTls }}
-            - --data-tls
+            {{- if kindIs "bool" $security.dataTls }}
+            - {{ $security.dataTls | ternary "--data-tls" "--no-data-tls" }}
             {{- end }}
             {{- if $security.force }}
             - --force
