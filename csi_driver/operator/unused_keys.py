@@ -2,6 +2,7 @@
 
 Deleting a key fences its attachments. A node's key therefore stays as long as the Node or one of
 its Pods does. A node's key that an administrator has revoked stays too, because it bars that node.
+The cluster adopts the backups of a Pod that is gone. Those of a Pod on a barred node are paused.
 Blocks, and raises CurveError and the Kubernetes client's errors.
 """
 
@@ -23,15 +24,16 @@ _log = logging.getLogger(__name__)
 def delete_unused_keys(release: Release, client: MetaClient) -> None:
     known = calls.run(client, keys.list_keys())  # First, so that no key is newer than the Pods.
     revoked = {key.name for key in known if key.revoked_at_ms}
-    used = set()
+    used, barred = set[str](), set[str]()
     for pod in release.pods():
-        if pod.metadata and pod.spec and f"{NODE_PREFIX}{pod.spec.nodeName}" not in revoked:
-            used.add(pod_key_name(pod.metadata.name or "", pod.metadata.uid or ""))
-            used.add(f"{NODE_PREFIX}{pod.spec.nodeName}")
+        if pod.metadata and pod.spec:
+            of_node = f"{NODE_PREFIX}{pod.spec.nodeName}"
+            of_pod = pod_key_name(pod.metadata.name or "", pod.metadata.uid or "")
+            (barred if of_node in revoked else used).update((of_pod, of_node))
     for key in (each for each in known if each.name not in used):
         is_of_node = key.name == NODE_PREFIX + key.subject and not key.revoked_at_ms
         if key.name.startswith(POD_PREFIX) or (is_of_node and _is_gone(release, key.subject)):
-            calls.run(client, keys.revoke_key(key.name, forget=True))
+            calls.run(client, keys.revoke_key(key.name, forget=True, adopt=key.name not in barred))
             _log.info("deleted an unused key", extra={"key": key.name})
 
 

@@ -151,6 +151,7 @@ _GROUPS = {
             "verify": "backup.verify",
             "delete": "backup.delete",
             "restore": "backup.restore",
+            "adopt": "backup.adopt",
             "keygen": "backup.keygen",
         },
     ),

@@ -27,7 +27,7 @@ from curve_py.client.gateway_records import (
     GatewayList,
 )
 from curve_py.client.gateways import AsyncGateways, Gateways
-from curve_py.client.keys import AsyncKeys, KeyInfo, Keys
+from curve_py.client.keys import AsyncKeys, KeyInfo, Keys, RevokedKey
 from curve_py.client.metaservers import (
     AsyncMetaservers,
     ListedMetaserver,
@@ -63,7 +63,7 @@ from curve_py.client.share_records import (
 from curve_py.client.shares import AsyncShares, Shares
 from curve_py.client.snapshot_records import ScheduleInfo, SnapshotInfo
 from curve_py.client.snapshots import AsyncSnapshots, Snapshots
-from curve_py.client.transfer_records import BackupPlan, TransferInfo
+from curve_py.client.transfer_records import BackupOrder, BackupOrders, BackupPlan, TransferInfo
 from curve_py.client.transfers import AsyncTransfers, Transfers
 from curve_py.client.trash import AsyncTrash, Trash, TrashedVolume
 from curve_py.client.volume import Volume
@@ -87,6 +87,8 @@ __all__ = [
     "AttachMode",
     "AttachmentInfo",
     "AwaitedServer",
+    "BackupOrder",
+    "BackupOrders",
     "BackupPlan",
     "Backups",
     "ChunkserverInfo",
@@ -117,6 +119,7 @@ __all__ = [
     "QosLimits",
     "RecoveryInfo",
     "ReplicaInfo",
+    "RevokedKey",
     "ScheduleInfo",
     "Security",
     "SecurityStatus",

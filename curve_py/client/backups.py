@@ -10,7 +10,7 @@ from pathlib import Path
 from curve_py.client import transfer_operations as operations
 from curve_py.client.calls import run, run_async
 from curve_py.client.records import VolumeInfo
-from curve_py.client.transfer_records import BackupPlan, TransferInfo
+from curve_py.client.transfer_records import BackupOrders, BackupPlan, TransferInfo
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
 
 
@@ -52,13 +52,28 @@ class Backups:
         options = operations.load_options(name, size, pool, rate)
         return run(self._client, operations.restore(backup, url, key_file, options))
 
+    def adopt(
+        self, volume: str = "", *, key: str = "", metadata: bool = False, unowned: bool = False
+    ) -> BackupOrders:
+        """Takes over and resumes backups that are paused or have no recorded owner. Exactly one
+        argument selects them: a volume, a revoked key, the metadata, or all without an owner.
+        """
+        return run(self._client, operations.adopt(volume, key, metadata, unowned))
+
     def schedule_metadata(
-        self, url: str, every: int | str, keep: int, *, key_file: Path | str | None = None
+        self,
+        url: str,
+        every: int | str,
+        keep: int,
+        *,
+        key_file: Path | str | None = None,
+        no_encryption: bool = False,
     ) -> None:
         """Has the cluster back up its metadata at an interval. The first backup starts at once, and
-        the newest `keep` stay. It replaces an earlier schedule.
+        the newest `keep` stay. It replaces an earlier schedule, but keeps that one's encryption
+        unless `key_file` or `no_encryption` is given.
         """
-        run(self._client, operations.schedule_metadata(url, every, keep, key_file))
+        run(self._client, operations.schedule_metadata(url, every, keep, key_file, no_encryption))
 
     def metadata_schedule(self) -> BackupPlan | None:
         """Returns the schedule of metadata backups, if there is one."""
@@ -104,11 +119,25 @@ class AsyncBackups:
         options = operations.load_options(name, size, pool, rate)
         return await run_async(self._client, operations.restore(backup, url, key_file, options))
 
+    async def adopt(
+        self, volume: str = "", *, key: str = "", metadata: bool = False, unowned: bool = False
+    ) -> BackupOrders:
+        """Takes over paused or unowned backups. See `Backups.adopt`."""
+        return await run_async(self._client, operations.adopt(volume, key, metadata, unowned))
+
     async def schedule_metadata(
-        self, url: str, every: int | str, keep: int, *, key_file: Path | str | None = None
+        self,
+        url: str,
+        every: int | str,
+        keep: int,
+        *,
+        key_file: Path | str | None = None,
+        no_encryption: bool = False,
     ) -> None:
         """Has the cluster back up its metadata at an interval. See `Backups.schedule_metadata`."""
-        await run_async(self._client, operations.schedule_metadata(url, every, keep, key_file))
+        await run_async(
+            self._client, operations.schedule_metadata(url, every, keep, key_file, no_encryption)
+        )
 
     async def metadata_schedule(self) -> BackupPlan | None:
         """Returns the schedule of metadata backups, if there is one."""

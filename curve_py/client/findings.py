@@ -98,6 +98,11 @@ CODES: dict[str, tuple[Severity, str]] = {
     "schedule_failing": (_WARN, "The last run of a snapshot schedule has failed."),
     "backup_failed": (_WARN, "A backup has failed, and was not retried, replaced or cancelled."),
     "backup_waiting": (_WARN, "A backup waits for its repository or for a worker."),
+    "backup_paused": (_WARN, "The key that ordered a schedule or a backup was revoked."),
+    "backup_owner_unknown": (
+        _WARN,
+        "A schedule or a backup has no recorded owner, and a revoked key could have ordered it.",
+    ),
     "backup_overdue": (_WARN, "A schedule has finished no backup for two intervals."),
     "pool_forming": (_WARN, "A chunkserver has not created its replicas of a new or growing pool."),
     "no_pool": (_WARN, "The cluster has no pool, so no volume can be created."),

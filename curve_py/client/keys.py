@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Sequence
-from dataclasses import dataclass, fields
+from dataclasses import asdict, dataclass, fields
 from functools import partial
 from pathlib import Path
 
@@ -15,6 +15,7 @@ from curve_py.access.files import write_file
 from curve_py.access.key import PRIVATE_KEY_BYTES, Key, Role
 from curve_py.client.calls import Blocking, Operation, feature_call, run, run_async
 from curve_py.client.security_operations import prepare_for_keys
+from curve_py.client.transfer_records import BackupOrders, backup_orders
 from curve_py.errors import ExistsError, InvalidError
 from curve_py.proto import keys_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
@@ -29,6 +30,13 @@ class KeyInfo:
     subject: str  # the node id or the gateway name that the key acts as
     created_at_ms: int
     revoked_at_ms: int  # 0: the key is valid
+
+
+@dataclass(frozen=True, slots=True)
+class RevokedKey(KeyInfo):
+    """A key with the backups that are paused now, or that it could have ordered."""
+
+    backups: BackupOrders
 
 
 def public_half(private_key: bytes) -> bytes:
@@ -105,9 +113,10 @@ def list_keys() -> Operation[list[KeyInfo]]:
             return keys
 
 
-def revoke_key(name: str, forget: bool = False) -> Operation[KeyInfo]:
-    request = pb.RevokeKeyRequest(name=name, forget=forget)
-    return _info((yield from feature_call("keys", "RevokeKey", request)))
+def revoke_key(name: str, forget: bool = False, adopt: bool = False) -> Operation[RevokedKey]:
+    request = pb.RevokeKeyRequest(name=name, forget=forget, adopt=adopt)
+    answer = yield from feature_call("keys", "RevokeKey", request)
+    return RevokedKey(**asdict(_info(answer)), backups=backup_orders(answer.backups))
 
 
 def own_key() -> Operation[KeyInfo]:
@@ -136,11 +145,12 @@ class Keys:
         """Returns the keys by name, also the revoked ones."""
         return run(self._client, list_keys())
 
-    def revoke(self, name: str, *, forget: bool = False) -> KeyInfo:
+    def revoke(self, name: str, *, forget: bool = False, adopt: bool = False) -> RevokedKey:
         """Revokes a key, and returns once its attachments are fenced. With `forget`, a service can
-        enrol under the name again.
+        enrol under the name again. The key's backups are paused, unless the caller takes them over
+        with `adopt`.
         """
-        return run(self._client, revoke_key(name, forget))
+        return run(self._client, revoke_key(name, forget, adopt))
 
 
 class AsyncKeys:
@@ -159,6 +169,6 @@ class AsyncKeys:
         """Returns the keys. See `Keys.list`."""
         return await run_async(self._client, list_keys())
 
-    async def revoke(self, name: str, *, forget: bool = False) -> KeyInfo:
+    async def revoke(self, name: str, *, forget: bool = False, adopt: bool = False) -> RevokedKey:
         """Revokes a key. See `Keys.revoke`."""
-        return await run_async(self._client, revoke_key(name, forget))
+        return await run_async(self._client, revoke_key(name, forget, adopt))

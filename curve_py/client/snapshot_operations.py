@@ -15,7 +15,7 @@ from curve_py.client.calls import Operation, Pause, Rpc, feature_call
 from curve_py.client.operations import get_volume
 from curve_py.client.records import VolumeInfo, volume_info
 from curve_py.client.snapshot_records import ScheduleInfo, SnapshotInfo, snapshot_info
-from curve_py.client.transfer_operations import KeyFile, metadata_schedule, target
+from curve_py.client.transfer_operations import KeyFile, check_encryption, metadata_schedule, target
 from curve_py.durations import parse_duration
 from curve_py.errors import CurveTimeoutError, InvalidError
 from curve_py.lists import split_list
@@ -111,20 +111,29 @@ def schedule(
     keep_backups: int | None,
     key_file: KeyFile,
     rate: int | str,
+    no_backup: bool,
+    no_encryption: bool,
 ) -> Operation[tuple[ScheduleInfo, ...]]:
     if not 1 <= keep < 2**32:
         raise InvalidError(f"A schedule cannot keep {keep} snapshots.", "Give a number like 24.")
+    if backup_to and no_backup:
+        raise InvalidError("--backup-to and --no-backup exclude each other.", "Give one.")
+    check_encryption(key_file, no_encryption)
     wanted = pb.SnapshotSchedule(name=name, every_seconds=parse_duration(every), keep=keep)
     if backup_to:
         yield from metadata_schedule()  # it fails with metaservers that would ignore the target
         kept = keep if keep_backups is None else keep_backups
         wanted.backup.CopyFrom((yield from target(backup_to, key_file, rate, kept)))
-    elif keep_backups is not None or key_file or parse_rate(rate):
+        wanted.backup.keep = keep_backups or 0  # the leader knows how many it has kept so far
+    elif keep_backups is not None or key_file or no_encryption or parse_rate(rate):
         raise InvalidError(
             "A key, a rate and a number of backups apply only to a schedule that backs up.",
             "Add --backup-to URL.",
         )
-    return (yield from _update_schedules(pb.UpdateSchedulesRequest(name=volume, set=[wanted])))
+    request = pb.UpdateSchedulesRequest(
+        name=volume, set=[wanted], no_backup=no_backup, no_encryption=no_encryption
+    )
+    return (yield from _update_schedules(request))
 
 
 def unschedule(volume: str, names: Sequence[str]) -> Operation[tuple[ScheduleInfo, ...]]:

@@ -97,16 +97,31 @@ class Snapshots:
         keep_backups: int | None = None,
         key_file: Path | str | None = None,
         rate: int | str = 0,
+        no_backup: bool = False,
+        no_encryption: bool = False,
     ) -> tuple[ScheduleInfo, ...]:
         """Has the cluster take a snapshot of the volume at an interval and keep the newest `keep`.
         `every` is a number of seconds or a text such as "1h". The schedule is named after its
         interval by default, and replaces one with its name. Returns the volume's schedules. With
         `backup_to`, it also backs each snapshot up as `Backups.create` does, and keeps the newest
-        `keep_backups` (by default `keep`).
+        `keep_backups` (by default `keep`, or as many as before if that is more). A replaced
+        schedule keeps its backups and their encryption, unless `no_backup` or `no_encryption` ends
+        them.
         """
         return run(
             self._client,
-            operations.schedule(volume, every, keep, name, backup_to, keep_backups, key_file, rate),
+            operations.schedule(
+                volume,
+                every,
+                keep,
+                name,
+                backup_to,
+                keep_backups,
+                key_file,
+                rate,
+                no_backup,
+                no_encryption,
+            ),
         )
 
     def schedules(self, volume: str) -> tuple[ScheduleInfo, ...]:
@@ -185,11 +200,24 @@ class AsyncSnapshots:
         keep_backups: int | None = None,
         key_file: Path | str | None = None,
         rate: int | str = 0,
+        no_backup: bool = False,
+        no_encryption: bool = False,
     ) -> tuple[ScheduleInfo, ...]:
         """Has the cluster take snapshots at an interval. See `Snapshots.schedule`."""
         return await run_async(
             self._client,
-            operations.schedule(volume, every, keep, name, backup_to, keep_backups, key_file, rate),
+            operations.schedule(
+                volume,
+                every,
+                keep,
+                name,
+                backup_to,
+                keep_backups,
+                key_file,
+                rate,
+                no_backup,
+                no_encryption,
+            ),
         )
 
     async def schedules(self, volume: str) -> tuple[ScheduleInfo, ...]:

@@ -9,11 +9,17 @@ import time
 from collections.abc import Iterator
 
 from curve_py.client.findings import Finding, finding
+from curve_py.client.transfer_records import BackupOrder, backup_orders
 from curve_py.proto import transfer_pb2 as pb
 
 
 def transfer_findings(summary: pb.TransferSummary) -> Iterator[Finding]:
     yield from map(_trouble, summary.troubled)
+    orphaned = [_orphaned(each) for each in backup_orders(summary.orphaned).orders]
+    yield from orphaned
+    if count := summary.orphaned.omitted_count:
+        message = f"{count} more schedules and backups wait for adoption."
+        yield finding(orphaned[-1].code, "", message, "See: curve snapshot schedules")
     for late in summary.overdue:
         subject = f"Schedule '{late.schedule}' of volume '{late.volume_name}'"
         last = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(late.backed_up_at_ms / 1000))
@@ -25,6 +31,26 @@ def transfer_findings(summary: pb.TransferSummary) -> Iterator[Finding]:
             "See `curve task list`. If backups only take too long, add workers, raise the rate "
             "limit or lengthen the interval.",
         )
+
+
+def _orphaned(order: BackupOrder) -> Finding:
+    if order.task_id:
+        end = f"task cancel {order.task_id}"
+    elif order.volume:
+        end = f"snapshot unschedule {order.volume} {order.schedule}"
+    else:
+        end = "metadata unschedule"
+    if order.paused:
+        what = f"sends nothing to {order.url}, because its key '{order.key}' was revoked"
+    else:
+        what = f"still backs up to {order.url}, and may stem from the revoked key '{order.key}'"
+    return finding(
+        "backup_paused" if order.paused else "backup_owner_unknown",
+        order.volume,
+        f"{order.title} {what}.",
+        f"If you trust that repository, run `curve backup adopt {order.volume or '--metadata'}`. "
+        f"Otherwise, run `curve {end}`.",
+    )
 
 
 def _trouble(transfer: pb.Transfer) -> Finding:

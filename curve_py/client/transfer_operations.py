@@ -18,9 +18,11 @@ from curve_py.client.operations import get_volume
 from curve_py.client.records import VolumeInfo, volume_info
 from curve_py.client.snapshot_records import is_snapshot_name
 from curve_py.client.transfer_records import (
+    BackupOrders,
     BackupPlan,
     OnProgress,
     TransferInfo,
+    backup_orders,
     backup_plan,
     transfer_info,
 )
@@ -28,6 +30,7 @@ from curve_py.durations import parse_duration
 from curve_py.errors import ConflictError, CurveError, ErrorKind, InvalidError, error_of_kind
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.proto.keys_pb2 import AdoptBackupsRequest
 from curve_py.sizes import parse_rate, parse_sector_size
 
 PATIENCE_SECONDS = 60.0
@@ -136,11 +139,31 @@ def create_backup(
     return transfer_info((yield from _call("CreateBackup", request, FENCE_SECONDS)))
 
 
-def schedule_metadata(url: str, every: int | str, keep: int, key_file: KeyFile) -> Operation[None]:
+def adopt(volume: str, key: str, metadata: bool, unowned: bool) -> Operation[BackupOrders]:
+    if sum(map(bool, (volume, key, metadata, unowned))) != 1:
+        raise InvalidError(
+            "It is not clear which backups to adopt.",
+            "Give exactly one of VOLUME, --key NAME, --metadata and --unowned.",
+        )
+    request = AdoptBackupsRequest(volume_name=volume, key=key, metadata=metadata, unowned=unowned)
+    answer = yield from feature_call("owners of backups", "AdoptBackups", request, FENCE_SECONDS)
+    return backup_orders(answer)
+
+
+def check_encryption(key_file: KeyFile, no_encryption: bool) -> None:
+    if key_file and no_encryption:
+        raise InvalidError("--key-file and --no-encryption exclude each other.", "Give one.")
+
+
+def schedule_metadata(
+    url: str, every: int | str, keep: int, key_file: KeyFile, no_encryption: bool
+) -> Operation[None]:
+    check_encryption(key_file, no_encryption)
     schedule = pb.MetadataSchedule(
         every_seconds=parse_duration(every), target=(yield from target(url, key_file, 0, keep))
     )
-    yield from _call("ScheduleMetadata", pb.ScheduleMetadataRequest(schedule=schedule))
+    request = pb.ScheduleMetadataRequest(schedule=schedule, no_encryption=no_encryption)
+    yield from _call("ScheduleMetadata", request)
 
 
 def unschedule_metadata() -> Operation[None]:

@@ -45,6 +45,42 @@ class BackupPlan:
     recipient: str  # the public key; "": the backups are not encrypted
     bytes_per_second: int  # 0: no limit
     backed_up_at_ms: int  # 0: no backup has finished yet
+    owner: str | None = None  # the key that ordered it; "": the cluster's secret; None: unknown
+    paused: bool = False  # that key was revoked
+
+
+@dataclass(frozen=True, slots=True)
+class BackupOrder:
+    """A schedule that backs up, or an unfinished backup."""
+
+    volume: str  # "": the metadata
+    schedule: str  # either
+    task_id: int  # or
+    url: str
+    key: str  # its owner or, if none is recorded, a revoked key that could have ordered it
+    paused: bool
+
+    @property
+    def title(self) -> str:
+        """Begins a sentence."""
+        if not self.volume:
+            return "The schedule of the metadata"
+        what = f"Schedule '{self.schedule}'" if self.schedule else f"Task {self.task_id}"
+        return f"{what} of volume '{self.volume}'"
+
+
+@dataclass(frozen=True, slots=True)
+class BackupOrders:
+    """The first 200 of some schedules and unfinished backups."""
+
+    orders: tuple[BackupOrder, ...] = ()
+    omitted_count: int = 0
+
+
+def backup_orders(message: pb.BackupOrders) -> BackupOrders:
+    names = [field.name for field in fields(BackupOrder)]
+    orders = (BackupOrder(*(getattr(each, name) for name in names)) for each in message.orders)
+    return BackupOrders(tuple(orders), message.omitted_count)
 
 
 def transfer_info(message: pb.Transfer) -> TransferInfo:
@@ -59,5 +95,12 @@ def backup_plan(
         return None
     rate = target.bytes_per_second
     return BackupPlan(
-        target.url, every_seconds, target.keep or keep, target.recipient, rate, backed_up_at_ms
+        target.url,
+        every_seconds,
+        target.keep or keep,
+        target.recipient,
+        rate,
+        backed_up_at_ms,
+        owner=target.owner if target.HasField("owner") else None,
+        paused=target.paused,
     )

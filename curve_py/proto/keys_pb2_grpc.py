@@ -5,6 +5,7 @@ import warnings
 
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 from curve_py.proto import keys_pb2 as curve__py_dot_proto_dot_keys__pb2
+from curve_py.proto import transfer_pb2 as curve__py_dot_proto_dot_transfer__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
 GRPC_VERSION = grpc.__version__
@@ -50,6 +51,11 @@ class KeyServiceStub:
                 request_serializer=curve__py_dot_proto_dot_keys__pb2.RevokeKeyRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_keys__pb2.KeyInfo.FromString,
                 _registered_method=True)
+        self.AdoptBackups = channel.unary_unary(
+                '/curve.v1.KeyService/AdoptBackups',
+                request_serializer=curve__py_dot_proto_dot_keys__pb2.AdoptBackupsRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.BackupOrders.FromString,
+                _registered_method=True)
         self.GetOwnKey = channel.unary_unary(
                 '/curve.v1.KeyService/GetOwnKey',
                 request_serializer=curve__py_dot_proto_dot_keys__pb2.GetOwnKeyRequest.SerializeToString,
@@ -79,6 +85,13 @@ class KeyServiceServicer:
 
     def RevokeKey(self, request, context):
         """Answers once the key's attachments are fenced.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AdoptBackups(self, request, context):
+        """Makes the caller the owner of backups that are paused or have no recorded owner.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -115,6 +128,11 @@ def add_KeyServiceServicer_to_server(servicer, server):
                     servicer.RevokeKey,
                     request_deserializer=curve__py_dot_proto_dot_keys__pb2.RevokeKeyRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_keys__pb2.KeyInfo.SerializeToString,
+            ),
+            'AdoptBackups': grpc.unary_unary_rpc_method_handler(
+                    servicer.AdoptBackups,
+                    request_deserializer=curve__py_dot_proto_dot_keys__pb2.AdoptBackupsRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.BackupOrders.SerializeToString,
             ),
             'GetOwnKey': grpc.unary_unary_rpc_method_handler(
                     servicer.GetOwnKey,
@@ -208,6 +226,33 @@ class KeyService:
             '/curve.v1.KeyService/RevokeKey',
             curve__py_dot_proto_dot_keys__pb2.RevokeKeyRequest.SerializeToString,
             curve__py_dot_proto_dot_keys__pb2.KeyInfo.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AdoptBackups(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.KeyService/AdoptBackups',
+            curve__py_dot_proto_dot_keys__pb2.AdoptBackupsRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.BackupOrders.FromString,
             options,
             channel_credentials,
             insecure,

@@ -200,18 +200,22 @@ class FlattenVolumeRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ...) -> None: ...
 
 class UpdateSchedulesRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "set", "remove")
+    __slots__ = ("header", "name", "volume_id", "set", "remove", "no_backup", "no_encryption")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     SET_FIELD_NUMBER: _ClassVar[int]
     REMOVE_FIELD_NUMBER: _ClassVar[int]
+    NO_BACKUP_FIELD_NUMBER: _ClassVar[int]
+    NO_ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
     set: _containers.RepeatedCompositeFieldContainer[SnapshotSchedule]
     remove: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., set: _Optional[_Iterable[_Union[SnapshotSchedule, _Mapping]]] = ..., remove: _Optional[_Iterable[str]] = ...) -> None: ...
+    no_backup: bool
+    no_encryption: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., set: _Optional[_Iterable[_Union[SnapshotSchedule, _Mapping]]] = ..., remove: _Optional[_Iterable[str]] = ..., no_backup: _Optional[bool] = ..., no_encryption: _Optional[bool] = ...) -> None: ...
 
 class FailedSchedule(_message.Message):
     __slots__ = ("volume_name", "schedule")

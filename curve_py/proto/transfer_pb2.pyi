@@ -22,18 +22,46 @@ class TransferSecrets(_message.Message):
     def __init__(self, access_key_id: _Optional[str] = ..., secret_access_key: _Optional[str] = ..., session_token: _Optional[str] = ..., data_key: _Optional[str] = ..., url: _Optional[str] = ...) -> None: ...
 
 class BackupTarget(_message.Message):
-    __slots__ = ("url", "secrets", "recipient", "bytes_per_second", "keep")
+    __slots__ = ("url", "secrets", "recipient", "bytes_per_second", "keep", "owner", "paused")
     URL_FIELD_NUMBER: _ClassVar[int]
     SECRETS_FIELD_NUMBER: _ClassVar[int]
     RECIPIENT_FIELD_NUMBER: _ClassVar[int]
     BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
     KEEP_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
     url: str
     secrets: TransferSecrets
     recipient: str
     bytes_per_second: int
     keep: int
-    def __init__(self, url: _Optional[str] = ..., secrets: _Optional[_Union[TransferSecrets, _Mapping]] = ..., recipient: _Optional[str] = ..., bytes_per_second: _Optional[int] = ..., keep: _Optional[int] = ...) -> None: ...
+    owner: str
+    paused: bool
+    def __init__(self, url: _Optional[str] = ..., secrets: _Optional[_Union[TransferSecrets, _Mapping]] = ..., recipient: _Optional[str] = ..., bytes_per_second: _Optional[int] = ..., keep: _Optional[int] = ..., owner: _Optional[str] = ..., paused: _Optional[bool] = ...) -> None: ...
+
+class BackupOrder(_message.Message):
+    __slots__ = ("volume", "schedule", "task_id", "url", "key", "paused")
+    VOLUME_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    TASK_ID_FIELD_NUMBER: _ClassVar[int]
+    URL_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
+    volume: str
+    schedule: str
+    task_id: int
+    url: str
+    key: str
+    paused: bool
+    def __init__(self, volume: _Optional[str] = ..., schedule: _Optional[str] = ..., task_id: _Optional[int] = ..., url: _Optional[str] = ..., key: _Optional[str] = ..., paused: _Optional[bool] = ...) -> None: ...
+
+class BackupOrders(_message.Message):
+    __slots__ = ("orders", "omitted_count")
+    ORDERS_FIELD_NUMBER: _ClassVar[int]
+    OMITTED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    orders: _containers.RepeatedCompositeFieldContainer[BackupOrder]
+    omitted_count: int
+    def __init__(self, orders: _Optional[_Iterable[_Union[BackupOrder, _Mapping]]] = ..., omitted_count: _Optional[int] = ...) -> None: ...
 
 class LoadSource(_message.Message):
     __slots__ = ("url", "format", "version", "size_bytes", "local", "secrets", "bytes_per_second")
@@ -146,12 +174,14 @@ class MetadataSchedule(_message.Message):
     def __init__(self, every_seconds: _Optional[int] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., next_at_ms: _Optional[int] = ..., backed_up_at_ms: _Optional[int] = ...) -> None: ...
 
 class ScheduleMetadataRequest(_message.Message):
-    __slots__ = ("header", "schedule")
+    __slots__ = ("header", "schedule", "no_encryption")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     SCHEDULE_FIELD_NUMBER: _ClassVar[int]
+    NO_ENCRYPTION_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     schedule: MetadataSchedule
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., schedule: _Optional[_Union[MetadataSchedule, _Mapping]] = ...) -> None: ...
+    no_encryption: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., schedule: _Optional[_Union[MetadataSchedule, _Mapping]] = ..., no_encryption: _Optional[bool] = ...) -> None: ...
 
 class ReadMetadataRequest(_message.Message):
     __slots__ = ("header", "capture_id", "offset_bytes")
@@ -184,12 +214,14 @@ class OverdueBackup(_message.Message):
     def __init__(self, volume_name: _Optional[str] = ..., schedule: _Optional[str] = ..., backed_up_at_ms: _Optional[int] = ...) -> None: ...
 
 class TransferSummary(_message.Message):
-    __slots__ = ("troubled", "overdue")
+    __slots__ = ("troubled", "overdue", "orphaned")
     TROUBLED_FIELD_NUMBER: _ClassVar[int]
     OVERDUE_FIELD_NUMBER: _ClassVar[int]
+    ORPHANED_FIELD_NUMBER: _ClassVar[int]
     troubled: _containers.RepeatedCompositeFieldContainer[Transfer]
     overdue: _containers.RepeatedCompositeFieldContainer[OverdueBackup]
-    def __init__(self, troubled: _Optional[_Iterable[_Union[Transfer, _Mapping]]] = ..., overdue: _Optional[_Iterable[_Union[OverdueBackup, _Mapping]]] = ...) -> None: ...
+    orphaned: BackupOrders
+    def __init__(self, troubled: _Optional[_Iterable[_Union[Transfer, _Mapping]]] = ..., overdue: _Optional[_Iterable[_Union[OverdueBackup, _Mapping]]] = ..., orphaned: _Optional[_Union[BackupOrders, _Mapping]] = ...) -> None: ...
 
 class Miss(_message.Message):
     __slots__ = ("base_id", "chunk", "offset_bytes", "size_bytes")

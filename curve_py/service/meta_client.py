@@ -61,6 +61,7 @@ _LONG_METHODS = frozenset(
 # Also those that wait for chunkservers, share servers or gateways, which may be stopped.
 _SLOW_METHODS = frozenset(
     {
+        "AdoptBackups",
         "AttachVolume",
         "ChangeMetaservers",
         "ChangeSecurity",

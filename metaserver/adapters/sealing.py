@@ -12,7 +12,7 @@ import hmac
 from typing import TYPE_CHECKING
 
 from curve_py.access.credential import Credential
-from curve_py.errors import InvalidError
+from curve_py.errors import ConflictError, InvalidError
 from curve_py.proto.transfer_pb2 import TransferSecrets
 
 if TYPE_CHECKING:
@@ -31,15 +31,22 @@ def seal(credential: Credential, secrets: TransferSecrets) -> str:
 
 
 def unseal(credential: Credential, sealed: str) -> TransferSecrets:
-    """Secrets that another cluster has sealed count as absent."""
+    """Raises ConflictError if no secret of the keyring opens them. They must not count as absent,
+    because a worker then uses the S3 credentials of its own host.
+    """
+    if not sealed:
+        return TransferSecrets()
     from cryptography.exceptions import InvalidTag
 
     keyring = credential.keyring()
-    for secret in (*keyring.secrets, *keyring.retired) if sealed else ():
+    for secret in (*keyring.secrets, *keyring.retired):
         with contextlib.suppress(InvalidTag):
             plain = _cipher(secret).decrypt(base64.b64decode(sealed), None)
             return TransferSecrets.FromString(plain)
-    return TransferSecrets()
+    raise ConflictError(
+        "The stored credentials were encrypted with a secret that the cluster no longer has.",
+        "Repeat the command that set up this schedule, backup, restore or import.",
+    )
 
 
 def _cipher(cluster_secret: bytes) -> AESSIV:

@@ -89,7 +89,7 @@ def update_schedules(state: MetaState, command: UpdateSchedules) -> Result:
         remote = transfers.remote_of(schedule) if schedule else None
         if remote is None:
             transfers.end(state, transfer, TransferState.CANCELLED, command.at_ms)
-        elif remote != transfer.remote:
+        elif remote != transfer.remote and not transfers.is_paused(state, remote):
             transfers.restart(state, replace(transfer, remote=remote))
     return volume
 

@@ -26,7 +26,7 @@ from metaserver.domain.entities import (
     VolumeContent,
 )
 from metaserver.domain.fencing import REVOKED_MAX_FORMERLY
-from metaserver.domain.key_records import CreateKey, RevokeKey
+from metaserver.domain.key_records import AdoptBackups, CreateKey, RevokeKey
 from metaserver.domain.roster import SetRoster
 from metaserver.domain.snapshot_commands import SnapshotCommand
 from metaserver.domain.transfer_commands import TransferCommand
@@ -643,4 +643,5 @@ Command = (
     | AdminCommand
     | CreateKey
     | RevokeKey
+    | AdoptBackups
 )

@@ -1,6 +1,6 @@
 """The record of a key and the commands about keys, under the rules of commands.py.
 
-They belong to version 9 of the log. Frozen records; any thread.
+They belong to version 9 of the log, and owners to version 10. Frozen records; any thread.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from curve_py.access.key import Role
+from metaserver.domain.transfer_records import Owner
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +24,10 @@ class KeyRecord:
     @property
     def is_unlimited(self) -> bool:
         return self.role is Role.ADMIN and not self.pool
+
+    @property
+    def as_owner(self) -> Owner:
+        return Owner(self.name, self.created_at_ms)
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,3 +49,16 @@ class RevokeKey:
     at_ms: int
     name: str
     forget: bool = False
+    heir: Owner | None = None  # takes over the key's backups, which are otherwise paused
+
+
+@dataclass(frozen=True, slots=True)
+class AdoptBackups:
+    """Gives `owner` the paused or unowned backups that any of the other fields selects."""
+
+    request_id: bytes
+    owner: Owner
+    volume_name: str = ""
+    key: str = ""
+    metadata: bool = False
+    unowned: bool = False

@@ -4,7 +4,7 @@ Owns: which function handles each command, and the answer to a repeated request.
 time, randomness, the network (R16). Invariants: a command that was answered is answered the same
 when it comes again with its request id; a refused command changes nothing but the memory of
 requests. Each command costs O(1) in the number of volumes, except for deleting a pool, renaming
-the source of clones and revoking a key. Thread: the asyncio loop.
+the source of clones, revoking a key and adopting backups. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from typing import Any
 from metaserver.domain import (
     admin_commands,
     attachments,
+    backup_owners,
     backups,
     clones,
     events,
@@ -48,7 +49,7 @@ from metaserver.domain import commands as cmd
 from metaserver.domain import snapshot_commands as layers
 from metaserver.domain.codec import decode_command
 from metaserver.domain.entities import Done, PostponedError, Reason, Refusal, RefusedError, Result
-from metaserver.domain.key_records import CreateKey, RevokeKey
+from metaserver.domain.key_records import AdoptBackups, CreateKey, RevokeKey
 from metaserver.domain.restore.seed import restore_part
 from metaserver.domain.roster import SetRoster
 from metaserver.domain.state import MetaState, Remembered
@@ -184,7 +185,8 @@ _HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
     admin_commands.SetMaintenance: maintenance.set_maintenance,
     admin_commands.ExpireMaintenance: maintenance.expire_maintenance,
     CreateKey: keys.create_key,
-    RevokeKey: keys.revoke_key,
+    RevokeKey: backup_owners.revoke_key,
+    AdoptBackups: backup_owners.adopt_backups,
     cmd.LoadVolume: loads.load_volume,
     transfer_commands.CreateBackup: backups.create_backup,
     transfer_commands.ReportTransfer: backups.report_transfer,

@@ -26,6 +26,14 @@ class TransferState(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class Owner:
+    """The key that has ordered a backup. Without a name, it is the cluster's secret."""
+
+    key: str = ""
+    created_at_ms: int = 0  # tells the key from a later one with its name
+
+
+@dataclass(frozen=True, slots=True)
 class Remote:
     """The other end of a transfer."""
 
@@ -34,6 +42,7 @@ class Remote:
     bytes_per_second: int = 0
     recipient: str = ""  # the public key for which backups are encrypted
     keep: int = 0  # of a schedule's backups; 0: as many as it keeps snapshots
+    owner: Owner | None = None  # of a backup; none is recorded before version 10 of the log
 
 
 @dataclass(frozen=True, slots=True)

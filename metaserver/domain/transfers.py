@@ -39,11 +39,28 @@ def remote_of(schedule: Schedule) -> Remote | None:
     return replace(backup, keep=backup.keep or schedule.keep) if backup else None
 
 
+def is_paused(state: MetaState, remote: Remote) -> bool:
+    """Whether the key that has ordered these backups was revoked (backup_owners.py)."""
+    if remote.owner is None or not remote.owner.key:
+        return False
+    key = state.keys.get(remote.owner.key)
+    return key is None or not key.public_keys or key.as_owner != remote.owner
+
+
+def paused_refusal(remote: Remote) -> RefusedError:
+    assert remote.owner is not None
+    return RefusedError(
+        Reason.CONFLICT,
+        f"The backup is paused, because the key '{remote.owner.key}' ordered it and was revoked.",
+        "An admin who trusts its repository can resume it with `curve backup adopt`.",
+    )
+
+
 def begin_scheduled(
     state: MetaState, schedule: Schedule, snapshot: Volume | None, at_ms: int
 ) -> None:
     """A schedule has one backup at a time, so a slow or absent repository builds no queue."""
-    if (remote := remote_of(schedule)) is None:
+    if (remote := remote_of(schedule)) is None or is_paused(state, remote):
         return
     new = replace(new_backup(state, snapshot, remote, at_ms), schedule=schedule.name)
     for earlier in state.transfers.of(new.volume_id):
@@ -105,6 +122,8 @@ def retry_transfer(state: MetaState, command: cmd.RetryTransfer) -> Result:
             f"Only the machine that began task {transfer.transfer_id} can read its source.",
             "Repeat `curve volume import` there.",
         )
+    if is_paused(state, transfer.remote):
+        raise paused_refusal(transfer.remote)
     remote = replace(transfer.remote, secrets=command.secrets)
     return restart(state, replace(transfer, remote=remote))
 

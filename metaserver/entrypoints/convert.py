@@ -171,7 +171,7 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         flattening=volume.flattening,
         load_id=load.transfer_id if (load := state.load_of(volume.volume_id)) else 0,
         snapshot_count=len(state.snapshots.find(By.VOLUME_ID, volume.volume_id)),
-        schedules=map(schedule_message, volume.schedules),
+        schedules=[schedule_message(state, each) for each in volume.schedules],
         qos=None if volume.qos == NO_LIMITS else asdict(volume.qos),
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),
     )

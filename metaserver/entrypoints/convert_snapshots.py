@@ -2,42 +2,43 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
-from curve_py.access.credential import Credential
 from curve_py.durations import format_duration
 from curve_py.proto import snapshot_pb2 as pb
+from curve_py.proto.transfer_pb2 import BackupTarget
 from curve_py.types import volume_uuid
 from metaserver.domain.entities import COPY_HOLDER, Schedule, Volume
 from metaserver.domain.state import MetaState
+from metaserver.domain.transfer_records import Remote
 from metaserver.domain.volume_snapshots import facts_of
-from metaserver.entrypoints.convert_transfers import remote_of, target_message
+from metaserver.entrypoints.convert_transfers import target_message
 
 _TROUBLES_MAX = 20  # of each kind in the status of the cluster
 
 
 def schedules_of(
-    messages: Iterable[pb.SnapshotSchedule], credential: Credential
+    messages: Iterable[pb.SnapshotSchedule], remote_of: Callable[[BackupTarget], Remote]
 ) -> tuple[Schedule, ...]:
     return tuple(
         Schedule(
             each.name or format_duration(each.every_seconds),
             each.every_seconds,
             each.keep,
-            backup=remote_of(each.backup, credential) if each.HasField("backup") else None,
+            backup=remote_of(each.backup) if each.HasField("backup") else None,
         )
         for each in messages
     )
 
 
-def schedule_message(schedule: Schedule) -> pb.SnapshotSchedule:
+def schedule_message(state: MetaState, schedule: Schedule) -> pb.SnapshotSchedule:
     return pb.SnapshotSchedule(
         name=schedule.name,
         every_seconds=schedule.every_seconds,
         keep=schedule.keep,
         next_at_ms=schedule.next_at_ms,
         failure=schedule.failure,
-        backup=target_message(schedule.backup) if schedule.backup else None,
+        backup=target_message(state, schedule.backup) if schedule.backup else None,
         backed_up_at_ms=schedule.backed_up_at_ms,
     )
 
@@ -69,7 +70,7 @@ def snapshot_message(state: MetaState, snapshot: Volume, freed_bytes: int | None
 def summary_message(state: MetaState) -> pb.SnapshotSummary:
     index, volumes = state.snapshots, state.volumes
     failed = [
-        pb.FailedSchedule(volume_name=volumes[i].name, schedule=schedule_message(schedule))
+        pb.FailedSchedule(volume_name=volumes[i].name, schedule=schedule_message(state, schedule))
         for i in sorted(index.failing)[:_TROUBLES_MAX]
         for schedule in volumes[i].schedules
         if schedule.failure

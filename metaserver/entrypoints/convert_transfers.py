@@ -10,30 +10,37 @@ from itertools import islice
 from curve_py.access.credential import Credential
 from curve_py.proto import transfer_pb2 as pb
 from metaserver.adapters.sealing import seal, unseal
+from metaserver.domain.backup_owners import BackupOrder, orphans
 from metaserver.domain.backups import overdue
 from metaserver.domain.entities import Schedule
 from metaserver.domain.state import MetaState
-from metaserver.domain.transfer_records import Progress, Remote, Transfer, TransferKind
+from metaserver.domain.transfer_records import Owner, Progress, Remote, Transfer, TransferKind
+from metaserver.domain.transfers import is_paused
 from metaserver.service.metaserver import now_ms
 from metaserver.service.workers import Report, Workers
 
 LISTED_MAX = 1000  # open transfers in one list, the oldest first
 _TROUBLES_MAX = 20
+_ORDERS_MAX = 200
 _TEXT_CHARACTERS_MAX = 1000
 
 
-def remote_of(target: pb.BackupTarget, credential: Credential) -> Remote:
+def remote_of(target: pb.BackupTarget, credential: Credential, owner: Owner | None) -> Remote:
     sealed = seal(credential, target.secrets)
-    return Remote(target.url, sealed, target.bytes_per_second, target.recipient, target.keep)
+    return Remote(
+        target.url, sealed, target.bytes_per_second, target.recipient, target.keep, owner=owner
+    )
 
 
-def target_message(remote: Remote) -> pb.BackupTarget:
+def target_message(state: MetaState, remote: Remote) -> pb.BackupTarget:
     """Without the secrets."""
     return pb.BackupTarget(
         url=remote.url,
         recipient=remote.recipient,
         bytes_per_second=remote.bytes_per_second,
         keep=remote.keep,
+        owner=remote.owner.key if remote.owner else None,
+        paused=is_paused(state, remote),
     )
 
 
@@ -88,7 +95,7 @@ def assignment_message(
     )
     secrets = unseal(credential, remote.secrets)
     if transfer.content is None:
-        message.target.CopyFrom(target_message(remote))
+        message.target.CopyFrom(target_message(state, remote))
         message.target.secrets.CopyFrom(secrets)
         message.tag_key = hmac.digest(credential.keyring().secret, b"curve backup tags", "sha256")
     else:
@@ -98,22 +105,55 @@ def assignment_message(
     return message
 
 
-def metadata_schedule_message(schedule: Schedule | None) -> pb.MetadataSchedule | None:
+def metadata_schedule_message(state: MetaState) -> pb.MetadataSchedule | None:
+    schedule = state.metadata_schedule
     if schedule is None or schedule.backup is None:
         return None
     return pb.MetadataSchedule(
         every_seconds=schedule.every_seconds,
-        target=target_message(schedule.backup),
+        target=target_message(state, schedule.backup),
         next_at_ms=schedule.next_at_ms,
         backed_up_at_ms=schedule.backed_up_at_ms,
     )
 
 
+def orders_message(
+    state: MetaState, orders: Iterable[tuple[BackupOrder, str]], count_max: int = _ORDERS_MAX
+) -> pb.BackupOrders:
+    """Takes each order with the name of its key. A schedule stands for its unfinished backup."""
+    message, schedules = pb.BackupOrders(), set()
+    for order, key in orders:
+        record = order.record
+        if isinstance(record, Schedule):
+            schedules.add((order.volume_id, record.name))
+        elif (order.volume_id, record.schedule) in schedules:
+            continue
+        if len(message.orders) >= count_max:
+            message.omitted_count += 1
+            continue
+        message.orders.add(
+            volume=order.volume_name,
+            schedule=record.name if isinstance(record, Schedule) else "",
+            task_id=record.transfer_id if isinstance(record, Transfer) else 0,
+            url=order.remote.url,
+            key=key,
+            paused=is_paused(state, order.remote),
+        )
+    return message
+
+
 def summary_message(state: MetaState, workers: Workers) -> pb.TransferSummary:
     unfinished = sorted(state.transfers.open.values(), key=lambda t: not t.base_id)  # loads first
-    troubled = (t for t in unfinished if workers.view(t)[0] in ("failed", "waiting"))
+    unpaused = (t for t in unfinished if not is_paused(state, t.remote))
+    orphaned = (
+        (order, key)
+        for order, key in orphans(state, state.keys.values())
+        if isinstance(order.record, Transfer) or order.volume_id not in state.trash
+    )
+    troubled = (t for t in unpaused if workers.view(t)[0] in ("failed", "waiting"))
     return pb.TransferSummary(
         troubled=[transfer_message(workers, each) for each in islice(troubled, _TROUBLES_MAX)],
+        orphaned=orders_message(state, orphaned, _TROUBLES_MAX),
         overdue=[
             pb.OverdueBackup(
                 volume_name=name, schedule=each.name, backed_up_at_ms=each.backed_up_at_ms

@@ -17,13 +17,18 @@ from curve_py.errors import ConflictError, CurveTimeoutError, InvalidError
 from curve_py.proto import keys_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.keys_pb2_grpc import KeyServiceServicer
+from curve_py.proto.transfer_pb2 import BackupOrders
 from curve_py.service.callers import caller
 from curve_py.types import EventKind
+from metaserver.domain.backup_owners import adoptable, orphans
 from metaserver.domain.entities import RefusedError
 from metaserver.domain.event_records import Event
-from metaserver.domain.key_records import CreateKey, KeyRecord, KeyRevoked, RevokeKey
+from metaserver.domain.key_records import AdoptBackups, CreateKey, KeyRecord, KeyRevoked, RevokeKey
 from metaserver.domain.keys import need_key
+from metaserver.domain.transfer_records import Owner
 from metaserver.entrypoints import convert
+from metaserver.entrypoints.convert_transfers import orders_message
+from metaserver.service.acting_key import acting_key, acting_owner
 from metaserver.service.event_origin import event_of
 from metaserver.service.event_texts import Text
 from metaserver.service.metaserver import Metaserver, error_of, now_ms
@@ -66,8 +71,11 @@ class KeyServicer(KeyServiceServicer):
         self._replicator.require_leader()
         if not self._uses_keys():
             self._find(request.name)
+        heir = acting_owner(self._replicator.state) if request.adopt else None
+        if heir and heir.key and heir.key == request.name:
+            raise InvalidError("A key cannot adopt its own backups.", "Revoke it with another key.")
         done = await self._meta.change(
-            RevokeKey(request_id, now_ms(), request.name, request.forget)
+            RevokeKey(request_id, now_ms(), request.name, request.forget, heir)
         )
         assert isinstance(done, KeyRevoked)
         try:
@@ -78,7 +86,26 @@ class KeyServicer(KeyServiceServicer):
                 "The key is revoked, but not every copyset has fenced its attachments yet.",
                 "The metaservers keep trying. `curve health` shows which copysets are down.",
             ) from None
-        return _message(done.key)
+        state, answer = self._replicator.state, _message(done.key)
+        left = (pair for pair in orphans(state, [done.key]) if pair[1] == done.key.name)
+        answer.backups.CopyFrom(orders_message(state, left))
+        return answer
+
+    async def AdoptBackups(self, request: pb.AdoptBackupsRequest, _: Any) -> BackupOrders:
+        request_id = convert.request_id_of(request.header)
+        state = await self._replicator.read_barrier()
+        owner = key.as_owner if (key := acting_key.get()) else Owner()
+        command = AdoptBackups(
+            request_id, owner, request.volume_name, request.key, request.metadata, request.unowned
+        )
+        try:  # a mistyped name must not begin the agreement
+            selected = [] if request_id in state.remembered else adoptable(state, command)
+        except RefusedError as refused:
+            raise error_of(refused.refusal) from None
+        await self._meta.features.require_guards()
+        await self._meta.change(command)
+        adopted = (replace(each, remote=replace(each.remote, owner=owner)) for each in selected)
+        return orders_message(state, ((each, owner.key) for each in adopted))
 
     async def GetOwnKey(self, request: pb.GetOwnKeyRequest, _: Any) -> pb.KeyInfo:
         convert.check_header(request.header)
@@ -108,5 +135,10 @@ class KeyServicer(KeyServiceServicer):
 
 def _message(key: KeyRecord) -> pb.KeyInfo:
     return pb.KeyInfo(
-        **{each.name: getattr(key, each.name) for each in pb.KeyInfo.DESCRIPTOR.fields}
+        name=key.name,
+        role=key.role,
+        pool=key.pool,
+        subject=key.subject,
+        created_at_ms=key.created_at_ms,
+        revoked_at_ms=key.revoked_at_ms,
     )

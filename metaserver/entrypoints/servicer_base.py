@@ -7,10 +7,14 @@ from collections.abc import Sequence
 from curve_py.access.credential import Credential
 from curve_py.proto.meta_pb2_grpc import MetaServiceServicer
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule
+from curve_py.proto.transfer_pb2 import BackupTarget
 from metaserver.adapters import log_version
 from metaserver.bootstrap import Member
 from metaserver.domain.entities import Schedule
+from metaserver.domain.transfer_records import Remote
 from metaserver.entrypoints.convert_snapshots import schedules_of
+from metaserver.entrypoints.convert_transfers import remote_of
+from metaserver.service.acting_key import acting_owner
 from metaserver.service.metaserver import Metaserver
 
 
@@ -27,8 +31,11 @@ class ServicerBase(MetaServiceServicer):
         addresses = [member.grpc_address for member in self._members if not member.leaving]
         await log_version.require_of_all(addresses, self._credential, version, what)
 
+    def _remote_of(self, target: BackupTarget) -> Remote:
+        return remote_of(target, self._credential, acting_owner(self._replicator.state))
+
     async def _schedules_of(self, messages: Sequence[SnapshotSchedule]) -> tuple[Schedule, ...]:
-        schedules = schedules_of(messages, self._credential)
+        schedules = schedules_of(messages, self._remote_of)
         if any(schedule.backup for schedule in schedules):
             await self._meta.features.require_loading()
         return schedules

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 from bisect import bisect_right
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 from curve_py.access.credential import Credential
@@ -30,6 +31,7 @@ from metaserver.entrypoints.convert_snapshots import snapshot_message
 from metaserver.entrypoints.servicer_base import ServicerBase
 from metaserver.service.acting_key import is_visible, own_pool
 from metaserver.service.metaserver import Metaserver, error_of, now_ms
+from metaserver.service.schedule_changes import completed
 from metaserver.service.shares import Shares
 
 _LIST_MAX = 1000
@@ -185,6 +187,16 @@ class SnapshotServicer(ServicerBase):
         if not self._has_layers():
             await self._meta.get_volume(request.name, request.volume_id)
             await self._meta.features.require_layers()
+        state = await self._replicator.read_barrier()
+        known = state.find_volume(request.name, request.volume_id)
+        if known and known.schedules and not request.no_backup:
+            kept = {each.name: each for each in known.schedules if each.name not in command.remove}
+            put = tuple(
+                completed(state, kept.get(each.name), each, no_encryption=request.no_encryption)
+                for each in command.put
+            )
+            # By its id, because the name may pass to another volume meanwhile.
+            command = replace(command, name="", volume_id=known.volume_id, put=put)
         volume = await self._meta.change(command)
         assert isinstance(volume, Volume)
         return convert.volume_message(self._replicator.state, volume)

@@ -37,6 +37,7 @@ from metaserver.service.audit import record_change
 from metaserver.service.clones import Clones
 from metaserver.service.event_texts import Text
 from metaserver.service.metaserver import Metaserver, error_of, now_ms
+from metaserver.service.schedule_changes import completed
 from metaserver.service.workers import Miss, Worker, Workers
 
 _MISSES_MAX = 1024
@@ -64,7 +65,7 @@ class TransferServicer(ServicerBase):
     async def CreateBackup(self, request: pb.CreateBackupRequest, _: Any) -> pb.Transfer:
         request_id = convert.request_id_of(request.header)
         convert.check_reference(request.name, request.snapshot_id)
-        remote = replace(convert_transfers.remote_of(request.target, self._credential), keep=0)
+        remote = replace(self._remote_of(request.target), keep=0)
         await self._meta.get_volume(request.name, request.snapshot_id)
         await self._meta.features.require_loading()
         return await self._change_transfer(
@@ -100,7 +101,7 @@ class TransferServicer(ServicerBase):
             return pb.TransferList(transfers=[self._transfer_message(request.transfer_id)])
         return pb.TransferList(
             transfers=convert_transfers.transfer_messages(state, self._workers, request.volume_id),
-            metadata_schedule=convert_transfers.metadata_schedule_message(state.metadata_schedule),
+            metadata_schedule=convert_transfers.metadata_schedule_message(state),
         )
 
     async def CancelTransfer(self, request: pb.ChangeTransferRequest, _: Any) -> pb.Transfer:
@@ -147,13 +148,16 @@ class TransferServicer(ServicerBase):
         request_id = convert.request_id_of(request.header)
         schedule = None
         if request.HasField("schedule"):
-            remote = convert_transfers.remote_of(request.schedule.target, self._credential)
+            remote = self._remote_of(request.schedule.target)
             schedule = Schedule("metadata", request.schedule.every_seconds, 1, backup=remote)
             await self._meta.features.require_loading()
+            state = await self._replicator.read_barrier()
+            known = state.metadata_schedule
+            schedule = completed(state, known, schedule, no_encryption=request.no_encryption)
         if schedule or (await self._replicator.read_barrier()).metadata_schedule:
             await self._meta.change(cmd.ScheduleMetadata(request_id, now_ms(), schedule))
-        schedule = self._replicator.state.metadata_schedule
-        return convert_transfers.metadata_schedule_message(schedule) or pb.MetadataSchedule()
+        state = self._replicator.state
+        return convert_transfers.metadata_schedule_message(state) or pb.MetadataSchedule()
 
     async def ReadMetadata(self, request: pb.ReadMetadataRequest, _: Any) -> pb.MetadataPiece:
         convert.check_header(request.header)
@@ -204,10 +208,7 @@ class TransferServicer(ServicerBase):
         )
         state = self._replicator.state
         return pb.WorkerHeartbeatResponse(
-            start=[
-                convert_transfers.assignment_message(state, self._workers, each, self._credential)
-                for each in orders.start
-            ],
+            start=await self._assignments(orders.start),
             stop_ids=orders.stop_ids,
             cancelled_ids=[i for i in orders.stop_ids if i in state.transfers.ended],
             wanted=[
@@ -215,6 +216,22 @@ class TransferServicer(ServicerBase):
                 for i, offset in orders.wanted
             ],
         )
+
+    async def _assignments(self, transfers: Sequence[Transfer]) -> list[pb.TransferAssignment]:
+        """A transfer whose secrets cannot be unsealed fails instead."""
+        state, assignments, failures = self._replicator.state, [], []
+        for each in transfers:
+            try:
+                assignments.append(
+                    convert_transfers.assignment_message(
+                        state, self._workers, each, self._credential
+                    )
+                )
+            except ConflictError as error:
+                failures.append((each, error))
+        for failure in failures:
+            await self._workers.fail(*failure)
+        return assignments
 
     async def ReportMisses(
         self, request: pb.ReportMissesRequest, _: Any

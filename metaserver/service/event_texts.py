@@ -18,7 +18,7 @@ from metaserver.domain import commands as cmd
 from metaserver.domain import snapshot_commands as layers
 from metaserver.domain import transfer_commands as transfers
 from metaserver.domain.entities import Growth, Schedule
-from metaserver.domain.key_records import CreateKey, RevokeKey
+from metaserver.domain.key_records import AdoptBackups, CreateKey, RevokeKey
 from metaserver.domain.roster import SetRoster
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -309,7 +309,20 @@ _on(
         _list(c.key.role, c.key.subject, c.key.pool and f"pool {c.key.pool}"),
     ),
 )
-_on(RevokeKey, lambda s, c: Text("key.revoke", c.name, "forgotten" * c.forget))
+_on(
+    RevokeKey,
+    lambda s, c: Text(
+        "key.revoke", c.name, _list("forgotten" * c.forget, "backups adopted" * bool(c.heir))
+    ),
+)
+_on(
+    AdoptBackups,
+    lambda s, c: Text(
+        "backup.adopt",
+        c.volume_name,
+        _list(c.key and f"of key {c.key}", "of the metadata" * c.metadata, "unowned" * c.unowned),
+    ),
+)
 _on(cmd.RegisterNode, lambda s, c: Text("node.register", c.node_id, c.zone))
 _on(
     cmd.RegisterChunkserver,

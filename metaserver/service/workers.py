@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from curve_py.errors import ErrorKind
+from curve_py.errors import CurveError, ErrorKind
 from curve_py.placement import volume_ranges
 from curve_py.sources.source import WINDOW_BYTES
 from metaserver.domain import transfer_commands as cmd
@@ -157,6 +157,15 @@ class Workers:
                 self._polls.remove(news)
             self._add_work(worker, reported, orders)
         return orders
+
+    async def fail(self, transfer: Transfer, error: CurveError) -> None:
+        """Ends a run that cannot be handed to its worker."""
+        progress = replace(
+            transfer.progress, error=error.message, error_kind=error.kind.value, remedy=error.remedy
+        )
+        await self._replicator.submit(
+            cmd.ReportTransfer(now_ms(), transfer.transfer_id, transfer.run, progress, ended=True)
+        )
 
     async def _take(self, worker: Worker, report: Report) -> bool:
         """Whether the worker is to go on with the transfer."""

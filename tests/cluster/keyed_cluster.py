@@ -17,11 +17,11 @@ from curve_py.service.tokens import issue_token
 
 
 class KeyedCluster(RunningCluster):
-    def __init__(self, directory, stack):
+    def __init__(self, directory, stack, *options):
         super().__init__(directory)
         self._stack = stack
         stack.callback(self.run, "down")
-        self.up("--strict")
+        self.up("--strict", *options)
         self.root = stack.enter_context(self.connect())
         self.described = ClusterDirectory(directory).load()
         trust = ssl.create_default_context(cadata=self.root.credential.held().trusted)
@@ -54,7 +54,7 @@ class KeyedCluster(RunningCluster):
 
 
 @contextlib.contextmanager
-def keyed_cluster():
+def keyed_cluster(*options):
     with contextlib.ExitStack() as stack:
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="curve-test-"))
-        yield KeyedCluster(Path(directory), stack)
+        yield KeyedCluster(Path(directory), stack, *options)

@@ -59,7 +59,7 @@ RPCS = {
     "A": """CreatePool GrowPool UpdatePool DeletePool RecoverCopysets StartEvents DrainChunkserver
         RemoveChunkserver SetMaintenance RemoveGateway ChangeMetaservers ScheduleMetadata
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken
-        EnableFeature""",
+        EnableFeature AdoptBackups""",
     "": """RegisterChunkserver Heartbeat ReportMisses RecordRefusal GetKeyringState
         InstallKeyring AdmitNode""",
 }
@@ -77,7 +77,7 @@ ROUTES = {
         cancel_task create_share update_share resize_share delete_share restore_volume
         purge_volume""",
     "A": """create_pool update_pool delete_pool drain_chunkserver undrain_chunkserver
-        begin_maintenance end_maintenance""",
+        begin_maintenance end_maintenance adopt_backups""",
 }
 SERVICES = {
     name: service

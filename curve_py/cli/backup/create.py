@@ -42,6 +42,8 @@ def run(
     output = Output(json)
     with Cluster.connect(dir) as cluster:
         task = cluster.backups().create(snapshot, to, key_file=key_file, rate=rate, full=full)
+        if key_file is None:
+            output.note("The backup is not encrypted, because no --key-file is given.")
         if no_wait:
             sentence = f"Task {task.task_id} backs up '{snapshot}'. See: curve task list"
             return output.result({"task": asdict(task)}, sentence)

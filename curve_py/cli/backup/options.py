@@ -1,4 +1,4 @@
-"""The arguments and options that the verbs about backups and loads share."""
+"""The arguments, options and texts that the verbs about backups and loads share."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from curve_py.client import Cluster
+from curve_py.client import BackupOrders, Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
 from curve_py.local.running import check_running
@@ -33,6 +33,9 @@ EncryptOption = Annotated[
         help="Encrypt for this age key; the public key is enough.",
         show_default=False,
     ),
+]
+NoEncryptionOption = Annotated[
+    bool, typer.Option("--no-encryption", help="Stop encrypting the schedule's backups.")
 ]
 KeyOption = Annotated[
     Path | None,
@@ -67,3 +70,11 @@ def repository_url(given: str, directory: Path | None) -> str:
             "No repository is named.", f"Give --from {' or '.join(urls[:5]) or _URL}"
         )
     return urls[0]
+
+
+def order_lines(found: BackupOrders) -> list[str]:
+    lines = [
+        f"  {each.title}, to {each.url}: {'paused' if each.paused else 'goes on'}"
+        for each in found.orders
+    ]
+    return lines + [f"  and {found.omitted_count} more"] * bool(found.omitted_count)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Annotated
 
@@ -21,7 +23,7 @@ from curve_py.cli.nvme_options import (
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.client import Cluster
+from curve_py.client import Cluster, ExportInfo
 from curve_py.client.gateway_operations import WAIT_SECONDS
 from curve_py.errors import InvalidError
 
@@ -45,7 +47,8 @@ def run(
 ) -> None:
     """Admit hosts to an export.
 
-    A host that is admitted already gets exactly the keys and rights that are given here.
+    A host that is admitted already gets exactly the keys and rights that are given here. The
+    command warns if the host loses a key or may now write.
     """
     access = access_of([*(hosts or ()), *(allow_host or ())], any_host, host_key, controller_key)
     if not access.hosts and read_only:
@@ -57,5 +60,24 @@ def run(
         raise InvalidError("No host is named.", "Give its NQN, or --allow-any-host.")
     allowed = [replace(host, read_only=read_only) for host in access.hosts]
     with Cluster.connect(dir) as cluster:
+        before = cluster.gateways().get(volume)
         export = cluster.gateways().update(volume, allow=allowed, any_host=any_host or None)
+        for warning in _weakenings(before, export):
+            print(warning, file=sys.stderr)  # also with --json
         print_change(Output(json), cluster, export, wait)
+
+
+def _weakenings(before: ExportInfo, after: ExportInfo) -> Iterator[str]:
+    known = {host.nqn: host for host in before.hosts}
+    for new in after.hosts:
+        old = known.get(new.nqn, new)
+        lost = {
+            "--host-key": old.has_key and not new.has_key,
+            "--controller-key": old.has_controller_key and not new.has_controller_key,
+            "--read-only": old.read_only and not new.read_only,
+        }
+        if options := " and ".join(option for option in lost if lost[option]):
+            yield (
+                f"Warning: {new.nqn} is now admitted without {options}. If you did not mean that, "
+                "repeat the command with all of the host's options."
+            )

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.backup.options import order_lines
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
@@ -18,14 +19,29 @@ def run(
         bool,
         typer.Option("--forget", help="Also drop the name, so that its service can enrol again."),
     ] = False,
+    adopt: Annotated[
+        bool,
+        typer.Option("--adopt", help="Take over its backups, as when a service gets a new key."),
+    ] = False,
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Revoke a key and its tokens. Programs that have attached volumes with it get I/O errors."""
+    """Revoke a key and its tokens. Programs that have attached volumes with it get I/O errors.
+
+    The schedules and backups that it has ordered send no more data, until `curve backup adopt`.
+    """
     with Cluster.connect(dir) as cluster:
-        key = cluster.keys().revoke(name, forget=forget)
+        key = cluster.keys().revoke(name, forget=forget, adopt=adopt)
     output = Output(json)
-    output.result({"key": asdict(key)}, f"Key '{name}' is revoked, and its attachments are fenced.")
+    lines = [f"Key '{name}' is revoked, and its attachments are fenced.", *order_lines(key.backups)]
+    if any(each.paused for each in key.backups.orders):
+        lines.append(f"To resume its paused backups, run: curve backup adopt --key {name}")
+    if not all(each.paused for each in key.backups.orders):
+        lines.append(
+            "The backups that go on have no recorded owner, so this key may have ordered them. "
+            "Remove those that you do not trust, and run: curve backup adopt --unowned"
+        )
+    output.result({"key": asdict(key)}, *lines)
     if key.role == "node":
         output.note("The node keeps its NFS mounts and NVMe connections until you unpublish those.")
     elif key.role == "admin" and not key.pool:

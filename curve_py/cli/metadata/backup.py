@@ -26,6 +26,9 @@ def run(
     key, repository = read_key(key_file), Repository(to, create=True)
     with Cluster.connect(dir) as cluster:
         backup = metadata.store(cluster.client, repository, key.recipient if key else "")
-    Output(json).result(
+    output = Output(json)
+    if key is None:
+        output.note("The backup is not encrypted, because no --key-file is given.")
+    output.result(
         {"backup": asdict(backup)}, f"Metadata backup '{backup.name}' is in {repository.url}."
     )

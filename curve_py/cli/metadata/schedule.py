@@ -9,6 +9,7 @@ import typer
 
 from curve_py.cli.backup.options import (
     EncryptOption,
+    NoEncryptionOption,
     ToOption,
 )
 from curve_py.cli.options import DirOption, JsonOption
@@ -24,18 +25,32 @@ _KEEP = 24
 def run(
     to: ToOption = "",
     every: Annotated[str, typer.Option(metavar="INTERVAL", help="Like 15m or 1h.")] = "",
-    keep: Annotated[int, typer.Option(help="Number of its backups to keep.")] = _KEEP,
+    keep: Annotated[
+        int | None,
+        typer.Option(
+            help=f"Number of its backups to keep; by default {_KEEP}, and no fewer than before.",
+            show_default=False,
+        ),
+    ] = None,
     key_file: EncryptOption = None,
+    no_encryption: NoEncryptionOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Have the cluster back up its metadata at an interval. Without options, show the schedule."""
     example = "curve metadata schedule --to URL --every 1h"
-    if (to or every or key_file or keep != _KEEP) and not (to and every):
+    if (to or every or key_file or no_encryption or keep not in (None, _KEEP)) and not (
+        to and every
+    ):
         raise InvalidError("A schedule needs --to and --every.", f"Write: {example}")
     with Cluster.connect(dir) as cluster:
         if every:
-            cluster.backups().schedule_metadata(to, every, keep, key_file=key_file)
+            if keep is None:
+                known = cluster.backups().metadata_schedule()
+                keep = max(_KEEP, known.keep if known else 0)
+            cluster.backups().schedule_metadata(
+                to, every, keep, key_file=key_file, no_encryption=no_encryption
+            )
         plan = cluster.backups().metadata_schedule()
     Output(json).result(
         {"schedule": plan and asdict(plan)},

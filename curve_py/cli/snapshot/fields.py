@@ -38,7 +38,9 @@ def freed_text(snapshot: SnapshotInfo) -> str:
 
 def plan_text(plan: BackupPlan) -> str:
     last = f"last at {time_text(plan.backed_up_at_ms)}" if plan.backed_up_at_ms else "none yet"
-    return f"to {plan.url} ({'encrypted, ' * bool(plan.recipient)}keeps {plan.keep}, {last})"
+    paused = f"PAUSED since the key '{plan.owner}' was revoked, " * plan.paused
+    encrypted = "encrypted" if plan.recipient else "not encrypted"
+    return f"to {plan.url} ({paused}{encrypted}, keeps {plan.keep}, {last})"
 
 
 def schedule_text(schedule: ScheduleInfo) -> str:

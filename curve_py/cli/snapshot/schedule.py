@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.backup.options import EncryptOption, RateOption
+from curve_py.cli.backup.options import EncryptOption, NoEncryptionOption, RateOption
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import schedule_fields, schedule_text
@@ -27,17 +27,24 @@ def run(
     ] = "",
     keep_backups: Annotated[
         int | None,
-        typer.Option(help="Number of its backups to keep; by default --keep.", show_default=False),
+        typer.Option(
+            help="Number of its backups to keep; by default --keep, and no fewer than before.",
+            show_default=False,
+        ),
     ] = None,
     key_file: EncryptOption = None,
     rate: RateOption = "0",
+    no_backup: Annotated[
+        bool, typer.Option("--no-backup", help="Stop backing up the schedule's snapshots.")
+    ] = False,
+    no_encryption: NoEncryptionOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Have the cluster take snapshots of a volume at an interval, and delete the oldest.
 
-    A volume may have several schedules. One with the same name is replaced. A schedule deletes only
-    the snapshots and backups that it has created.
+    A volume may have several schedules. One with the same name is replaced, but keeps its backups
+    and their encryption. A schedule deletes only the snapshots and backups that it has created.
     """
     with Cluster.connect(dir) as cluster:
         schedules = cluster.snapshots().schedule(
@@ -49,6 +56,8 @@ def run(
             keep_backups=keep_backups,
             key_file=key_file,
             rate=rate,
+            no_backup=no_backup,
+            no_encryption=no_encryption,
         )
     Output(json).result(
         {"schedules": [schedule_fields(volume, each) for each in schedules]},

@@ -57,6 +57,8 @@ def _narrow_to_pool(state: MetaState, key: KeyRecord, method: str, answer: Any) 
             _keep(answer.snapshots.damaged_names, is_own_name)
             _keep(answer.snapshots.failed_schedules, lambda each: is_own_name(each.volume_name))
             _keep(answer.transfers.overdue, lambda each: is_own_name(each.volume_name))
+            _keep(answer.transfers.orphaned.orders, lambda each: is_own_name(each.volume))
+            answer.transfers.orphaned.omitted_count = 0
             _keep(answer.transfers.troubled, is_own_task)
 
 

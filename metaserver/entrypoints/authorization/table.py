@@ -74,7 +74,7 @@ _ROWS: tuple[tuple[str, Grant], ...] = (
         CLUSTER_ADMINS,
     ),
     ("ChangeMetaservers ScheduleMetadata RestoreMetadata", CLUSTER_ADMINS),
-    ("CreateKey RevokeKey ChangeSecurity IssueJoinToken", CLUSTER_ADMINS),
+    ("CreateKey RevokeKey AdoptBackups ChangeSecurity IssueJoinToken", CLUSTER_ADMINS),
 )
 GRANTS: Mapping[str, Grant] = {name: grant for names, grant in _ROWS for name in names.split()}
 # A follower answers these itself. Its state may be too old to judge any other call.

@@ -23,7 +23,7 @@ from curve_py.backup.requests import backup_target, restore_request
 from curve_py.client import snapshot_operations, transfer_operations
 from curve_py.client.attachment import FENCE_SECONDS
 from curve_py.client.calls import feature_call
-from curve_py.client.transfer_records import TransferInfo, transfer_info
+from curve_py.client.transfer_records import BackupOrders, TransferInfo, transfer_info
 from curve_py.errors import CurveError, InvalidError
 from curve_py.proto.meta_pb2 import LoadVolumeRequest
 from curve_py.proto.transfer_pb2 import CreateBackupRequest, TransferSecrets
@@ -77,6 +77,13 @@ class Restore(NewClone):
     backup: shapes.Name
     url: Url
     rate: Rate = 0
+
+
+class Adoption(shapes.Body):
+    volume: shapes.Text = ""
+    key: shapes.Text = Field("", description="The name of a revoked key.")
+    metadata: bool = False
+    unowned: bool = False
 
 
 class _Catalog(BackupCatalog):
@@ -179,6 +186,13 @@ async def restore_backup(cluster: Cluster, credentials: Credentials, body: Resto
     access = await access_to(cluster, await cluster.current_state(), body.url, credentials)
     request.MergeFrom(await off_loop(lambda: _look_up(access, body.backup)))
     return volume_of(await cluster.run(transfer_operations.load(request)))
+
+
+@router.post("/adopt")
+async def adopt_backups(cluster: Cluster, body: Adoption) -> BackupOrders:
+    """Takes over and resumes the paused or unowned backups that one of the fields selects."""
+    adoption = transfer_operations.adopt(body.volume, body.key, body.metadata, body.unowned)
+    return await cluster.run(adoption)
 
 
 def _look_up(access: Access, backup: str) -> LoadVolumeRequest:

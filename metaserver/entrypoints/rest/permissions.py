@@ -40,6 +40,7 @@ _ROUTES_OF_RPC = {
     "RollbackVolume": "roll_back",
     "ListTransfers": "list_backups get_task",
     "CreateBackup": "create_backup",
+    "AdoptBackups": "adopt_backups",
     "LoadVolume": "restore_backup",
     "ListTasks": "list_tasks",
     "CancelTransfer": "cancel_task",

@@ -26,6 +26,7 @@ from metaserver.adapters.sealing import unseal
 from metaserver.domain.key_scope import forbid
 from metaserver.domain.state import MetaState
 from metaserver.domain.transfer_records import Remote, Transfer, TransferKind
+from metaserver.domain.transfers import is_paused
 from metaserver.entrypoints.authorization.conditions import check_url
 from metaserver.entrypoints.authorization.gatekeeper import judging
 from metaserver.entrypoints.rest.backend import Backend, in_slices
@@ -72,7 +73,8 @@ async def access_to(
     if given or not place.bucket:
         return Access(url, given)
     # An ended transfer has dropped its credentials, and boto3 would use the host's instead.
-    remote = await _first_at(place, await _remotes(state, "", with_ended=False))
+    remotes = await _remotes(state, "", with_ended=False)
+    remote = await _first_at(place, (each for each in remotes if not is_paused(state, each)))
     if remote is None:
         raise UnauthenticatedError(
             f"The cluster keeps no credentials for {place}, because no schedule backs up there.",

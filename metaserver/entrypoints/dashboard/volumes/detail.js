@@ -48,8 +48,8 @@ function VolumePlots({ volumeId }) {
 function Details({ volume }) {
   const lines = (items, text) =>
     items.length ? items.map((item) => html`<p>${text(item)}</p>`) : null;
-  const schedule = ({ name, every_seconds, keep }) =>
-    `${name}: every ${duration(every_seconds)}, keeps ${keep}`;
+  const schedule = ({ name, every_seconds, keep, backup }) =>
+    `${name}: every ${duration(every_seconds)}, keeps ${keep}${backup?.paused ? ", backups paused" : ""}`;
   const facts = {
     Size: size(volume.size_bytes),
     Pool: volume.pool,

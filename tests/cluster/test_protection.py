@@ -1,0 +1,147 @@
+"""A real strict cluster keeps its protections through repeated commands, revocations and a move."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+from gateway_process import wait_for
+from keyed_cluster import keyed_cluster
+from lightkube.models.core_v1 import PodSpec
+from lightkube.models.meta_v1 import ObjectMeta
+from lightkube.resources.core_v1 import Pod
+from running_cluster import RunningCluster
+
+from csi_driver.operator.unused_keys import delete_unused_keys
+from curve_py.access.files import read_file, write_file
+from curve_py.access.pod_keys import NODE_PREFIX, pod_key_name
+from curve_py.backup.keys import create_key_file
+from curve_py.client import Cluster
+from curve_py.errors import ConflictError
+
+MIB = 1024**2
+SMALL = ("--metaservers", "1", "--chunkservers", "1", "--store-size", "64MiB")
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with keyed_cluster(*SMALL) as running:
+        wait_for(lambda: "guards" in running.root.status().features_enabled)
+        yield running
+
+
+def plan(cluster, volume):
+    return cluster.root.snapshots().schedules(volume)[0].backup
+
+
+def subjects(client, code):
+    return sorted(each.subject for each in client.health().findings if each.code == code)
+
+
+def snapshot_of_new_volume(client, name):
+    client.volumes().create(name, 16 * MIB)
+    with client.volumes().open(name) as volume:
+        volume.write(0, data := os.urandom(8 * MIB))
+    client.snapshots().create(f"{name}@now")
+    return data
+
+
+def test_a_repeated_schedule_keeps_its_backups_and_their_encryption(cluster, tmp_path):
+    url, key, root = str(tmp_path / "backups"), tmp_path / "age", cluster.root
+    recipient = create_key_file(key).recipient
+    root.volumes().create("again", MIB)
+    root.snapshots().schedule("again", "1d", 2, backup_to=url, keep_backups=30, key_file=key)
+    first = plan(cluster, "again")
+    for options in ({}, {"backup_to": url}):
+        [changed] = root.snapshots().schedule("again", "1d", 3, **options)
+        assert (changed.keep, changed.backup) == (3, first)
+    repeat = ("snapshot", "schedule", "again", "--every", "1d", "--keep", "3")
+    said = cluster.run(*repeat, "--backup-to", url, "--no-encryption", json=False).stdout
+    assert "not encrypted, keeps 30" in said
+    assert cluster.curve(*repeat, "--no-backup")["schedules"][0]["backup"] is None
+
+    root.backups().schedule_metadata(url, "1h", 96, key_file=key)
+    kept = cluster.curve("metadata", "schedule", "--to", url, "--every", "2h")["schedule"]
+    assert (kept["recipient"], kept["keep"]) == (recipient, 96)
+    root.backups().schedule_metadata(url, "1h", 96, no_encryption=True)
+    assert not root.backups().metadata_schedule().recipient
+    root.backups().unschedule_metadata()
+
+
+def test_a_revoked_keys_backups_wait_for_an_admin(cluster, tmp_path):
+    url, root, leaver = str(tmp_path), cluster.root, cluster.client("leaver", "admin")
+    snapshot_of_new_volume(root, "sent")
+    leaver.snapshots().schedule("sent", "1d", 1, backup_to=url)
+    leaver.backups().schedule_metadata(url, "1d", 1)
+    task_id = leaver.backups().create("sent@now", url, rate="64KiB/s").task_id
+    wait_for(lambda: root.snapshots().get("sent@now").attachment_count)
+
+    said = cluster.run("key", "revoke", "leaver", json=False).stdout
+    assert f"Schedule '1d' of volume 'sent', to file://{url}: paused" in said
+    assert not root.snapshots().get("sent@now").attachment_count
+    with pytest.raises(ConflictError, match="'leaver'"):
+        root.transfers().wait(task_id)
+    root.snapshots().schedule("sent", "1d", 2)
+    assert subjects(root, "backup_paused") == ["", "sent", "sent"]
+    viewer = cluster.client("viewer", "viewer", pool="default")
+    assert subjects(viewer, "backup_paused") == ["sent", "sent"]
+
+    answer = cluster.api(cluster.client("heir", "admin"))("POST /backups/adopt", {"volume": "sent"})
+    assert [each["task_id"] for each in answer.json()["orders"]] == [0, task_id]
+    assert (plan(cluster, "sent").owner, plan(cluster, "sent").paused) == ("heir", False)
+    wait_for(lambda: root.snapshots().get("sent@now").attachment_count)
+    assert root.backups().metadata_schedule().paused
+    cluster.curve("backup", "adopt", "--key", "leaver")
+    cluster.curve("key", "revoke", "heir", "--adopt")
+    assert not subjects(root, "backup_paused")
+    root.transfers().cancel(task_id)
+
+
+def test_the_operator_pauses_only_the_backups_of_a_pod_on_a_barred_node(cluster, tmp_path):
+    root = cluster.root
+    for pod in ("replaced", "barred"):
+        root.volumes().create(pod, MIB)
+        root.keys().create(pod_key_name(pod, "uid"), "provisioner", tmp_path / pod)
+        with Cluster.connect(cluster.directory, secret=tmp_path / pod) as controller:
+            controller.snapshots().schedule(pod, "1d", 1, backup_to=str(tmp_path / "backups"))
+    root.keys().create(f"{NODE_PREFIX}n", "node", tmp_path / "node", subject="n")
+    root.keys().revoke(f"{NODE_PREFIX}n")
+    left = Pod(metadata=ObjectMeta(name="barred", uid="uid"), spec=PodSpec([], nodeName="n"))
+    delete_unused_keys(SimpleNamespace(pods=lambda: [left]), root.client)
+    assert plan(cluster, "replaced").owner == ""
+    assert subjects(root, "backup_paused") == ["barred"]
+    root.snapshots().unschedule("barred", "1d")
+
+
+def test_a_lost_keyring_neither_opens_the_cluster_nor_passes_for_no_credentials(tmp_path):
+    """tests/cluster/released moves a strict cluster that still has its keyring."""
+    cluster, url, key = RunningCluster(tmp_path / "c"), str(tmp_path / "backups"), tmp_path / "age"
+    secret = cluster.directory / "secret"
+    create_key_file(key)
+    try:
+        cluster.up("--data-tls", *SMALL)
+        with cluster.connect() as client:
+            data = snapshot_of_new_volume(client, "v")
+            client.transfers().wait(client.backups().create("v@now", url, key_file=key).task_id)
+            loading = client.backups().restore("v@now", "new", url, key_file=key, rate="64KiB/s")
+        cluster.curve("down")
+        keyring = replace(read_file(secret), secrets=(os.urandom(32),))
+        write_file(secret, keyring, bare=True)
+        assert "would lose strict access and TLS for data" in cluster.run("up", json=False).stderr
+        cluster.curve("down")
+
+        write_file(secret, keyring)
+        cluster.curve("up")
+        with cluster.connect() as client:
+            for call in (client.transfers().wait, client.transfers().retry):
+                with pytest.raises(ConflictError, match="no longer has"):
+                    call(loading.load_id)
+            assert subjects(client, "load_failed") == ["new"]
+            client.backups().restore("v@now", "new", url, key_file=key)
+            client.transfers().wait(loading.load_id)
+            with client.volumes().open("new") as volume:
+                assert volume.read(0, len(data)) == data
+    finally:
+        cluster.run("down", "--delete")
