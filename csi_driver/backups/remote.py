@@ -9,16 +9,18 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from csi_driver.backups.parameters import BackupClass
 from csi_driver.failures import failed_precondition
 from csi_driver.handle import BackupHandle
 from curve_py.backup.documents import Description
+from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.repository import Repository
 from curve_py.backup.requests import backup_target
 from curve_py.errors import NotFoundError, UnavailableError
 from curve_py.proto.transfer_pb2 import TransferSecrets
+from curve_py.service.meta_client import AsyncMetaClient
 
 _Result = TypeVar("_Result")
 _THREADS = ThreadPoolExecutor(8, "remote")
@@ -52,8 +54,18 @@ async def find_complete(handle: BackupHandle, credentials: TransferSecrets) -> D
     return await run(find)
 
 
-async def delete(handle: BackupHandle, credentials: TransferSecrets, identity: str) -> None:
+async def delete(
+    handle: BackupHandle,
+    credentials: TransferSecrets,
+    identity: str,
+    client: AsyncMetaClient | None = None,
+) -> None:
     """Also deletes incomplete attempts. With `identity`, it spares backups of other snapshots."""
+    loop = asyncio.get_running_loop()
+
+    def call(method: str, request: Any) -> Any:
+        assert client is not None
+        return asyncio.run_coroutine_threadsafe(client.call(method, request), loop).result()
 
     def delete_attempts() -> None:
         repository = Repository(handle.url, credentials)
@@ -63,8 +75,6 @@ async def delete(handle: BackupHandle, credentials: TransferSecrets, identity: s
             attempts = [each for each, m in manifests if not m or m.snapshot.identity == identity]
         elif attempts:
             attempts = repository.attempts(repository.find(handle.name))  # refused if ambiguous
-        for backup in attempts:
-            repository.check_unread(backup)
-        repository.delete(attempts)
+        ClusterNotes(repository, call if client else None).delete(attempts)
 
     await run(delete_attempts)

@@ -121,7 +121,7 @@ async def delete(client: AsyncMetaClient, handle: BackupHandle, secrets: Mapping
     if snapshot and await transfers.cancel(client, snapshot):
         await asyncio.sleep(_STOP_SECONDS)
     identity = identity_of(snapshot.uuid, snapshot.created_at_ms) if snapshot else ""
-    await remote.delete(handle, credentials_of(secrets), identity)
+    await remote.delete(handle, credentials_of(secrets), identity, client)
     if snapshot:
         await delete_snapshot(client, snapshot)
 

@@ -6,14 +6,16 @@ between. Calls block and raise CurveError.
 
 from __future__ import annotations
 
+import contextlib
 import hmac
 import secrets
 import time
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
+from curve_py.backup.damage import Flaws, mark_affected
 from curve_py.backup.documents import Description, Encryption, Manifest, Segment
 from curve_py.backup.keys import Key, new_key
 from curve_py.backup.parallel import in_order
@@ -31,6 +33,12 @@ class Order:
     recipient: str = ""
     schedule: str = ""
     not_before_ms: int = 0  # a backup that was complete before this time does not count
+    copied_at_ms: int = 0  # of the cluster
+    damaged_ids: Collection[str] = ()  # of backups that may lack their mark
+    nonce_of: Callable[[str], int] = lambda _name: 0  # of a snapshot in `bases`
+
+    def distrusts(self, backup: Backup) -> bool:
+        return backup.is_damaged or backup.backup_id in self.damaged_ids
 
     def can_extend(self, manifest: Manifest) -> bool:
         """Whether the backup is encrypted as ordered. The tag keeps an intruder in the bucket from
@@ -60,6 +68,7 @@ def begin(repository: Repository, order: Order) -> tuple[Backup, Manifest]:
     if earlier := _earlier_attempt(repository, order, known):
         return earlier
     manifest = Manifest(snapshot=order.snapshot, schedule=order.schedule, next_window=0)
+    manifest.copied_at_ms = order.copied_at_ms
     base, inherited = _choose_base(repository, order, known) or (None, None)
     manifest.encryption = inherited.encryption if inherited else order.new_encryption()
     if inherited is not None:
@@ -69,9 +78,12 @@ def begin(repository: Repository, order: Order) -> tuple[Backup, Manifest]:
     backup = Backup(volume, f"{number:06}-{secrets.token_hex(4)}", short_name)
     save(repository, backup, manifest, BEGUN)
     # A sweep that has missed BEGUN can have taken the base's objects only if the base is deleted.
-    if base is not None and not _is_complete_now(repository, base):
-        repository.delete([backup])
-        raise BusyError(f"Backup '{base.name}' was deleted, so this one starts again.")
+    # Likewise, a search for damage that has missed BEGUN has marked the base by now.
+    if base is not None and not any(b.is_usable for b in repository.backups(base.unique_name)):
+        _discard(repository, [backup])
+        raise BusyError(
+            f"Backup '{base.name}' was deleted or is damaged, so this one starts again."
+        )
     save(repository, backup, manifest)
     return backup, manifest
 
@@ -85,23 +97,33 @@ def save(repository: Repository, backup: Backup, manifest: Manifest, file: str =
 def complete(repository: Repository, backup: Backup, manifest: Manifest) -> None:
     """Raises BusyError if the backup has to start again."""
     manifest.next_window = None
-    if _has_objects(repository, backup, manifest):
+    is_whole = not _flaws(repository, backup, manifest)
+    if is_whole and not any(each.is_damaged for each in repository.backups(backup.unique_name)):
         save(repository, backup, manifest, COMPLETE)
         repository.objects.delete(backup.key(PROGRESS))
     elif any(
         each.files & {BEGUN, COMPLETE} == {BEGUN} for each in repository.backups(backup.unique_name)
     ):
-        repository.delete([backup])
-        raise BusyError(f"Objects of backup '{backup.name}' have vanished, so it starts again.")
-    attempts = [
-        each
+        _discard(repository, [backup])
+        raise BusyError(
+            f"Objects of backup '{backup.name}' have vanished or are corrupt, so it starts again."
+        )
+    attempts = {
+        each: found.copied_at_ms
         for each in repository.backups(backup.name)
         if (found := repository.readable_manifest(each))
-        and found.snapshot.identity == manifest.snapshot.identity
-    ]
+        and found.snapshot.exact_identity == manifest.snapshot.exact_identity
+    }
     # A later attempt is left alone, because two that end together must not delete each other.
-    repository.delete(
-        [a for a in attempts if not a.is_complete and a.backup_id <= backup.backup_id]
+    _discard(
+        repository,
+        [
+            each
+            for each, copied_at_ms in attempts.items()
+            if not each.is_complete
+            and each.backup_id <= backup.backup_id
+            and copied_at_ms == manifest.copied_at_ms
+        ],
     )
     if not any(each.is_complete for each in attempts):
         raise ConflictError(
@@ -109,8 +131,10 @@ def complete(repository: Repository, backup: Backup, manifest: Manifest) -> None
         )
 
 
-def _is_complete_now(repository: Repository, backup: Backup) -> bool:
-    return any(each.is_complete for each in repository.backups(backup.unique_name))
+def _discard(repository: Repository, attempts: list[Backup]) -> None:
+    """A damaged backup can keep their space from being freed, but must not stop its successor."""
+    with contextlib.suppress(CorruptError):
+        repository.delete(attempts)
 
 
 def _earlier_attempt(
@@ -119,22 +143,24 @@ def _earlier_attempt(
     named = [b for b in known if b.name == order.snapshot.name and DELETING not in b.files]
     for backup in sorted(named, key=lambda each: (each.is_complete, each), reverse=True):
         manifest = repository.readable_manifest(backup)
-        if manifest is None or manifest.snapshot.identity != order.snapshot.identity:
+        if manifest is None or manifest.snapshot.exact_identity != order.snapshot.exact_identity:
             flaw = "is of another snapshot, or corrupt"
         elif not order.can_extend(manifest):
             flaw = "is encrypted differently"
         elif not backup.is_complete:
             has_base = order.bases.get(manifest.base, "") == manifest.base_identity
-            if has_base and backup.files >= {BEGUN, PROGRESS}:
+            is_own = manifest.copied_at_ms == order.copied_at_ms and not order.distrusts(backup)
+            if is_own and has_base and backup.files >= {BEGUN, PROGRESS}:
                 return backup, manifest
             continue
         elif manifest.written_at_ms < order.not_before_ms:
             flaw = "a full backup does not replace"
-        elif not _has_objects(repository, backup, manifest):
+        elif not _is_intact(repository, order, backup, manifest):
             flaw = "is damaged"
         else:
             return backup, manifest
-        if backup.is_complete:
+        # A schedule cannot choose another name, and its twin in a clone uses the same ones.
+        if backup.is_complete and not order.schedule:
             raise ExistsError(
                 f"{repository.url} has a backup '{backup.name}' already, which {flaw}.",
                 "Delete that backup, or use another snapshot name or another prefix.",
@@ -145,7 +171,7 @@ def _earlier_attempt(
 def _choose_base(
     repository: Repository, order: Order, known: list[Backup]
 ) -> tuple[Backup, Manifest] | None:
-    """The newest backup that fits. One that lacks an object would pass its damage on."""
+    """The newest backup that fits. A damaged one would pass its damage on."""
     for backup in reversed(known):
         if not backup.is_complete or backup.name not in order.bases:
             continue
@@ -155,23 +181,35 @@ def _choose_base(
             and manifest.snapshot.identity == order.bases[backup.name]
             and manifest.snapshot.size_bytes <= order.snapshot.size_bytes
             and order.can_extend(manifest)
-            and _has_objects(repository, backup, manifest)
+            and manifest.snapshot.nonce == order.nonce_of(backup.name)
+            and _is_intact(repository, order, backup, manifest)
         ):
             return backup, manifest
     return None
 
 
-def _has_objects(repository: Repository, backup: Backup, manifest: Manifest) -> bool:
+def _is_intact(repository: Repository, order: Order, backup: Backup, manifest: Manifest) -> bool:
+    if order.distrusts(backup):
+        return False
+    if flaws := _flaws(repository, backup, manifest):
+        mark_affected(repository, backup, flaws)
+    return not flaws
+
+
+def _flaws(repository: Repository, backup: Backup, manifest: Manifest) -> Flaws:
     """Finds missing objects and corrupt indexes. Only reading them would find corrupt packs."""
     # Sorted hashes take 8 bytes for each pack, where a set of names would take 150.
     present = array("q", sorted(map(hash, repository.objects.keys(backup.data_key("")))))
 
-    def has_packs(segment: Segment) -> bool:
-        packs = repository.index(backup, segment).pack_blocks
-        wanted = [hash(backup.data_key(pack)) for pack in packs]
-        return all(bisect_left(present, each) < bisect_right(present, each) for each in wanted)
+    def is_missing(pack: str) -> bool:
+        wanted = hash(backup.data_key(pack))
+        return bisect_left(present, wanted) == bisect_right(present, wanted)
 
-    try:
-        return all(in_order(has_packs, manifest.segments.values()))
-    except (NotFoundError, CorruptError):
-        return False
+    def flaws_of(segment: Segment) -> list[str]:
+        try:
+            return list(filter(is_missing, repository.index(backup, segment).pack_blocks))
+        except (NotFoundError, CorruptError):
+            return [segment.name]
+
+    found = zip(manifest.segments, in_order(flaws_of, manifest.segments.values()), strict=True)
+    return {number: names for number, names in found if names}

@@ -24,8 +24,8 @@ SEGMENT_BYTES = SEGMENT_WINDOWS * WINDOW_BYTES
 ID_PATTERN = r"[0-9]{6,12}-[0-9a-f]{8}"
 DATA_PATTERN = rf"{ID_PATTERN}/[0-9a-f]{{16}}\.(pack|index)"
 DAMAGE_REMEDY = (
-    "Bring the object back from a copy or an earlier version in the bucket. Otherwise take a new "
-    "backup with --full; `curve backup restore --output FILE --skip-damaged` saves the rest."
+    "Bring the object back from a copy or an earlier version in the bucket, and verify again. "
+    "Otherwise `curve backup restore --output FILE --skip-damaged` saves the rest."
 )
 
 _DataName = Annotated[str, Field(pattern=f"^{DATA_PATTERN}$")]
@@ -138,10 +138,16 @@ class Description(BaseModel):
     share: bool = False
     group: str = ""
     labels: dict[str, str] = {}
+    nonce: int = 0
 
     @property
     def identity(self) -> str:
         return identity_of(self.uuid, self.taken_at_ms)
+
+    @property
+    def exact_identity(self) -> tuple[str, int]:
+        """The schedules of a cluster and of its clone can take snapshots with the same identity."""
+        return self.identity, self.nonce
 
 
 def identity_of(uuid: str, taken_at_ms: int) -> str:
@@ -152,6 +158,7 @@ def identity_of(uuid: str, taken_at_ms: int) -> str:
 class Manifest(Document):
     snapshot: Description
     schedule: str = ""  # that created the backup and will delete it
+    copied_at_ms: _Count = 0  # not 0: a copy of the cluster wrote it
     base: str = ""  # the name of the backup whose objects it began with
     base_identity: str = ""  # of that backup's snapshot
     encryption: Encryption | None = None

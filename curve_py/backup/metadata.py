@@ -13,6 +13,7 @@ from pathlib import Path
 
 import zstandard
 
+from curve_py.backup.claims import Claim, Item, Renew, read_claims
 from curve_py.backup.keys import Key, decrypt, read_key
 from curve_py.backup.repository import Repository
 from curve_py.errors import ConflictError, CorruptError, NotFoundError
@@ -57,7 +58,11 @@ def _info(key: str) -> MetadataBackupInfo | None:
 
 
 def store(
-    client: MetaClient, repository: Repository, recipient: str = "", keep: int = 0
+    client: MetaClient,
+    repository: Repository,
+    recipient: str = "",
+    keep: int = 0,
+    renew: Renew = lambda _: pb.BackupClaim(),
 ) -> MetadataBackupInfo:
     """Backs up the present state. With `keep`, the backup is a scheduled one, and only so many of
     the cluster's scheduled backups stay.
@@ -69,15 +74,23 @@ def store(
         piece = client.call("ReadMetadata", request)
         data += piece.data
     name = f"{datetime.now(UTC).strftime(_TIME)[:-3]}Z{'-scheduled' if keep else ''}"
-    directory = f"metadata/{uuid_text(cluster.cluster_id)}-{cluster.created_at_ms}"
+    since_ms = cluster.copied_at_ms or cluster.created_at_ms
+    directory = f"metadata/{uuid_text(cluster.cluster_id)}-{since_ms}"
     key = f"{directory}/{name}.jsonl.zst{recipient and '.age'}"
+    claim = Claim(repository, f"claims/{directory}/", renew, name) if keep else None
     repository.objects.put(key, Key(recipient).encrypt(bytes(data)) if recipient else bytes(data))
     new = _info(key)
     assert new is not None
-    if keep:
-        own = [b for b in list_backups(repository) if b.directory == directory and b != new]
-        for old in [backup for backup in reversed(own) if backup.scheduled][keep - 1 :]:
-            repository.objects.delete(old.object_key)
+    if claim:
+        listed = (each for each in list_backups(repository) if each.directory == directory)
+        scheduled = {each.name: each for each in listed if each.scheduled}
+
+        def delete(names: list[str]) -> list[str]:
+            for old in names:
+                repository.objects.delete(scheduled[old].object_key)
+            return []
+
+        claim.expire([Item(b.name, b.created_at_ms) for b in scheduled.values()], keep, delete)
     return new
 
 
@@ -94,16 +107,45 @@ def fetch(
             f"There is no metadata backup {name and f'{name!r} '}in {repository.url}.",
             "See: curve metadata list",
         )
-    if len({backup.directory for backup in found}) > 1:
+    if len(newest := _newest_of_each_cluster(repository, found)) > 1:
         raise ConflictError(
-            f"{repository.url} has the metadata of several clusters.",
-            "Name the backup. See: curve metadata list",
+            f"{repository.url} has the metadata of several clusters, or of copies of one.",
+            f"Name the backup. The newest are {'; '.join(newest[:10])}. See: curve metadata list",
         )
     backup = found[-1]
     data = repository.objects.get(backup.object_key)
     if backup.encrypted:
         data = decrypt(data, read_key(key_file), f"Metadata backup '{backup.name}'")
     return backup, _decompressed(data, backup)
+
+
+def _newest_of_each_cluster(repository: Repository, backups: list[MetadataBackupInfo]) -> list[str]:
+    """Describes them. A copy's newest backup must not be taken for that of its original."""
+    by_directory = {each.directory: each for each in backups}
+    if len(by_directory) > 1 or len(backups) == 1:
+        return [
+            f"{b.name} (founded or copied {_time_text(int(directory.rpartition('-')[2]))})"
+            for directory, b in by_directory.items()
+        ]
+    claims = list(filter(None, read_claims(repository, f"claims/{backups[0].directory}/").values()))
+    names = {each.name for each in backups}
+    return sorted(
+        {
+            max(claim.backups & names)
+            + (f" (restored {_time_text(claim.restored_at_ms)})" if claim.restored_at_ms else "")
+            for claim in claims
+            if claim.backups & names
+            and not any(
+                claim.backups < later.backups
+                or max(claim.written_at_ms, claim.restored_at_ms) < later.restored_at_ms
+                for later in claims
+            )
+        }
+    )
+
+
+def _time_text(at_ms: int) -> str:
+    return datetime.fromtimestamp(at_ms // 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
 def _decompressed(data: bytes, backup: MetadataBackupInfo) -> Iterator[bytes]:

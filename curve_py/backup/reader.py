@@ -38,6 +38,7 @@ class BackupReader:
     ) -> None:
         self.size_bytes = manifest.snapshot.size_bytes
         self.segments = manifest.segments
+        self.flaws: dict[int, set[str]] = {}  # by segment, the objects that could not be used
         self._repository = repository
         self._backup = backup
         self._data_key = data_key
@@ -65,12 +66,16 @@ class BackupReader:
         }
 
         def fill(run: list[Frame]) -> None:
-            for frame, stored in self.fetch(run):
-                blocks = memoryview(self.decode(frame, stored))
-                for place, block in enumerate(blocks_of(frame.stored)):
-                    if frame.live >> block & 1:
-                        at = starts[frame] + block * BLOCK_BYTES
-                        content[at : at + BLOCK_BYTES] = blocks[place * BLOCK_BYTES :][:BLOCK_BYTES]
+            number = (first + starts[run[0]] // WINDOW_BYTES) // SEGMENT_WINDOWS
+            with self.noting_flaw(number, run[0].pack):
+                for frame, stored in self.fetch(run):
+                    put(frame, memoryview(self.decode(frame, stored)))
+
+        def put(frame: Frame, blocks: memoryview) -> None:
+            for place, block in enumerate(blocks_of(frame.stored)):
+                if frame.live >> block & 1:
+                    at = starts[frame] + block * BLOCK_BYTES
+                    content[at : at + BLOCK_BYTES] = blocks[place * BLOCK_BYTES :][:BLOCK_BYTES]
 
         runs = runs_of(starts)
         list(in_order(fill, runs, 4) if len(runs) > 1 else map(fill, runs))
@@ -103,8 +108,21 @@ class BackupReader:
     def frames(self, number: int) -> list[Frame]:
         if (segment := self.segments.get(number)) is None:
             return []
-        with self._needing(self._backup.data_key(segment.name)):
+        key = self._backup.data_key(segment.name)
+        with self.noting_flaw(number, segment.name), self._needing(key):
             return self._repository.index(self._backup, segment).frames
+
+    @contextlib.contextmanager
+    def noting_flaw(self, number: int, name: str) -> Iterator[None]:
+        """Surrounds the use of an object of this segment."""
+        try:
+            yield
+        except CorruptError:
+            self._note_flaw(number, name)
+            raise
+
+    def _note_flaw(self, number: int, name: str) -> None:
+        self.flaws.setdefault(number, set()).add(name)
 
     def _windows(self, number: int) -> dict[int, list[Frame]]:
         with self._index_lock:

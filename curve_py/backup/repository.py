@@ -24,12 +24,13 @@ from curve_py.backup import documents
 from curve_py.backup.documents import ID_PATTERN, Index, Manifest, Segment
 from curve_py.backup.objects import open_objects
 from curve_py.backup.parallel import in_order
-from curve_py.errors import ConflictError, CorruptError, InvalidError, NotFoundError
+from curve_py.errors import ConflictError, CorruptError, CurveError, InvalidError, NotFoundError
 from curve_py.proto.transfer_pb2 import TransferSecrets
 
 MARKER = "curve-repository.json"
 BEGUN, PROGRESS, COMPLETE = "begun.json.zst", "progress.json.zst", "complete.json.zst"
 DELETING = "deleting"
+DAMAGED = "damaged"
 READER = "reader-"
 
 _NAME = r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}"
@@ -62,6 +63,19 @@ class Backup:
     @property
     def is_complete(self) -> bool:
         return self.state == "complete"
+
+    @property
+    def is_damaged(self) -> bool:
+        return DAMAGED in self.files
+
+    @property
+    def is_usable(self) -> bool:
+        return self.is_complete and not self.is_damaged
+
+    @property
+    def readers(self) -> list[str]:
+        """The loads that have marked it, each as TIME@VOLUME."""
+        return sorted(file.removeprefix(READER) for file in self.files if file.startswith(READER))
 
     def key(self, file: str) -> str:
         return f"backups/{self.volume}/{self.backup_id}@{self.snapshot}/{file}"
@@ -118,7 +132,7 @@ class Repository:
         return [Backup(*directory, frozenset(files[directory])) for directory in sorted(files)]
 
     def find(self, name: str) -> Backup:
-        """The backup VOLUME@SNAPSHOT or VOLUME@ID. A complete one is preferred."""
+        """The backup VOLUME@SNAPSHOT or VOLUME@ID. A complete and intact one is preferred."""
         if "@" not in name:
             raise _not_a_name(name)
         found = self.backups(name)
@@ -127,12 +141,13 @@ class Repository:
                 f"There is no backup '{name}' in {self.url}.", "See: curve backup list"
             )
         complete = [backup for backup in found if backup.is_complete]
-        if len(complete) > 1 and len({self.manifest(b).snapshot.identity for b in complete}) > 1:
+        identities = (self.manifest(each).snapshot.exact_identity for each in complete)
+        if len(complete) > 1 and len(set(identities)) > 1:
             raise ConflictError(
                 f"Several different backups are named '{name}'.",
                 f"Choose one by its id: {', '.join(b.unique_name for b in complete)}",
             )
-        return (complete or found)[-1]
+        return ([each for each in complete if each.is_usable] or complete or found)[-1]
 
     def attempts(self, backup: Backup) -> list[Backup]:
         """The backup, and the unfinished or repeated ones of the same snapshot."""
@@ -140,7 +155,9 @@ class Repository:
 
         def is_same(other: Backup) -> bool:
             found = self.readable_manifest(other)
-            return bool(own and found and found.snapshot.identity == own.snapshot.identity)
+            return bool(
+                own and found and found.snapshot.exact_identity == own.snapshot.exact_identity
+            )
 
         others = (each for each in self.backups(backup.name) if each.backup_id != backup.backup_id)
         return [backup, *filter(is_same, others)]
@@ -162,7 +179,7 @@ class Repository:
             raise documents.corrupt(key)
         return Index.decode(data, key)
 
-    # --- Readers --------------------------------------------------------------------------------
+    # --- Marks ----------------------------------------------------------------------------------
 
     def mark_reader(self, backup: Backup, reader: str) -> None:
         """Keeps the backup from being deleted. `reader` is TIME@VOLUME."""
@@ -171,14 +188,19 @@ class Repository:
     def unmark_reader(self, backup: Backup, reader: str) -> None:
         self.objects.delete(backup.key(READER + reader))
 
-    def check_unread(self, backup: Backup) -> None:
-        """Raises ConflictError if a volume is being loaded from the backup."""
-        if readers := sorted(file for file in backup.files if file.startswith(READER)):
-            raise ConflictError(
-                f"Volume '{readers[0].partition('@')[2]}' is still being loaded from backup "
-                f"'{backup.name}', and would lose data without it.",
-                "Wait for the load (curve task list). If that volume is gone, use --force.",
-            )
+    def mark_damaged(self, backup: Backup) -> bool:
+        """Returns False if the mark cannot be written, as with read-only credentials."""
+        if backup.is_damaged:
+            return True
+        try:
+            self.check_present()
+            self.objects.put(backup.key(DAMAGED), b"")
+            now = self.backups(backup.unique_name)
+            if not any(DELETING not in b.files and b.files & {BEGUN, COMPLETE} for b in now):
+                self.objects.delete(backup.key(DAMAGED))  # its deletion has taken the objects
+        except CurveError:
+            return False
+        return True
 
     # --- Deleting -------------------------------------------------------------------------------
 
@@ -193,6 +215,10 @@ class Repository:
             last = backup.key(DELETING)
             self._delete_all([key for key in self.objects.keys(backup.key("")) if key != last])
             self.objects.delete(last)
+        if backups:
+            claims = list(self.objects.keys(claims_prefix(backups[0].volume)))
+            if claims and not self.backups(backups[0].volume):
+                self._delete_all(claims)
 
     def _sweep(self, volume: str) -> None:
         prefix = f"data/{volume}/"
@@ -223,6 +249,7 @@ class Repository:
         except (NotFoundError, CorruptError) as error:
             now = self.backups(backup.unique_name)
             if now == [backup]:
+                self.mark_damaged(backup)
                 raise CorruptError(
                     f"No space was freed, because it is unknown which objects backup "
                     f"'{backup.name}' needs. {error.message}",
@@ -233,6 +260,18 @@ class Repository:
 
     def _delete_all(self, keys: Iterable[str]) -> None:
         deque(in_order(self.objects.delete, keys, 16), maxlen=0)
+
+
+def claims_prefix(volume: str) -> str:
+    return f"claims/volumes/{volume}/"
+
+
+def being_restored(backup: Backup, reader: str) -> ConflictError:
+    return ConflictError(
+        f"Volume '{reader.partition('@')[2]}' is still being loaded from backup "
+        f"'{backup.name}', and would lose data without it.",
+        "Wait for the load (curve task list). If that volume is gone, use --force.",
+    )
 
 
 def _not_a_name(name: str) -> InvalidError:

@@ -103,6 +103,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         _WARN,
         "A schedule or a backup has no recorded owner, and a revoked key could have ordered it.",
     ),
+    "backup_damaged": (_WARN, "A backup needs an object that is missing or corrupt."),
     "backup_overdue": (_WARN, "A schedule has finished no backup for two intervals."),
     "pool_forming": (_WARN, "A chunkserver has not created its replicas of a new or growing pool."),
     "no_pool": (_WARN, "The cluster has no pool, so no volume can be created."),

@@ -2,7 +2,7 @@
 
 A copy has the original's paths, ports and secret, so anything done with it would reach the
 original. It is "displaced" until `curve up` has given it its own (curve_py/local/relocation.py).
-Owns: place.json, which holds the path and inode that the directory had then. Directories of
+Owns: place.json, which holds the host, path and inode that the directory had then. Directories of
 version 0.1 have none; their configuration files tell where they were. May block (disk).
 """
 
@@ -13,6 +13,7 @@ import fcntl
 import json
 import os
 import shlex
+import socket
 import struct
 from dataclasses import dataclass
 from pathlib import Path
@@ -30,6 +31,7 @@ class Origin:
     # a restored backup was.
     paths: tuple[Path, ...]
     is_renamed: bool  # this is the very directory that was there, and no copy of it
+    host: str = ""  # where the directory was; versions before 0.3 did not record it
 
     def describe(self, directory: ClusterDirectory) -> str:
         """A sentence without its full stop."""
@@ -42,7 +44,10 @@ class Origin:
 def place_record(directory: ClusterDirectory) -> str:
     """The content of place.json for where the directory is now. Raises OSError."""
     path = directory.path.resolve()
-    return json.dumps({"path": str(path), "inode": path.stat().st_ino}) + "\n"
+    return (
+        json.dumps({"path": str(path), "inode": path.stat().st_ino, "host": socket.gethostname()})
+        + "\n"
+    )
 
 
 def find_origin(directory: ClusterDirectory) -> Origin | None:
@@ -53,14 +58,16 @@ def find_origin(directory: ClusterDirectory) -> Origin | None:
         if (path := _written_for(directory, config)) is not None
     ]
     is_same = is_recorded = False
+    host = ""
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
         place = json.loads(directory.place_file.read_text())
         is_same = place["inode"] == directory.path.stat().st_ino
         paths.insert(0, Path(place["path"]))
         is_recorded = True
+        host = place["host"]
     others = tuple(path for path in dict.fromkeys(paths) if not is_same_file(path, directory.path))
     if others or (is_recorded and not is_same) or directory.relocation_file.exists():
-        return Origin(others, is_same)
+        return Origin(others, is_same, host)
     return None
 
 

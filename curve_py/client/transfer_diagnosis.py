@@ -5,6 +5,7 @@ Owns: the wording of each finding. Does no I/O; any thread.
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import Iterator
 
@@ -20,6 +21,15 @@ def transfer_findings(summary: pb.TransferSummary) -> Iterator[Finding]:
     if count := summary.orphaned.omitted_count:
         message = f"{count} more schedules and backups wait for adoption."
         yield finding(orphaned[-1].code, "", message, "See: curve snapshot schedules")
+    for each in summary.damaged:
+        where = f"{each.backup} --from {shlex.quote(each.url)}"
+        yield finding(
+            "backup_damaged",
+            each.name,
+            f"Backup '{each.name}' in {each.url} is damaged, so it cannot be restored in full.",
+            "The next backup does not build on it. Bring back the objects that `curve backup "
+            f"verify {where}` names and verify again, or run `curve backup delete {where}`.",
+        )
     for late in summary.overdue:
         subject = f"Schedule '{late.schedule}' of volume '{late.volume_name}'"
         last = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(late.backed_up_at_ms / 1000))

@@ -6,8 +6,9 @@ The code for repositories and images is imported when it is needed, because that
 
 from __future__ import annotations
 
+import contextlib
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -200,9 +201,18 @@ def restore(
 
         request.MergeFrom(restore_request(url, backup, None, read_key(key_file)))
 
+    def mark(transfer: TransferInfo) -> None:
+        from curve_py.backup.repository import Repository
+
+        with contextlib.suppress(CurveError):  # the credentials may be read-only
+            repository = Repository(url)
+            change = repository.unmark_reader if _has_ended(transfer) else repository.mark_reader
+            reader = f"{transfer.started_at_ms}@{transfer.name}"
+            change(repository.find(request.source.version), reader)
+
     yield from _call("PrepareWorker", pb.PrepareWorkerRequest())  # it starts during the look-up
     yield Blocking(look_up)
-    return (yield from load(request))
+    return (yield from load(request, mark))
 
 
 def import_image(
@@ -232,9 +242,21 @@ def import_image(
     return (yield from get_volume(volume.name))
 
 
-def load(request: meta_pb2.LoadVolumeRequest) -> Operation[VolumeInfo]:
-    """Waits briefly until a worker has opened the source, which protects a backup from deletion."""
+def _has_ended(transfer: TransferInfo) -> bool:
+    return transfer.state in ("done", "cancelled")
+
+
+def load(
+    request: meta_pb2.LoadVolumeRequest, mark: Callable[[TransferInfo], None] | None = None
+) -> Operation[VolumeInfo]:
+    """Waits briefly until a worker has opened the source, so that a mistake fails this call. If no
+    worker has the load yet, `mark` protects the source from deleters that do not ask this cluster.
+    """
     volume = volume_info((yield from _call("LoadVolume", request, FENCE_SECONDS)))
+    if mark and volume.load_id and (first := (yield from get(volume.load_id))).state == "queued":
+        yield Blocking(partial(mark, first))
+        if _has_ended(then := (yield from get(volume.load_id))):
+            yield Blocking(partial(mark, then))
     deadline = time.monotonic() + _START_SECONDS
     while volume.load_id and not request.source.local and time.monotonic() < deadline:
         transfer = yield from get(volume.load_id)

@@ -35,6 +35,7 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.files import write_durably
+from curve_py.incarnation import INCARNATION_FILE
 from curve_py.local.ports import free_addresses
 from curve_py.local.processes import AGENT, SHARE_SERVER, Processes, console_script
 from curve_py.local.running import listens
@@ -507,6 +508,7 @@ class LocalCluster:
         files += [directory.config_file(name) for name in (*names, AGENT, SHARE_SERVER)]
         files += [*directory.secret_updates(), directory.staged_secret_file]
         files += [directory.secret_file, directory.relocation_file, directory.place_file]
+        files.append(directory.path / INCARNATION_FILE)
         files += [directory.description_file, directory.lock_file]
         for file in files:
             file.unlink(missing_ok=True)

@@ -15,6 +15,8 @@ import os
 import re
 import shlex
 import shutil
+import socket
+import time
 import tomllib
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -33,6 +35,7 @@ from curve_py.client.origin import (
 )
 from curve_py.errors import ConfigError, ConflictError, CurveError
 from curve_py.files import sync_folder, write_durably
+from curve_py.incarnation import INCARNATION_FILE, Incarnation, read_incarnation
 from curve_py.lists import split_list
 from curve_py.local.ports import free_addresses, is_free
 from curve_py.local.processes import AGENT, SHARE_SERVER, Processes
@@ -83,12 +86,18 @@ def relocate(directory: ClusterDirectory, *, is_moved: bool = False) -> list[str
             "The directory had no secret or keyring, so the cluster is open, and cannot use the S3 "
             "credentials that it has stored."
         )
+    before = read_incarnation(directory.secret_file)
+    after = before if is_moved else _next_incarnation(directory, origin, before)
+    if after != before:
+        files[INCARNATION_FILE] = after.encode()
     # The records of processes and devices go first: with the new place.json they would count.
     _forget_original(directory, origin)
     write_durably(directory.relocation_file, json.dumps({"files": files, "secret": bool(ports)}))
     _apply(directory)
     if ports:
         notes.append(f"{origin.describe(directory)}. It has new ports and a new secret now.")
+    if after.copied_at_ms != before.copied_at_ms:
+        notes.append("It counts as a copy, so its schedules never delete the original's backups.")
     if directory.config_file(SHARE_SERVER).exists() and not origin.is_renamed:
         notes.append(
             "Shares keep their ports and floating addresses, so only one of the two clusters can "
@@ -194,6 +203,19 @@ def _configs(directory: ClusterDirectory) -> list[Path]:
 
 
 # --- New values ---------------------------------------------------------------------------------
+
+
+def _next_incarnation(
+    directory: ClusterDirectory, origin: Origin, before: Incarnation
+) -> Incarnation:
+    """A directory from another host counts as a copy, because its original may still be there."""
+    if origin.is_renamed or directory.load().elsewhere:
+        return before
+    now_ms = time.time_ns() // 1_000_000
+    is_same_host = origin.host == socket.gethostname() if origin.host else not origin.paths
+    if not is_same_host or any(holds_same_cluster(directory, p) for p in origin.paths):
+        return Incarnation(now_ms, before.restored_at_ms)
+    return Incarnation(before.copied_at_ms, now_ms)
 
 
 def _new_ports(directory: ClusterDirectory, origin: Origin) -> dict[int, int]:

@@ -213,16 +213,18 @@ class GetClusterInfoRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterInfo(_message.Message):
-    __slots__ = ("cluster_id", "name", "created_at_ms", "metaservers")
+    __slots__ = ("cluster_id", "name", "created_at_ms", "metaservers", "copied_at_ms")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     METASERVERS_FIELD_NUMBER: _ClassVar[int]
+    COPIED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: bytes
     name: str
     created_at_ms: int
     metaservers: _containers.RepeatedCompositeFieldContainer[MetaserverMember]
-    def __init__(self, cluster_id: _Optional[bytes] = ..., name: _Optional[str] = ..., created_at_ms: _Optional[int] = ..., metaservers: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ...) -> None: ...
+    copied_at_ms: int
+    def __init__(self, cluster_id: _Optional[bytes] = ..., name: _Optional[str] = ..., created_at_ms: _Optional[int] = ..., metaservers: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., copied_at_ms: _Optional[int] = ...) -> None: ...
 
 class EnableFeatureRequest(_message.Message):
     __slots__ = ("header", "name")

@@ -333,6 +333,21 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_transfer__pb2.ChangeTransferRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_transfer__pb2.Transfer.FromString,
                 _registered_method=True)
+        self.GetBackupNotes = channel.unary_unary(
+                '/curve.v1.MetaService/GetBackupNotes',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.GetBackupNotesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.BackupNotes.FromString,
+                _registered_method=True)
+        self.UpdateBackupNotes = channel.unary_unary(
+                '/curve.v1.MetaService/UpdateBackupNotes',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.UpdateBackupNotesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.BackupNotes.FromString,
+                _registered_method=True)
+        self.RenewBackupClaim = channel.unary_unary(
+                '/curve.v1.MetaService/RenewBackupClaim',
+                request_serializer=curve__py_dot_proto_dot_transfer__pb2.RenewBackupClaimRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_transfer__pb2.BackupClaim.FromString,
+                _registered_method=True)
         self.ScheduleMetadata = channel.unary_unary(
                 '/curve.v1.MetaService/ScheduleMetadata',
                 request_serializer=curve__py_dot_proto_dot_transfer__pb2.ScheduleMetadataRequest.SerializeToString,
@@ -853,6 +868,26 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetBackupNotes(self, request, context):
+        """Which backups are damaged, and which are being restored. A deleter announces itself with the second call.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def UpdateBackupNotes(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RenewBackupClaim(self, request, context):
+        """A worker calls this at each run of a schedule, to learn which backups in the repository are this cluster's.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ScheduleMetadata(self, request, context):
         """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -1318,6 +1353,21 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.RetryTransfer,
                     request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ChangeTransferRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_transfer__pb2.Transfer.SerializeToString,
+            ),
+            'GetBackupNotes': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetBackupNotes,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.GetBackupNotesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.BackupNotes.SerializeToString,
+            ),
+            'UpdateBackupNotes': grpc.unary_unary_rpc_method_handler(
+                    servicer.UpdateBackupNotes,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.UpdateBackupNotesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.BackupNotes.SerializeToString,
+            ),
+            'RenewBackupClaim': grpc.unary_unary_rpc_method_handler(
+                    servicer.RenewBackupClaim,
+                    request_deserializer=curve__py_dot_proto_dot_transfer__pb2.RenewBackupClaimRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_transfer__pb2.BackupClaim.SerializeToString,
             ),
             'ScheduleMetadata': grpc.unary_unary_rpc_method_handler(
                     servicer.ScheduleMetadata,
@@ -3011,6 +3061,87 @@ class MetaService:
             '/curve.v1.MetaService/RetryTransfer',
             curve__py_dot_proto_dot_transfer__pb2.ChangeTransferRequest.SerializeToString,
             curve__py_dot_proto_dot_transfer__pb2.Transfer.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetBackupNotes(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetBackupNotes',
+            curve__py_dot_proto_dot_transfer__pb2.GetBackupNotesRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.BackupNotes.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def UpdateBackupNotes(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/UpdateBackupNotes',
+            curve__py_dot_proto_dot_transfer__pb2.UpdateBackupNotesRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.BackupNotes.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RenewBackupClaim(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/RenewBackupClaim',
+            curve__py_dot_proto_dot_transfer__pb2.RenewBackupClaimRequest.SerializeToString,
+            curve__py_dot_proto_dot_transfer__pb2.BackupClaim.FromString,
             options,
             channel_credentials,
             insecure,

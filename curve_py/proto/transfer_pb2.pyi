@@ -213,15 +213,97 @@ class OverdueBackup(_message.Message):
     backed_up_at_ms: int
     def __init__(self, volume_name: _Optional[str] = ..., schedule: _Optional[str] = ..., backed_up_at_ms: _Optional[int] = ...) -> None: ...
 
+class DamagedBackup(_message.Message):
+    __slots__ = ("backup", "name", "url", "marked")
+    BACKUP_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    URL_FIELD_NUMBER: _ClassVar[int]
+    MARKED_FIELD_NUMBER: _ClassVar[int]
+    backup: str
+    name: str
+    url: str
+    marked: bool
+    def __init__(self, backup: _Optional[str] = ..., name: _Optional[str] = ..., url: _Optional[str] = ..., marked: _Optional[bool] = ...) -> None: ...
+
+class BackupRestore(_message.Message):
+    __slots__ = ("backup", "reader", "ended")
+    BACKUP_FIELD_NUMBER: _ClassVar[int]
+    READER_FIELD_NUMBER: _ClassVar[int]
+    ENDED_FIELD_NUMBER: _ClassVar[int]
+    backup: str
+    reader: str
+    ended: bool
+    def __init__(self, backup: _Optional[str] = ..., reader: _Optional[str] = ..., ended: _Optional[bool] = ...) -> None: ...
+
+class BackupNotes(_message.Message):
+    __slots__ = ("damaged", "restores")
+    DAMAGED_FIELD_NUMBER: _ClassVar[int]
+    RESTORES_FIELD_NUMBER: _ClassVar[int]
+    damaged: _containers.RepeatedCompositeFieldContainer[DamagedBackup]
+    restores: _containers.RepeatedCompositeFieldContainer[BackupRestore]
+    def __init__(self, damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ..., restores: _Optional[_Iterable[_Union[BackupRestore, _Mapping]]] = ...) -> None: ...
+
+class GetBackupNotesRequest(_message.Message):
+    __slots__ = ("header", "backups_of")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    BACKUPS_OF_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    backups_of: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., backups_of: _Optional[str] = ...) -> None: ...
+
+class UpdateBackupNotesRequest(_message.Message):
+    __slots__ = ("header", "url", "damaged", "intact", "deleting", "spared")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    URL_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_FIELD_NUMBER: _ClassVar[int]
+    INTACT_FIELD_NUMBER: _ClassVar[int]
+    DELETING_FIELD_NUMBER: _ClassVar[int]
+    SPARED_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    url: str
+    damaged: _containers.RepeatedCompositeFieldContainer[DamagedBackup]
+    intact: _containers.RepeatedScalarFieldContainer[str]
+    deleting: _containers.RepeatedScalarFieldContainer[str]
+    spared: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., url: _Optional[str] = ..., damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ..., intact: _Optional[_Iterable[str]] = ..., deleting: _Optional[_Iterable[str]] = ..., spared: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RenewBackupClaimRequest(_message.Message):
+    __slots__ = ("header", "transfer_id", "place", "found_tokens")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
+    PLACE_FIELD_NUMBER: _ClassVar[int]
+    FOUND_TOKENS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    transfer_id: int
+    place: str
+    found_tokens: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., transfer_id: _Optional[int] = ..., place: _Optional[str] = ..., found_tokens: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class BackupClaim(_message.Message):
+    __slots__ = ("token", "own_tokens", "restored_at_ms", "every_seconds", "backed_up_at_ms")
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    OWN_TOKENS_FIELD_NUMBER: _ClassVar[int]
+    RESTORED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    EVERY_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    BACKED_UP_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    token: str
+    own_tokens: _containers.RepeatedScalarFieldContainer[str]
+    restored_at_ms: int
+    every_seconds: int
+    backed_up_at_ms: int
+    def __init__(self, token: _Optional[str] = ..., own_tokens: _Optional[_Iterable[str]] = ..., restored_at_ms: _Optional[int] = ..., every_seconds: _Optional[int] = ..., backed_up_at_ms: _Optional[int] = ...) -> None: ...
+
 class TransferSummary(_message.Message):
-    __slots__ = ("troubled", "overdue", "orphaned")
+    __slots__ = ("troubled", "overdue", "orphaned", "damaged")
     TROUBLED_FIELD_NUMBER: _ClassVar[int]
     OVERDUE_FIELD_NUMBER: _ClassVar[int]
     ORPHANED_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_FIELD_NUMBER: _ClassVar[int]
     troubled: _containers.RepeatedCompositeFieldContainer[Transfer]
     overdue: _containers.RepeatedCompositeFieldContainer[OverdueBackup]
     orphaned: BackupOrders
-    def __init__(self, troubled: _Optional[_Iterable[_Union[Transfer, _Mapping]]] = ..., overdue: _Optional[_Iterable[_Union[OverdueBackup, _Mapping]]] = ..., orphaned: _Optional[_Union[BackupOrders, _Mapping]] = ...) -> None: ...
+    damaged: _containers.RepeatedCompositeFieldContainer[DamagedBackup]
+    def __init__(self, troubled: _Optional[_Iterable[_Union[Transfer, _Mapping]]] = ..., overdue: _Optional[_Iterable[_Union[OverdueBackup, _Mapping]]] = ..., orphaned: _Optional[_Union[BackupOrders, _Mapping]] = ..., damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ...) -> None: ...
 
 class Miss(_message.Message):
     __slots__ = ("base_id", "chunk", "offset_bytes", "size_bytes")

@@ -1,11 +1,14 @@
-"""A backup as the source of a load. It marks the backup as being read. Calls block."""
+"""A backup as the source of a load, which marks it as being read, or as damaged. Calls block."""
 
 from __future__ import annotations
 
 import contextlib
+import threading
 import time
 
+from curve_py.backup.damage import mark_affected
 from curve_py.backup.keys import parse_key
+from curve_py.backup.notes import Call, ClusterNotes
 from curve_py.backup.reader import BackupReader, missing_as_away
 from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import CurveError
@@ -15,7 +18,7 @@ _MARK_AGAIN_SECONDS = 30.0
 
 
 class BackupSource(BackupReader):
-    def __init__(self, source: pb.LoadSource, transfer: pb.Transfer) -> None:
+    def __init__(self, source: pb.LoadSource, transfer: pb.Transfer, call: Call) -> None:
         with missing_as_away():
             repository = Repository(source.url, source.secrets)
         backup = repository.find(source.version)
@@ -23,6 +26,8 @@ class BackupSource(BackupReader):
         data_key = parse_key(source.secrets.data_key) if source.secrets.data_key else None
         super().__init__(repository, backup, repository.manifest(backup), data_key)
         self._reader = f"{transfer.started_at_ms}@{transfer.name}"
+        self._notes = ClusterNotes(repository, call)
+        self._reporting = threading.Lock()
         self._is_marked = False
         self._next_mark = 0.0
         self._mark()
@@ -30,6 +35,13 @@ class BackupSource(BackupReader):
     def read(self, offset: int, size: int) -> bytearray:
         self._mark()
         return super().read(offset, size)
+
+    def _note_flaw(self, number: int, name: str) -> None:
+        """The first one fails the load, so it is reported at once."""
+        with self._reporting, contextlib.suppress(CurveError):
+            if not self.flaws:
+                super()._note_flaw(number, name)
+                self._notes.report(mark_affected(self._repository, self._backup, self.flaws))
 
     def _mark(self) -> None:
         """A failure does not stop the restore, because the repository may be read-only or full."""

@@ -7,25 +7,35 @@ import threading
 
 from curve_py.backup import chains, metadata
 from curve_py.backup.documents import Description, Manifest, identity_of
-from curve_py.backup.parallel import in_order
+from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.repository import Backup, Repository
+from curve_py.backup.retention import Retention
 from curve_py.backup.writer import BackupWriter
 from curve_py.client import Cluster, SnapshotInfo, Volume
 from curve_py.client.records import volume_info
 from curve_py.client.snapshot_diff import check_opened
-from curve_py.errors import BusyError, ConflictError, CorruptError, NotFoundError
+from curve_py.errors import BusyError, CorruptError, NotFoundError, UnsupportedError
 from curve_py.proto import meta_pb2, snapshot_pb2, transfer_pb2
 from curve_py.worker.job import Job
 
 
-class MetadataJob(Job):
+class _ClaimingJob(Job):
+    def _renew(self, request: transfer_pb2.RenewBackupClaimRequest) -> transfer_pb2.BackupClaim:
+        request.transfer_id = self._transfer.id
+        granted = transfer_pb2.BackupClaim()
+        with contextlib.suppress(UnsupportedError):
+            granted = self._cluster.client.call("RenewBackupClaim", request)
+        return granted
+
+
+class MetadataJob(_ClaimingJob):
     def _attempt(self) -> None:
         target = self._assignment.target
         repository = Repository(target.url, target.secrets)
-        metadata.store(self._cluster.client, repository, target.recipient, target.keep)
+        metadata.store(self._cluster.client, repository, target.recipient, target.keep, self._renew)
 
 
-class BackupJob(Job):
+class BackupJob(_ClaimingJob):
     def __init__(
         self,
         cluster: Cluster,
@@ -34,11 +44,16 @@ class BackupJob(Job):
     ) -> None:
         super().__init__(cluster, assignment)
         self._turns = turns
+        self._copied_at_ms = 0
 
     def _attempt(self) -> None:
         target = self._assignment.target
         repository = Repository(target.url, target.secrets)
+        call = self._cluster.client.call
+        self._copied_at_ms = call("GetClusterInfo", meta_pb2.GetClusterInfoRequest()).copied_at_ms
         described = self._describe()
+        notes = ClusterNotes(repository, call)
+        damaged = notes.synchronize(described.name.partition("@")[0])
         family = {
             each.name: each
             for each in self._cluster.snapshots().list(described.name.partition("@")[0])
@@ -52,15 +67,50 @@ class BackupJob(Job):
         schedule = self._transfer.schedule
         not_before_ms = self._transfer.started_at_ms if self._assignment.full else 0
         order = chains.Order(
-            described, bases, self._assignment.tag_key, target.recipient, schedule, not_before_ms
+            described,
+            bases,
+            self._assignment.tag_key,
+            target.recipient,
+            schedule,
+            not_before_ms,
+            copied_at_ms=self._copied_at_ms,
+            damaged_ids={each.backup_id for each in damaged},
+            nonce_of=self._nonce_of,
         )
         backup, manifest = chains.begin(repository, order)
+        # A backup that a user or the cluster's original has completed is not the schedule's.
+        is_own = schedule and (manifest.schedule, manifest.copied_at_ms) == (
+            schedule,
+            self._copied_at_ms,
+        )
+        retention = Retention(repository, backup, manifest, self._renew) if is_own else None
         if not backup.is_complete:
+            if not manifest.base:  # the cause may be damage, and a full backup takes long
+                notes.synchronize(backup.volume)
             self._copy(repository, backup, manifest, family)
+            # A user who may not write marks can have found damage in the meantime.
+            news = (b for b in notes.synchronize(backup.volume) if b not in damaged)
+            if any(b.name == manifest.base or b.backup_id == backup.backup_id for b in news):
+                with contextlib.suppress(CorruptError):
+                    notes.delete([backup])
+                raise BusyError(f"Backup '{backup.name}' builds on damage, so it starts again.")
         self._report_progress(manifest, manifest.read_bytes)
-        if schedule:
+        if retention:
             self._throttle.admit()
-            repository.delete(expired(repository, backup, manifest, target.keep))
+            retention.apply(target.keep, notes)
+            notes.synchronize(backup.volume)
+
+    def _nonce_of(self, name: str) -> int:
+        try:
+            request = snapshot_pb2.GetSnapshotRequest(name=name)
+            return self._nonce(self._cluster.client.call("GetSnapshot", request))
+        except NotFoundError:
+            raise BusyError(f"Snapshot '{name}' was deleted meanwhile.") from None
+
+    def _nonce(self, snapshot: snapshot_pb2.Snapshot) -> int:
+        """Without the feature `guards`, at least a known copy differs from its original."""
+        is_of_copy = snapshot.schedule and snapshot.created_at_ms > self._copied_at_ms
+        return snapshot.nonce or (self._copied_at_ms if is_of_copy else 0)
 
     def _copy(
         self,
@@ -117,38 +167,6 @@ class BackupJob(Job):
             content=layout.content,
             share=snapshot.of_share,
             group=snapshot.group,
+            nonce=self._nonce(snapshot),
             labels={**volume.labels, **snapshot.labels},
         )
-
-
-def expired(repository: Repository, newest: Backup, manifest: Manifest, keep: int) -> list[Backup]:
-    """The older backups of the same schedule and volume, beyond `keep` complete ones in all.
-
-    A volume that has taken over the name of a lost one must not delete that one's backups.
-    """
-
-    def origin(of: Manifest) -> tuple[str, str, int]:
-        return of.schedule, of.snapshot.volume_uuid, of.snapshot.volume_created_at_ms
-
-    older = [
-        b for b in reversed(repository.backups(newest.volume)) if b.backup_id < newest.backup_id
-    ]
-    found, kept = [], 1
-    for backup, each in zip(older, in_order(repository.readable_manifest, older), strict=True):
-        if backup.state == "deleting":
-            found.append(backup)
-        elif (
-            each is None and backup.is_complete and backup in repository.backups(backup.unique_name)
-        ):
-            raise CorruptError(
-                f"Backup '{newest.name}' is complete, but no older one was deleted, because "
-                f"'{backup.name}' is damaged.",
-                f"Run `curve backup delete {backup.unique_name}`.",
-            )
-        elif each is not None and each.schedule and origin(each) == origin(manifest):
-            kept += backup.is_complete
-            if kept > keep or not backup.is_complete:
-                with contextlib.suppress(ConflictError):
-                    repository.check_unread(backup)
-                    found.append(backup)
-    return found

@@ -152,7 +152,7 @@ class LoadJob(Job):
         if source.format == "backup":
             from curve_py.sources.backup import BackupSource
 
-            backup = BackupSource(source, self._transfer)
+            backup = BackupSource(source, self._transfer, self._cluster.client.call)
             self._release_source = backup.release
             return backup
         if source.format == "snapshot":

@@ -313,6 +313,7 @@ class Snapshot:
     damaged: bool = False  # a forced reconfiguration lost a part of it
     share: Share | None = None  # the directories, if the volume is a share
     idle_epoch: int = 0  # of a hidden one: the volume's next epoch, if no client could write then
+    nonce: int = 0  # random if a schedule backs it up; it differs in a clone of the cluster
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,6 +16,7 @@ from typing import Any
 from metaserver.domain import (
     admin_commands,
     attachments,
+    backup_notes,
     backup_owners,
     backups,
     clones,
@@ -191,6 +192,8 @@ _HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
     transfer_commands.CreateBackup: backups.create_backup,
     transfer_commands.ReportTransfer: backups.report_transfer,
     transfer_commands.CancelTransfer: transfers.cancel_transfer,
+    transfer_commands.NoteBackupDamage: backup_notes.note_damage,
+    transfer_commands.RenewBackupClaim: backup_notes.renew_claim,
     transfer_commands.RetryTransfer: transfers.retry_transfer,
     transfer_commands.ScheduleMetadata: backups.schedule_metadata,
     transfer_commands.RunMetadataSchedule: backups.run_metadata_schedule,

@@ -13,6 +13,7 @@ import json
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from curve_py.incarnation import Incarnation
 from metaserver.domain.codec import CodecError, dump_json, from_tagged, to_tagged
 from metaserver.domain.entities import (
     Agreement,
@@ -40,7 +41,7 @@ from metaserver.domain.key_records import KeyRecord
 from metaserver.domain.restoration import Restoration
 from metaserver.domain.roster import Roster
 from metaserver.domain.state import Counters, MetaState, Remembered
-from metaserver.domain.transfer_records import Transfer
+from metaserver.domain.transfer_records import ClaimTokens, DamagedBackup, Transfer
 
 FORMAT = "curve-metaserver-snapshot"
 VERSION = 1
@@ -58,6 +59,7 @@ class Capture:
         # Without any feature there is no record, so that older metaservers can read the snapshot.
         self._agreement = [state.agreement] if state.agreement.required else []
         self._schedule = [state.metadata_schedule] if state.metadata_schedule else []
+        self._incarnation = [state.incarnation] if state.incarnation != Incarnation() else []
         self._roster = [state.roster] if state.roster else []
         self._restoration = [state.restoration] if state.restoration else []
         self._tables: list[dict[Any, Any]] = [
@@ -79,6 +81,8 @@ class Capture:
             dict(state.lineage.layers),
             dict(state.transfers.open),
             dict(state.transfers.ended),
+            dict(state.damaged_backups),
+            dict(state.claim_tokens),
             dict(state.keys),
         ]
         self._events = state.events.copy_all()
@@ -116,6 +120,7 @@ class Capture:
         yield from self._cluster
         yield from self._agreement
         yield from self._schedule
+        yield from self._incarnation
         yield from self._restoration
         yield from self._roster
         for table in self._tables:
@@ -230,6 +235,12 @@ class Restorer:
                 state.events.put(record)
             case Transfer():
                 state.transfers.put(record)
+            case DamagedBackup():
+                state.damaged_backups[record.backup] = record
+            case ClaimTokens():
+                state.claim_tokens[record.volume_id] = record
+            case Incarnation():
+                state.incarnation = record
             case Schedule():
                 state.metadata_schedule = record
             case KeyRecord():

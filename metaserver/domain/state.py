@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import NoReturn, TypeVar
 
 from curve_py.errors import NotFoundError
+from curve_py.incarnation import Incarnation
 from metaserver.domain.entities import (
     Agreement,
     Chunkserver,
@@ -47,7 +48,7 @@ from metaserver.domain.lineage import Lineage
 from metaserver.domain.restoration import Restoration
 from metaserver.domain.roster import Roster
 from metaserver.domain.snapshot_index import By, SnapshotIndex
-from metaserver.domain.transfer_records import Transfer, TransferTable
+from metaserver.domain.transfer_records import ClaimTokens, DamagedBackup, Transfer, TransferTable
 
 # How many answered requests are remembered (R16): a retry later than this many other requests is a
 # new request.
@@ -136,6 +137,9 @@ class MetaState:
         self.gateways: dict[str, Gateway] = {}
         self.exports: dict[int, Export] = {}  # by volume
         self.transfers = TransferTable()
+        self.damaged_backups: dict[str, DamagedBackup] = {}  # by VOLUME@ID
+        self.claim_tokens: dict[int, ClaimTokens] = {}  # by volume
+        self.incarnation = Incarnation()
         self.metadata_schedule: Schedule | None = None
         self.roster: Roster | None = None
         self.restoration: Restoration | None = None  # of the last restore

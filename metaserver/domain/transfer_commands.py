@@ -1,6 +1,6 @@
 """The commands about backups and loads: a part of commands.py, under its rules.
 
-All of them belong to version 6 of the log (docs/formats/metaserver-log.md), as does LoadVolume in
+Most belong to version 6 of the log (docs/formats/metaserver-log.md), as does LoadVolume in
 commands.py. Any thread.
 """
 
@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from curve_py.incarnation import Incarnation
 from metaserver.domain.entities import Schedule
-from metaserver.domain.transfer_records import Progress, Remote
+from metaserver.domain.transfer_records import DamagedBackup, Progress, Remote
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,8 +63,30 @@ class RunMetadataSchedule:
     request_id: bytes = b""
 
 
+@dataclass(frozen=True, slots=True)
+class NoteBackupDamage:
+    """Version 10."""
+
+    damaged: tuple[DamagedBackup, ...]
+    intact: tuple[str, ...]
+    request_id: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class RenewBackupClaim:
+    """Version 10."""
+
+    volume_id: int
+    token: str
+    dropped: tuple[str, ...]
+    incarnation: Incarnation
+    request_id: bytes = b""
+
+
 TransferCommand = (
     CreateBackup
+    | NoteBackupDamage
+    | RenewBackupClaim
     | ReportTransfer
     | CancelTransfer
     | RetryTransfer

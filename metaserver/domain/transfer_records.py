@@ -111,6 +111,24 @@ class TransferChanged:
     transfer_id: int
 
 
+@dataclass(frozen=True, slots=True)
+class DamagedBackup:
+    backup: str  # VOLUME@ID
+    name: str  # VOLUME@SNAPSHOT
+    url: str
+    volume_id: int
+    reported_at_ms: int
+    marked: bool = False  # the repository knows it too
+
+
+@dataclass(frozen=True, slots=True)
+class ClaimTokens:
+    """By these a volume's schedules recognize their claims in repositories."""
+
+    volume_id: int  # 0: the metadata
+    tokens: tuple[str, ...]  # oldest first
+
+
 class TransferTable:
     def __init__(self) -> None:
         self.open: dict[int, Transfer] = {}  # active or failed, oldest first

@@ -30,6 +30,7 @@ from metaserver.domain.entities import (
     freeing,
     refuse_invalid,
 )
+from metaserver.domain.features import has_guards
 from metaserver.domain.limits import check_labels, check_name
 from metaserver.domain.publications import without_attachments
 from metaserver.domain.snapshot_index import By
@@ -164,6 +165,8 @@ def _finish(state: MetaState, snapshot: Volume) -> None:
     volume = state.volumes[facts.volume_id]
     # If the volume was formatted during the attempt, the cut may be from before or after that.
     content = volume.content if volume.content is snapshot.content else VolumeContent.UNKNOWN
+    if has_guards(state) and (taker := volume.schedule(facts.schedule)) and taker.backup:
+        facts = replace(facts, nonce=facts.attempt)
     facts = replace(facts, attempt=0, share=_kept_of(state.shares.get(volume.volume_id)))
     state.put_volume(
         replace(snapshot, snapshot=facts, content=content, version=state.next_version())

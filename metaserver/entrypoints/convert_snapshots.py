@@ -62,6 +62,7 @@ def snapshot_message(state: MetaState, snapshot: Volume, freed_bytes: int | None
         clone_count=state.snapshots.clone_counts[snapshot.volume_id],
         attachment_count=sum(each.holder != COPY_HOLDER for each in snapshot.attachments),
         damaged=facts.damaged,
+        nonce=facts.nonce,
         freed_bytes=freed_bytes,
         volume_uuid=volume_uuid(state.cluster.cluster_id, facts.volume_id),
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hmac
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import asdict
 from itertools import islice
 
@@ -14,7 +14,14 @@ from metaserver.domain.backup_owners import BackupOrder, orphans
 from metaserver.domain.backups import overdue
 from metaserver.domain.entities import Schedule
 from metaserver.domain.state import MetaState
-from metaserver.domain.transfer_records import Owner, Progress, Remote, Transfer, TransferKind
+from metaserver.domain.transfer_records import (
+    DamagedBackup,
+    Owner,
+    Progress,
+    Remote,
+    Transfer,
+    TransferKind,
+)
 from metaserver.domain.transfers import is_paused
 from metaserver.service.metaserver import now_ms
 from metaserver.service.workers import Report, Workers
@@ -142,7 +149,13 @@ def orders_message(
     return message
 
 
-def summary_message(state: MetaState, workers: Workers) -> pb.TransferSummary:
+def damaged_message(each: DamagedBackup) -> pb.DamagedBackup:
+    return pb.DamagedBackup(backup=each.backup, name=each.name, url=each.url, marked=each.marked)
+
+
+def summary_message(
+    state: MetaState, workers: Workers, damaged: Sequence[DamagedBackup] = ()
+) -> pb.TransferSummary:
     unfinished = sorted(state.transfers.open.values(), key=lambda t: not t.base_id)  # loads first
     unpaused = (t for t in unfinished if not is_paused(state, t.remote))
     orphaned = (
@@ -154,6 +167,7 @@ def summary_message(state: MetaState, workers: Workers) -> pb.TransferSummary:
     return pb.TransferSummary(
         troubled=[transfer_message(workers, each) for each in islice(troubled, _TROUBLES_MAX)],
         orphaned=orders_message(state, orphaned, _TROUBLES_MAX),
+        damaged=map(damaged_message, damaged[-_TROUBLES_MAX:]),
         overdue=[
             pb.OverdueBackup(
                 volume_name=name, schedule=each.name, backed_up_at_ms=each.backed_up_at_ms

@@ -19,6 +19,7 @@ from curve_py.access.protection import check_protection, record_protection
 from curve_py.config import load_settings
 from curve_py.errors import ConfigError, CurveError
 from curve_py.files import write_durably
+from curve_py.incarnation import read_incarnation
 from curve_py.proto.access_pb2_grpc import (
     add_AccessServiceServicer_to_server,
     add_KeyringServiceServicer_to_server,
@@ -56,6 +57,7 @@ from metaserver.entrypoints.rest.on_demand import OnDemandApi
 from metaserver.entrypoints.settings import MetaserverSettings
 from metaserver.entrypoints.share_metrics import ShareMetrics
 from metaserver.entrypoints.transfer_metrics import TransferMetrics
+from metaserver.service.backup_notes import BackupNotes
 from metaserver.service.member_list import MemberList
 
 PROGRAM = "curve-metaserver"
@@ -139,6 +141,7 @@ async def serve(
         Member(m.node_id, m.peer_address, m.grpc_address, m.leaving) for m in settings.members
     ]
     listed = MemberList(settings.node_id, configured, load_roster(settings.data_dir))
+    incarnation = read_incarnation(settings.secret_file)
     node = node or _open_node(settings, listed.members, credential)
     node.set_keyring(credential.keyring())
     node.set_members(listed.members, applied_term=0)  # the log may hold a newer list
@@ -163,7 +166,8 @@ async def serve(
     registry = make_registry(replicator, node, cluster_metrics)
     registry.register(ShareMetrics(replicator, parts.shares.heartbeats))
     registry.register(GatewayMetrics(replicator, parts.nvme_gateways.heartbeats))
-    registry.register(TransferMetrics(replicator, parts.workers, cluster_metrics))
+    backup_notes = BackupNotes(replicator, incarnation)
+    registry.register(TransferMetrics(replicator, parts.workers, backup_notes, cluster_metrics))
     gatekeeper = RoleGatekeeper(replicator, listed.staying_addresses, credential)
     http = MetaserverHttpPort(
         registry,
@@ -193,6 +197,7 @@ async def serve(
             parts.nvme_gateways,
             parts.snapshots,
             parts.workers,
+            backup_notes,
             parts.activity,
             parts.restore,
             node,

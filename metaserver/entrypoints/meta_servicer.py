@@ -53,6 +53,7 @@ from metaserver.entrypoints.transfer_servicer import TransferServicer
 from metaserver.entrypoints.trash_servicer import TrashServicer
 from metaserver.service.activity import ActivityMeter
 from metaserver.service.audit import record_change
+from metaserver.service.backup_notes import BackupNotes
 from metaserver.service.copyset_condition import CopysetCounts, count_by_pool
 from metaserver.service.event_texts import Text
 from metaserver.service.gateways import Gateways
@@ -122,6 +123,7 @@ class MetaServicer(
         gateways: Gateways,
         snapshots: SnapshotParts,
         workers: Workers,
+        backup_notes: BackupNotes,
         activity: ActivityMeter,
         restore: MetadataRestore,
         node: RaftNode,
@@ -135,7 +137,9 @@ class MetaServicer(
         ShareServicer.__init__(self, metaserver, shares, members, credential)
         GatewayServicer.__init__(self, metaserver, gateways, members, credential)
         SnapshotServicer.__init__(self, metaserver, snapshots, shares, members, credential)
-        TransferServicer.__init__(self, metaserver, workers, snapshots.clones, members, credential)
+        TransferServicer.__init__(
+            self, metaserver, workers, backup_notes, snapshots.clones, members, credential
+        )
         RestoreServicer.__init__(self, restore)
         self._health = metaserver.health
         self._journal = journal
@@ -187,7 +191,9 @@ class MetaServicer(
             recovery=convert_tasks.progress_message(self._journal.progress()),
             pool_conditions=[convert.pool_condition_message(*each) for each in by_pool.items()],
             snapshots=convert_snapshots.summary_message(state),
-            transfers=convert_transfers.summary_message(state, self._workers),
+            transfers=convert_transfers.summary_message(
+                state, self._workers, self._backup_notes.shown()
+            ),
             share_count=len(state.shares),
             gateway_count=len(state.gateways),
             export_count=len(state.exports),
@@ -212,6 +218,7 @@ class MetaServicer(
             info.cluster_id = cluster.cluster_id
             info.name = cluster.name
             info.created_at_ms = cluster.created_at_ms
+            info.copied_at_ms = self._backup_notes.incarnation().copied_at_ms
         return info
 
     def _node_status(self) -> pb.NodeStatus:

@@ -13,6 +13,7 @@ from curve_py.service.metric_spec import MetricSpec
 from metaserver.domain.backups import overdue
 from metaserver.domain.transfer_records import TransferKind
 from metaserver.entrypoints.cluster_metrics import ClusterMetrics
+from metaserver.service.backup_notes import BackupNotes
 from metaserver.service.metaserver import now_ms
 from metaserver.service.replicator import Replicator
 from metaserver.service.workers import Workers
@@ -30,13 +31,19 @@ _OVERDUE = MetricSpec(
     "gauge",
     "Schedules that have finished no backup for two intervals.",
 )
-METRICS = (_TRANSFERS, _OVERDUE)
+_DAMAGED = MetricSpec(
+    "curve_cluster_backups_damaged", "gauge", "Backups that are known to be damaged."
+)
+METRICS = (_TRANSFERS, _DAMAGED, _OVERDUE)
 
 
 class TransferMetrics(Collector):
-    def __init__(self, replicator: Replicator, workers: Workers, cluster: ClusterMetrics) -> None:
+    def __init__(
+        self, replicator: Replicator, workers: Workers, notes: BackupNotes, cluster: ClusterMetrics
+    ) -> None:
         self._replicator = replicator
         self._workers = workers
+        self._notes = notes
         self._cluster = cluster
 
     def collect(self) -> Iterator[Metric]:
@@ -45,4 +52,5 @@ class TransferMetrics(Collector):
         state = self._replicator.state
         counts = Counter((t.kind, self._workers.view(t)[0]) for t in state.transfers.open.values())
         yield _TRANSFERS.family((list(key), counts[key]) for key in product(TransferKind, _STATES))
+        yield _DAMAGED.family([([], len(self._notes.shown()))])
         yield _OVERDUE.family([([], sum(1 for _ in overdue(state, now_ms())))])

@@ -31,9 +31,11 @@ from metaserver.domain.snapshot import Capture
 from metaserver.domain.transfer_records import Content, Remote, Transfer, TransferChanged
 from metaserver.domain.transfers import need_open
 from metaserver.entrypoints import convert, convert_transfers
+from metaserver.entrypoints.backup_notes_servicer import BackupNotesServicer
 from metaserver.entrypoints.servicer_base import ServicerBase
 from metaserver.service.acting_key import acting_key
 from metaserver.service.audit import record_change
+from metaserver.service.backup_notes import BackupNotes
 from metaserver.service.clones import Clones
 from metaserver.service.event_texts import Text
 from metaserver.service.metaserver import Metaserver, error_of, now_ms
@@ -46,17 +48,19 @@ _CAPTURE_SECONDS = 120.0
 _CAPTURES_MAX = 4
 
 
-class TransferServicer(ServicerBase):
+class TransferServicer(BackupNotesServicer):
     def __init__(
         self,
         metaserver: Metaserver,
         workers: Workers,
+        backup_notes: BackupNotes,
         clones: Clones,
         members: Sequence[Member],
         credential: Credential,
     ) -> None:
         ServicerBase.__init__(self, metaserver, members, credential)
         self._workers = workers
+        self._backup_notes = backup_notes
         self._clones = clones
         self._captures: dict[int, bytes] = {}
 
@@ -91,7 +95,8 @@ class TransferServicer(ServicerBase):
             Content(source.format, source.version, source.size_bytes, source.local),
             request.share,
         )
-        volume = await self._clones.load(command, convert.seconds_left(context))
+        with self._backup_notes.starting_restore(source.url, source.version, request.volume.name):
+            volume = await self._clones.load(command, convert.seconds_left(context))
         return convert.volume_message(self._replicator.state, volume)
 
     async def ListTransfers(self, request: pb.ListTransfersRequest, _: Any) -> pb.TransferList:

@@ -60,6 +60,7 @@ QUIET: frozenset[type[Any]] = frozenset(
         layers.ConfirmBranched,
         layers.ConfirmFlattened,
         layers.DiscardHidden,
+        transfers.RenewBackupClaim,
         transfers.RunMetadataSchedule,
     }
 )
@@ -204,6 +205,12 @@ def _task(action: str, state: MetaState, transfer_id: int, reason: str = "") -> 
     return Text(action, task.name, task.holder, reason) if task else Text(action, f"#{transfer_id}")
 
 
+def _damage(s: MetaState, c: transfers.NoteBackupDamage) -> Text | None:
+    new = [each.name for each in c.damaged if each.backup not in s.damaged_backups]
+    more = f"and {len(new) - 1} more" if len(new) > 1 else ""
+    return Text("backup.damage", new[0], more) if new else None
+
+
 def _report(s: MetaState, c: transfers.ReportTransfer) -> Text | None:
     action = "task.fail" if c.progress.error else "task.finish"
     return _task(action, s, c.transfer_id, c.progress.error) if c.ended else None
@@ -214,6 +221,7 @@ _on(
     lambda s, c: Text("backup.create", _volume(s, c.snapshot_id, c.name), f"to {_place(c.remote)}"),
 )
 _on(transfers.ReportTransfer, _report)
+_on(transfers.NoteBackupDamage, _damage)
 _on(transfers.CancelTransfer, lambda s, c: _task("task.cancel", s, c.transfer_id))
 _on(transfers.RetryTransfer, lambda s, c: _task("task.retry", s, c.transfer_id))
 _on(

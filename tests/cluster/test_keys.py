@@ -40,7 +40,7 @@ RPCS = {
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
         ListTransfers ListTrash ListNodes ListShares ListExports ScrubStores""",
     "APV": "ListEvents ListKeys",
-    "AaPpVvW": "GetSnapshot ListSnapshots",
+    "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes",
     "AaPpVvN": "GetShare GetExport ListVolumes",
     "AaPp": """CreateVolume CloneVolume LoadVolume CreateBackup UpdateSchedules SetVolumeQos
         RenameVolume DeleteVolume RestoreVolume PurgeVolume PublishVolume UnpublishVolume
@@ -55,7 +55,8 @@ RPCS = {
     "AN": "RegisterNode FollowShares",
     "AS": "ShareHeartbeat TakeShare",
     "AG": "GatewayHeartbeat",
-    "AW": "WorkerHeartbeat",
+    "AaPpW": "UpdateBackupNotes",
+    "AW": "WorkerHeartbeat RenewBackupClaim",
     "A": """CreatePool GrowPool UpdatePool DeletePool RecoverCopysets StartEvents DrainChunkserver
         RemoveChunkserver SetMaintenance RemoveGateway ChangeMetaservers ScheduleMetadata
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken

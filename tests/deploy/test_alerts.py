@@ -224,6 +224,12 @@ CASES = {
         transfers("backup", "queued") + transfers("load", "waiting"),
         transfers("backup", "waiting", 0),
     ),
+    "CurveBackupsDamaged": (
+        15,
+        {},
+        [held("curve_cluster_backups_damaged", 1)],
+        [held("curve_cluster_backups_damaged", 0)],
+    ),
     "CurveBackupsOverdue": (
         15,
         {},

@@ -3,23 +3,21 @@
 The snapshots are held in memory, so that a test can act between any two steps of a backup.
 """
 
-import itertools
-import random
 import shutil
 from pathlib import Path
 
 import pytest
+from backup_history import BLOCK, FAR, History, at_each_step
 
 from csi_driver.backups import remote
 from csi_driver.handle import BackupHandle
 from curve_py.backup import chains, writer
-from curve_py.backup.catalog import BackupCatalog
-from curve_py.backup.documents import SEGMENT_BYTES, Description, Manifest, compress
+from curve_py.backup.documents import SEGMENT_BYTES, Manifest, compress
 from curve_py.backup.keys import create_key_file, new_key, read_key
 from curve_py.backup.location import parse_location
-from curve_py.backup.parallel import Throttle
-from curve_py.backup.reader import BackupReader, data_key_of
+from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.repository import COMPLETE, MARKER, Repository
+from curve_py.backup.retention import Retention
 from curve_py.errors import (
     BusyError,
     ConflictError,
@@ -31,114 +29,12 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.worker.backups import expired
-
-BLOCK, MIB = 64 << 10, 1 << 20
-FAR = SEGMENT_BYTES // BLOCK  # the first block of the second segment
-SIZE = SEGMENT_BYTES + 8 * MIB
-
-
-class Frozen:
-    def __init__(self, history, blocks):
-        self.history, self.blocks, self.read_bytes = history, dict(blocks), 0
-        number = len(history.snapshots) + 1
-        self.description = Description(
-            name=f"disk@s{number}",
-            uuid=f"uuid-{number}",
-            volume_uuid="uuid",
-            volume_created_at_ms=history.born,
-            size_bytes=SIZE,
-            taken_at_ms=history.born + number,
-            stripe_unit_bytes=BLOCK,
-            stripe_count=1,
-        )
-        self.name = self.description.name
-
-    def block_status(self, offset, size, *, changed_since=0):
-        other = self.history.snapshots[changed_since - 1].blocks if changed_since else {}
-        bitmap = bytearray(size // BLOCK * 2)
-        for block in self.blocks.keys() | other.keys():
-            if (
-                self.blocks.get(block) is not other.get(block)
-                and 0 <= block * BLOCK - offset < size
-            ):
-                bitmap[2 * (block - offset // BLOCK)] = 1
-        return bytes(bitmap)
-
-    def readinto(self, offset, buffer):
-        self.read_bytes += len(buffer)
-        for at in range(0, len(buffer), BLOCK):
-            buffer[at : at + BLOCK] = self.blocks.get((offset + at) // BLOCK, bytes(BLOCK))
-
-
-class History:
-    def __init__(self, path, born=1000):
-        self.path, self.url, self.born = path, str(path), born
-        self.repository = Repository(self.url, create=True)
-        self.catalog = BackupCatalog(self.url)
-        self.snapshots, self.random = [], random.Random(born)
-
-    def snapshot(self, written=(), discarded=()):
-        blocks = dict(self.snapshots[-1].blocks) if self.snapshots else {}
-        blocks |= {block: self.random.randbytes(BLOCK) for block in written}
-        self.snapshots.append(Frozen(self, {b: d for b, d in blocks.items() if b not in discarded}))
-        return self.snapshots[-1]
-
-    def back_up(self, snapshot, repository=None, **options):
-        repository = repository or self.repository
-        bases = {each.name: each.description.identity for each in self.snapshots}
-        order = chains.Order(snapshot.description, bases, b"secret", **options)
-        backup, manifest = chains.begin(repository, order)
-        if not backup.is_complete:
-            throttle, base_id = Throttle(), int(manifest.base.removeprefix("disk@s") or 0)
-            throttle.step_bytes = MIB
-            base = base_id, SIZE
-            writer.BackupWriter(repository, backup, manifest, snapshot, base, throttle).run(int)
-        return manifest
-
-    def check(self, snapshot, key=None):
-        backup = self.repository.find(snapshot.name)
-        assert backup.is_complete
-        manifest = self.repository.manifest(backup)
-        reader = BackupReader(self.repository, backup, manifest, data_key_of(manifest, key))
-        found = {}
-        for offset, size in reader.data_ranges(0):
-            data = reader.read(offset, size)
-            found |= {(offset + at) // BLOCK: data[at : at + BLOCK] for at in range(0, size, BLOCK)}
-        is_equal = {b: d for b, d in found.items() if d != bytes(BLOCK)} == snapshot.blocks
-        assert is_equal, snapshot.name
-
-    def files(self, pattern="*"):
-        return sorted(path for path in self.path.rglob(pattern) if path.is_file())
-
-    def hooked(self, step, action):
-        """Another user of the repository, which runs `action` before its request number `step`."""
-        repository, counter = Repository(self.url), itertools.count()
-        objects = repository.objects
-
-        class Hooked:
-            def __getattr__(self, name):
-                if next(counter) == step:
-                    repository.has_acted = True
-                    action()
-                return getattr(objects, name)
-
-        repository.objects, repository.has_acted = Hooked(), False
-        return repository
+from curve_py.proto.transfer_pb2 import BackupClaim
 
 
 @pytest.fixture
 def history(tmp_path):
     return History(tmp_path / "repository")
-
-
-def at_each_step(tmp_path):
-    """Yields a new history with one backup and a second snapshot, for step after step."""
-    for step in itertools.count():
-        history = History(tmp_path / str(step))
-        history.back_up(history.snapshot([0, 1, 17, FAR, FAR + 1]))
-        yield step, history, history.snapshots[0], history.snapshot([1, 40], [17])
-        shutil.rmtree(history.path)
 
 
 def test_backups_are_deleted_in_any_order(history):
@@ -247,10 +143,18 @@ def test_a_cluster_that_repeats_the_uuids_shares_and_expires_nothing(history):
     reborn.back_up(reborn.snapshot([3]))
     manifest = reborn.back_up(reborn.snapshot([4]), schedule="1h")
     newest = reborn.repository.find("disk@s4")
-    assert [each.name for each in expired(reborn.repository, newest, manifest, 1)] == ["disk@s2"]
-    assert not expired(reborn.repository, newest, manifest, 2)
-    reborn.repository.mark_reader(reborn.repository.find("disk@s2"), "1@copy")
-    assert not expired(reborn.repository, newest, manifest, 1)
+    repository = reborn.repository
+
+    def left(keep):
+        retention = Retention(repository, newest, manifest, lambda _: BackupClaim())
+        retention.apply(keep, ClusterNotes(repository))
+        return [each.snapshot for each in repository.backups()]
+
+    assert left(2) == ["s1", "s2", "s3", "s4"]
+    repository.mark_reader(repository.find("disk@s2"), "1@copy")
+    assert left(1) == ["s1", "s2", "s3", "s4"]
+    repository.unmark_reader(repository.find("disk@s2"), "1@copy")
+    assert left(1) == ["s1", "s3", "s4"]
 
 
 def test_encryption_follows_the_key_and_refuses_a_planted_one(history):

@@ -10,6 +10,7 @@ from curve_py.backup.catalog import BackupCatalog
 from curve_py.cli.backup.options import (
     BackupArgument,
     FromOption,
+    reachable_cluster,
     repository_url,
 )
 from curve_py.cli.options import AnyDirOption, JsonOption
@@ -27,5 +28,6 @@ def run(
 ) -> None:
     """Delete a backup. The other backups stay whole. It needs no cluster."""
     url = repository_url(url, dir)
-    BackupCatalog(url).delete(name, force=force)
+    with reachable_cluster(dir) as cluster:
+        BackupCatalog(url, cluster).delete(name, force=force)
     Output(json).result({"deleted": name}, f"Backup '{name}' is deleted from {url}.")

@@ -34,7 +34,9 @@ def run(
             (
                 each.name,
                 time_text(each.taken_at_ms),
-                each.state + ", encrypted" * each.encrypted,
+                each.state
+                + ", encrypted" * each.encrypted
+                + ", by a copy" * bool(each.copied_at_ms),
                 *map(format_size, (each.size_bytes, each.data_bytes, each.stored_bytes)),
             )
             for each in backups

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Annotated
 
@@ -12,8 +13,10 @@ from curve_py.client import BackupOrders, Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
 from curve_py.local.running import check_running
+from curve_py.proto.meta_pb2 import GetClusterInfoRequest
 
 _URL = "s3://BUCKET/PREFIX[?endpoint=URL&region=R] or file:///DIRECTORY"
+_ANSWER_SECONDS = 5.0
 
 BackupArgument = Annotated[str, typer.Argument(metavar="VOLUME@SNAPSHOT", show_default=False)]
 ToOption = Annotated[str, typer.Option("--to", metavar="URL", help=f"{_URL}.", show_default=False)]
@@ -78,3 +81,16 @@ def order_lines(found: BackupOrders) -> list[str]:
         for each in found.orders
     ]
     return lines + [f"  and {found.omitted_count} more"] * bool(found.omitted_count)
+
+
+@contextlib.contextmanager
+def reachable_cluster(directory: Path | None) -> Iterator[Cluster | None]:
+    """For the verbs that must also work after the cluster is lost."""
+    with contextlib.ExitStack() as stack:
+        try:
+            check_running(ClusterDirectory(directory))
+            cluster = stack.enter_context(Cluster.connect(directory))
+            cluster.client.call("GetClusterInfo", GetClusterInfoRequest(), _ANSWER_SECONDS)
+        except (CurveError, OSError):
+            cluster = None
+        yield cluster

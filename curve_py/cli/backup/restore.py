@@ -15,6 +15,7 @@ from curve_py.cli.backup.options import (
     LargerSizeOption,
     RateOption,
     WaitOption,
+    reachable_cluster,
     repository_url,
 )
 from curve_py.cli.options import AnyDirOption, JsonOption, PoolOption
@@ -81,8 +82,8 @@ def run(
         return
     from curve_py.backup.catalog import BackupCatalog  # the import would delay a volume
 
-    with output.progress(of_bytes=True) as show:
-        skipped = BackupCatalog(url).restore_to_file(
+    with reachable_cluster(dir) as witness, output.progress(of_bytes=True) as show:
+        skipped = BackupCatalog(url, witness).restore_to_file(
             backup,
             file,
             key_file=key_file,

@@ -39,6 +39,7 @@ def run(
         ("incremental since", backup.base),
         ("encrypted", "yes" if backup.encrypted else "no"),
         ("schedule", backup.schedule),
+        ("by the cluster's copy of", time_text(backup.copied_at_ms) if backup.copied_at_ms else ""),
         ("group", backup.group),
         *(("label", f"{key}={value}") for key, value in sorted(backup.labels.items())),
     ]

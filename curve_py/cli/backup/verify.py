@@ -13,6 +13,7 @@ from curve_py.cli.backup.options import (
     FromOption,
     KeyOption,
     RateOption,
+    reachable_cluster,
     repository_url,
 )
 from curve_py.cli.options import AnyDirOption, JsonOption
@@ -35,14 +36,15 @@ def run(
     """Read backups in full, and name each missing or corrupt object. It needs no cluster.
 
     An encrypted backup is checked without its key; with the key, it is also decrypted. The exit
-    code is 3 if a backup is damaged or incomplete.
+    code is 3 if a backup is damaged or incomplete. No new backup builds on damage that it finds.
     """
-    output, catalog = Output(json), BackupCatalog(repository_url(url, dir))
-    backups = [catalog.get(name)] if "@" in name else catalog.list(name)
-    if not backups:
-        raise NotFoundError("There is no backup to verify.", "See: curve backup list")
+    output, url = Output(json), repository_url(url, dir)
     results, lines = [], []
-    with output.progress(of_bytes=True) as show:
+    with reachable_cluster(dir) as cluster, output.progress(of_bytes=True) as show:
+        catalog = BackupCatalog(url, cluster)
+        backups = [catalog.get(name)] if "@" in name else catalog.list(name)
+        if not backups:
+            raise NotFoundError("There is no backup to verify.", "See: curve backup list")
         for each in backups:
             unique_name = f"{each.name.partition('@')[0]}@{each.backup_id}"
             problems = catalog.verify(
@@ -51,7 +53,7 @@ def run(
             results.append({"name": each.name, "backup_id": each.backup_id, "problems": problems})
             lines.append(f"Backup '{each.name}' {'is not intact:' if problems else 'is intact.'}")
             lines += [f"  {problem}" for problem in problems]
-            if problems and each.state == "complete":
+            if problems and each.state in ("complete", "damaged"):
                 lines.append(f"  {DAMAGE_REMEDY}")
     is_intact = not any(result["problems"] for result in results)
     output.result({"intact": is_intact, "backups": results}, *lines)

@@ -48,7 +48,7 @@ def run(
         bool,
         typer.Option(
             "--moved",
-            help="The directory was moved here, and no other copy uses its stores outside of it.",
+            help="The directory was moved here, and no copy uses its outside stores or backups.",
         ),
     ] = False,
     strict: Annotated[

@@ -41,7 +41,7 @@ _ROWS: tuple[tuple[str, Grant], ...] = (
     ("ListTasks ListTransfers ListTrash ListNodes ListShares ListExports", VIEWERS),
     ("ListEvents ListKeys", _to(*VIEWERS, when=only.without_pool)),
     ("ScrubStores", _to(*VIEWERS, when=only.scrub_status)),
-    ("GetSnapshot ListSnapshots", _to(*VIEWERS, Role.WORKER)),
+    ("GetSnapshot ListSnapshots GetBackupNotes", _to(*VIEWERS, Role.WORKER)),
     ("GetVolume", _to(*VIEWERS, Role.WORKER) | _to(*_MOUNTERS, Role.GATEWAY, when=only.assigned)),
     ("GetShare GetExport", VIEWERS | _to(Role.NODE, when=only.assigned)),
     ("ListVolumes", VIEWERS | _to(Role.NODE, when=only.not_of_other_nodes)),
@@ -66,6 +66,8 @@ _ROWS: tuple[tuple[str, Grant], ...] = (
     ("ShareHeartbeat TakeShare", _to(Role.SHARE_SERVER, when=only.as_own_node)),
     ("GatewayHeartbeat", _to(Role.GATEWAY, when=only.as_own_gateway)),
     ("WorkerHeartbeat", _to(Role.WORKER) | _to(*PROVISIONERS, when=only.own_import)),
+    ("UpdateBackupNotes", _to(*PROVISIONERS, Role.WORKER)),
+    ("RenewBackupClaim", _to(Role.WORKER)),
     ("ReadMetadata", _to(Role.WORKER, when=only.during_metadata_backup)),
     # The cluster
     ("CreatePool GrowPool UpdatePool DeletePool RecoverCopysets StartEvents", CLUSTER_ADMINS),

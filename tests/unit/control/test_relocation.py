@@ -21,6 +21,7 @@ from curve_py.access.steps import new_keyring
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.origin import find_origin
 from curve_py.errors import ConfigError, ConflictError
+from curve_py.incarnation import read_incarnation
 from curve_py.local import relocation
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster
@@ -62,6 +63,23 @@ def settings(directory, name=STORE):
 def edit(directory, old, new):
     config = directory.config_file(STORE)
     config.write_text(config.read_text().replace(str(old), str(new)))
+
+
+def test_only_a_copy_gives_up_the_backups(original):
+    def outcome(directory, **options):
+        relocate(directory, **options)
+        found = read_incarnation(directory.secret_file)
+        return "copied" if found.copied_at_ms else "restored" if found.restored_at_ms else "same"
+
+    assert outcome(copy_of(original)) == "copied"
+    moved = copy_of(original, "c")
+    assert outcome(moved, is_moved=True) == "same"
+    moved = ClusterDirectory(moved.path.rename(moved.path.parent / "d"))
+    assert outcome(moved) == "same"
+    near, far = copy_of(moved, "e"), copy_of(moved, "f")
+    shutil.rmtree(moved.path)
+    far.place_file.write_text(far.place_file.read_text().replace('"host": "', '"host": "other-'))
+    assert (outcome(near), outcome(far)) == ("restored", "copied")
 
 
 def test_only_paths_ports_and_the_secret_change(original):

@@ -337,6 +337,15 @@ groups:
           summary: A backup keeps waiting for its repository or its snapshot.
           remedy: >-
             `curve task list` gives the cause. The backup continues by itself once that is removed.
+      - alert: CurveBackupsDamaged
+        expr: |-
+          max by (job) (last_over_time(curve_cluster_backups_damaged{job=~"curve.*"}[90s])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A backup needs an object that is missing or corrupt.
+          remedy: >-
+            `curve health` names it. Check the repository's storage, and repair or delete the backup.
       - alert: CurveBackupsOverdue
         expr: |-
           max by (job) (last_over_time(curve_cluster_backups_overdue{job=~"curve.*"}[90s])) > 0

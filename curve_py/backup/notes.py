@@ -1,0 +1,93 @@
+"""Exchanges with a cluster what marks in a repository cannot always tell: restores and damage.
+
+A user with read-only credentials can set no mark, and `curve health` reads no repository. Without a
+cluster, or with one of version 0.2.0, only the marks count. Calls block and raise CurveError.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
+
+from curve_py.backup.repository import Backup, Repository, being_restored
+from curve_py.errors import CurveError, ForbiddenError, UnsupportedError
+from curve_py.proto import transfer_pb2 as pb
+
+Call = Callable[[str, Any], Any]  # like MetaClient.call
+
+
+class ClusterNotes:
+    def __init__(self, repository: Repository, call: Call | None = None) -> None:
+        self._repository, self._call = repository, call
+
+    def report(self, damaged: Mapping[Backup, bool], intact: Sequence[str] = ()) -> bool:
+        """`damaged` says whether each backup is marked, and `intact` has names like VOLUME@ID.
+        Returns whether the cluster knows of all that damage now.
+        """
+        if not (damaged or intact):
+            return True
+        messages = [
+            pb.DamagedBackup(backup=each.unique_name, name=each.name, marked=marked)
+            for each, marked in damaged.items()
+        ]
+        noted = self._update(damaged=messages, intact=intact) or pb.BackupNotes()
+        return len(noted.damaged) == len(messages)
+
+    def synchronize(self, volume: str) -> list[Backup]:
+        """Brings the marks of a volume's backups and the cluster's notes into agreement. Returns
+        the backups whose damage only the cluster knew.
+        """
+        repository, noted = self._repository, self._get(volume)
+        backups = {b.unique_name: b for b in repository.backups(volume) if b.state != "deleting"}
+        for ended in (each for each in noted.restores if each.ended):
+            if (backup := backups.get(ended.backup)) and ended.reader in backup.readers:
+                repository.unmark_reader(backup, ended.reader)
+        news = [backups[n.backup] for n in noted.damaged if not n.marked and n.backup in backups]
+        damaged = {each: True for each in backups.values() if each.is_damaged}
+        damaged |= {each: repository.mark_damaged(each) for each in news}
+        here = (each.backup for each in noted.damaged if each.url == repository.url)
+        self.report(damaged, [name for name in here if backups.get(name) not in damaged])
+        return news
+
+    @contextlib.contextmanager
+    def deleting(self, backups: Sequence[Backup]) -> Iterator[dict[str, str]]:
+        """Yields, by VOLUME@ID, a reader of each backup that the cluster restores. The cluster
+        starts no restore of the others, unless the block raises.
+        """
+        if not (names := [each.unique_name for each in backups]):
+            yield {}
+            return
+        noted = self._update(deleting=names) or self._get(backups[0].volume)
+        try:
+            yield {each.backup: each.reader for each in noted.restores if not each.ended}
+        except Exception:
+            with contextlib.suppress(CurveError):
+                self._update(spared=names)
+            raise
+
+    def delete(self, backups: list[Backup], *, force: bool = False) -> None:
+        """Deletes backups of one volume. Raises ConflictError if one of them is being restored."""
+        restores = self._get(backups[0].volume).restores if backups else ()
+        stale = {each.reader for each in restores if each.ended}
+        with self.deleting(backups) as restored:
+            for backup in () if force else backups:
+                marks = (reader for reader in backup.readers if reader not in stale)
+                if reader := restored.get(backup.unique_name) or next(marks, ""):
+                    raise being_restored(backup, reader)
+            self._repository.delete(backups)
+        with contextlib.suppress(CurveError):
+            self.report({}, [each.unique_name for each in backups])
+
+    def _get(self, volume: str) -> pb.BackupNotes:
+        request = pb.GetBackupNotesRequest(backups_of=volume)
+        return self._ask("GetBackupNotes", request) or pb.BackupNotes()
+
+    def _update(self, **fields: Any) -> pb.BackupNotes | None:
+        request = pb.UpdateBackupNotesRequest(url=self._repository.url, **fields)
+        return self._ask("UpdateBackupNotes", request)
+
+    def _ask(self, method: str, request: Any) -> pb.BackupNotes | None:
+        with contextlib.suppress(UnsupportedError, ForbiddenError):
+            return self._call(method, request) if self._call else None
+        return None
