@@ -46,6 +46,7 @@ _ENTER_SECONDS = 1.0
 # The metaservers refuse a store at a new address for 5 s after they have heard it from the old one,
 # and so long after an election: after this time it is certain that it is served there, too.
 _TWICE_SECONDS = 15.0
+_NAMED_REPLICAS_MAX = 256  # in a registration
 _WHOLE_SECONDS = 60.0
 _HURRY_SECONDS = 1.5  # covers a lease and a few rounds of elections
 _HURRIED_INTERVAL_SECONDS = 0.1
@@ -181,7 +182,10 @@ class Heartbeats:
 
     async def _register(self, seconds: float) -> None:
         self._registration.version = VERSION
-        self._registration.features.CopyFrom(store_features(self._store.native.look().summary()))
+        status = self._store.native.look()
+        self._registration.features.CopyFrom(store_features(status.summary()))
+        named = status.copysets(None)[:_NAMED_REPLICAS_MAX]
+        self._registration.copyset_ids[:] = [int(each["id"]) for each in named]
         await self._client.call("RegisterChunkserver", self._registration, seconds)
         self._registration.header.Clear()
         self._is_registered, self._obstacle = True, ""

@@ -184,7 +184,7 @@ def assemble(
         workers,
         child_worker,
         ActivityMeter(replicator, health, gateway.take_io_counters),
-        MetadataRestore(replicator, Surveyor(gateway)),
+        MetadataRestore(replicator, Surveyor(gateway), security),
         membership,
         security,
     )

@@ -81,7 +81,8 @@ def diagnose(survey: Survey) -> HealthReport:
     if survey.security:
         found += security_findings(survey.security, time.time_ns() // 1_000_000)
     found += feature_findings(survey)
-    if not status.pools:
+    found += map(_foreign, status.foreign_chunkservers)
+    if not (status.pools or status.foreign_chunkservers):
         remedy = "Start all chunkservers, then run `curve pool create`."
         found.append(finding("no_pool", "", "The cluster has no pool.", remedy))
     return report_of(found)
@@ -200,6 +201,17 @@ def _in_maintenance(chunkserver: pb.Chunkserver) -> Finding:
         f"is {down}in maintenance until {until}",
         "When the work is done and it is up, run "
         f"`curve chunkserver maintenance off {_short_id(chunkserver)}`.",
+    )
+
+
+def _foreign(address: str) -> Finding:
+    return finding(
+        "chunkserver_foreign",
+        address,
+        f"The chunkserver {address} is refused, because it holds data that these metaservers do "
+        "not know. They were probably bootstrapped anew. The data is unchanged.",
+        "Bring the earlier metaservers back, or restore the metadata (docs/guides/recovery.md). If "
+        "the data is not needed, format the store.",
     )
 
 

@@ -38,6 +38,10 @@ CODES: dict[str, tuple[Severity, str]] = {
     "export_not_served": (_ERROR, "No gateway serves an NVMe/TCP export, so its hosts wait."),
     "load_failed": (_ERROR, "A volume's source has changed or is corrupt, so some reads fail."),
     "load_waiting": (_ERROR, "A volume cannot be loaded at present, so some reads wait."),
+    "chunkserver_foreign": (
+        _ERROR,
+        "A chunkserver is refused, because other metaservers with this cluster id gave it data.",
+    ),
     "metaserver_down": (_WARN, "A metaserver does not answer this client."),
     "metaserver_cut_off": (_WARN, "A metaserver answers, but knows no leader."),
     "metaserver_changing": (_WARN, "A metaserver is joining, catching up or leaving."),

@@ -241,7 +241,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "features_automatic")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "features_automatic")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -265,6 +265,7 @@ class ClusterStatus(_message.Message):
     FEATURES_ENABLED_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOTS_FIELD_NUMBER: _ClassVar[int]
     TRANSFERS_FIELD_NUMBER: _ClassVar[int]
+    FOREIGN_CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
     FEATURES_AUTOMATIC_FIELD_NUMBER: _ClassVar[int]
     cluster: ClusterInfo
     leader: NodeStatus
@@ -289,8 +290,9 @@ class ClusterStatus(_message.Message):
     features_enabled: int
     snapshots: _snapshot_pb2.SnapshotSummary
     transfers: _transfer_pb2.TransferSummary
+    foreign_chunkservers: _containers.RepeatedScalarFieldContainer[str]
     features_automatic: int
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., features_automatic: _Optional[int] = ...) -> None: ...
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., features_automatic: _Optional[int] = ...) -> None: ...
 
 class PoolCondition(_message.Message):
     __slots__ = ("pool_id", "copysets_degraded", "copysets_at_risk", "copysets_without_leader")
@@ -405,7 +407,7 @@ class RemoveChunkserverRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., lost: _Optional[bool] = ...) -> None: ...
 
 class RegisterChunkserverRequest(_message.Message):
-    __slots__ = ("header", "cluster_id", "store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "version", "features", "disk_class")
+    __slots__ = ("header", "cluster_id", "store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "version", "features", "disk_class", "copyset_ids")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -418,6 +420,7 @@ class RegisterChunkserverRequest(_message.Message):
     VERSION_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
     DISK_CLASS_FIELD_NUMBER: _ClassVar[int]
+    COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     cluster_id: bytes
     store_id: bytes
@@ -430,7 +433,8 @@ class RegisterChunkserverRequest(_message.Message):
     version: str
     features: _common_pb2.StoreFeatures
     disk_class: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., version: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ...) -> None: ...
+    copyset_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., version: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class RegisterChunkserverResponse(_message.Message):
     __slots__ = ("chunkserver",)

@@ -197,6 +197,7 @@ class MetaServicer(
             share_count=len(state.shares),
             gateway_count=len(state.gateways),
             export_count=len(state.exports),
+            foreign_chunkservers=self._meta.foreign_stores.addresses(),
             features_required=state.agreement.required,
             features_enabled=state.agreement.enabled,
             features_automatic=automatic_features(state),
@@ -286,6 +287,7 @@ class MetaServicer(
             self._restore.surveyor.hear(request.cluster_id, offered)
         self._replicator.require_leader()
         self._meta.require_cluster(request.cluster_id)
+        self._meta.foreign_stores.check(self._replicator.state, offered, request.copyset_ids)
         self._meta.features.check_program(
             request.data_address, request.version, request.features.supported
         )

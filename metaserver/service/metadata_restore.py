@@ -25,8 +25,9 @@ from metaserver.domain.codec import CodecError
 from metaserver.domain.entities import Reason, RefusedError
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.restoration import Difference, Restoration
-from metaserver.domain.restore.access import in_use, report_keys
+from metaserver.domain.restore.access import in_use
 from metaserver.domain.restore.copysets import MISSING_KINDS
+from metaserver.domain.restore.fates import possibly_undone
 from metaserver.domain.restore.layouts import Stated
 from metaserver.domain.restore.numbers import Numbers
 from metaserver.domain.restore.reconcile import reconcile
@@ -37,6 +38,7 @@ from metaserver.service.event_origin import event_of
 from metaserver.service.event_texts import Text
 from metaserver.service.metaserver import error_of, now_ms
 from metaserver.service.replicator import Replicator
+from metaserver.service.security import Security
 from metaserver.service.surveyor import Surveyor
 
 _log = logging.getLogger(__name__)
@@ -61,9 +63,10 @@ class RestoreOrder:
 class MetadataRestore:
     """One per process."""
 
-    def __init__(self, replicator: Replicator, surveyor: Surveyor) -> None:
+    def __init__(self, replicator: Replicator, surveyor: Surveyor, security: Security) -> None:
         self.surveyor = surveyor
         self._replicator = replicator
+        self._security = security
         self._turn = asyncio.Lock()
 
     async def run(self, order: RestoreOrder) -> tuple[Restoration, bool]:
@@ -77,9 +80,11 @@ class MetadataRestore:
             state, differences = await self._reconciled(order, numbers)
             # Only a cluster that uses keys is called over TLS. Its backup may be older than that.
             asker = caller.get()
-            differences += report_keys(state, uses_keys=bool(asker and asker.tls))
+            undone = list(possibly_undone(uses_keys=bool(state.keys or (asker and asker.tls))))
             differences.sort(key=lambda each: not each.remedy)
-            listed, omitted = differences[:DIFFERENCES_MAX], differences[DIFFERENCES_MAX:]
+            room = DIFFERENCES_MAX - len(undone)
+            listed, omitted = [*differences[:room], *undone], differences[room:]
+            listed.sort(key=lambda each: not each.remedy)
             report = Restoration(digest, numbers.at_ms, numbers.wide, tuple(listed), len(omitted))
             for each in differences:
                 _log.info("the backup differs", extra={"kind": each.kind, "text": each.text})
@@ -112,6 +117,7 @@ class MetadataRestore:
             obstacle: CurveError
             try:
                 survey = await self._settled_survey(state)
+                await self._check_keyring(survey)
                 differences = await asyncio.to_thread(
                     reconcile, state, survey, numbers, order.stated
                 )
@@ -135,6 +141,22 @@ class MetadataRestore:
             if time.monotonic() > deadline:
                 raise obstacle
             await asyncio.sleep(_RETRY_SECONDS)
+
+    async def _check_keyring(self, survey: Survey) -> None:
+        """The security mode is in the keyring and not in the log, so an old file would undo it."""
+        addresses = [seen.chunkserver.admin_address for seen in survey.stores.values()]
+        try:
+            are_ahead = await asyncio.gather(*map(self._security.is_ahead, addresses))
+        except CurveError as error:
+            raise UnreachableError(error.message) from None
+        if any(are_ahead):
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"The chunkserver {addresses[are_ahead.index(True)]} has a later keyring than "
+                "these metaservers, so the restore would undo a change of the security settings.",
+                "Start the metaservers with that chunkserver's keyring as their secret_file: see "
+                "docs/guides/access.md, Where credentials are kept.",
+            )
 
     async def _settled_survey(self, backup: MetaState) -> Survey:
         survey = await self.surveyor.survey(backup)

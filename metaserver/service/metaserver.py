@@ -73,6 +73,7 @@ from metaserver.domain.publications import (
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.state import not_found
 from metaserver.service.features import Features
+from metaserver.service.foreign_stores import ForeignStores
 from metaserver.service.health import Health
 from metaserver.service.maps import EncodedMap, Maps, needed_version
 from metaserver.service.passes import until
@@ -143,6 +144,7 @@ class Metaserver:
         self.replicator = replicator
         self.health = health
         self.features = features
+        self.foreign_stores = ForeignStores(health)
         self._gateway = gateway
         self._cluster_id = cluster_id
         self._cluster_name = cluster_name

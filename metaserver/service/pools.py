@@ -18,7 +18,7 @@ from functools import partial
 from typing import Any
 
 from curve_py.errors import ConflictError, CurveError, InvalidError, NoPlacementError, NotFoundError
-from curve_py.types import COPYSETS_MAX, REPLICAS_MAX, uuid_text
+from curve_py.types import COPYSETS_MAX, REPLICAS_MAX
 from metaserver.domain.commands import CreatePool, GrowPool
 from metaserver.domain.entities import (
     Chunkserver,
@@ -34,6 +34,7 @@ from metaserver.domain.placement import ImpossiblePlacementError, Placement, pla
 from metaserver.domain.pools import CLASS_REMEDY
 from metaserver.domain.reach import is_fenced_by_reach
 from metaserver.domain.state import MetaState
+from metaserver.service.foreign_stores import foreign_error
 from metaserver.service.metaserver import Metaserver, now_ms
 
 _log = logging.getLogger(__name__)
@@ -282,17 +283,13 @@ class Pools:
         """Raises ConflictError if a chunkserver has copysets that this state never made. The pool
         would get their ids, and its volumes those, and the data, of earlier ones (R1, R12).
         """
+        if not state.pools and (foreign := self._meta.foreign_stores.addresses()):
+            raise foreign_error(foreign[0])  # the operator probably needs a restore
         for chunkserver in up:
             heartbeat = self._health.heartbeat(chunkserver.store_id)
             unknown = heartbeat.replicas.keys() - state.copysets.keys() if heartbeat else ()
             if any(copyset_id >> 32 not in state.deleted_pools for copyset_id in unknown):
-                raise ConflictError(
-                    f"The chunkserver {uuid_text(chunkserver.store_id)} "
-                    f"({chunkserver.data_address}) holds copysets that these metaservers never "
-                    "made: new volumes would be mixed with old data.",
-                    "Bring the metaservers back that know its volumes; or, if nobody needs them any"
-                    " more, empty its disk: it becomes a new store (docs/guides/recovery.md).",
-                )
+                raise foreign_error(chunkserver.data_address)
 
 
 def _check_count(count: int) -> None:

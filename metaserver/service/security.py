@@ -126,6 +126,15 @@ class Security:
                 obstacles, _ = await self._ask_metaservers(keyring)
                 passed = None if obstacles else keyring
 
+    async def is_ahead(self, address: str) -> bool:
+        """Whether that server has a later keyring than this one. Raises CurveError."""
+        keyring = self._credential.keyring()
+        try:
+            async with self._calls:
+                return (await self._deliver(keyring, address)).generation > keyring.generation
+        except UnsupportedError:
+            return False
+
     def _begin(self, keyring: Keyring) -> None:
         self._progress, self._confirmed, self._everywhere_since = Progress(keyring), set(), None
 

@@ -8,6 +8,7 @@ import shutil
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,9 +19,10 @@ from nvme_host import Host
 from running_cluster import RunningCluster
 from volume_model import KIB, MIB, Model
 
+from curve_py.access.credential import Credential
 from curve_py.client import AttachMode, Cluster
 from curve_py.client.directory import ClusterDirectory
-from curve_py.errors import CurveError, FencedError, UnavailableError
+from curve_py.errors import CurveError, FencedError, NoPlacementError, UnavailableError
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.ports import free_addresses
 from curve_py.proto import meta_pb2 as pb
@@ -201,6 +203,7 @@ def test_backups_and_clones_have_the_data_that_is_newer_than_the_metadata(site, 
 
         report = site.restore()
         assert report["size_uncertain"] == {"data"}
+        assert report["possibly_undone"] >= {"qos", "schedules", "trash", "shares", "exports"}
         for offset in offsets:
             assert_content(client, flat, tail, offset)
         assert_content(client, next(snapshots.list("data")).name, tail, end)
@@ -393,3 +396,60 @@ def test_a_strict_cluster_comes_back_with_its_keys_after_a_rotation(site, tmp_pa
         site.restore()
         assert_content(client, "kept", content)
         assert client.security().status().strict
+
+
+@pytest.mark.long
+def test_an_old_keyring_cannot_undo_a_security_setting(site, tmp_path):
+    site.up("--strict", "--metaservers", "1", "--chunkservers", "1")
+    secret, old = site.local.directory.secret_file, tmp_path / "old-keyring"
+    shutil.copy(Credential.load(secret).file_in_use(), old)
+    site.back_up()
+    site.curve("security", "data-tls", "on")
+    site.lose_metaservers()
+    config = site.local.directory.config_file("metaserver-1")
+    settings = config.read_text()
+    config.write_text(settings.replace(str(secret), str(old)))
+    assert "has a later keyring" in site.refusal()
+    site.lose_metaservers()
+    config.write_text(settings)
+    assert site.restore()["keys_restored"] == {"keys"}
+
+
+def test_a_second_bootstrap_cannot_harm_a_chunkserver_that_starts_late(site):
+    site.up("--metaservers", "1", "--chunkservers", "1")
+    content = b"kept" * KIB
+    with site.connect() as client:
+        number = client.volumes().create("old", MIB).volume_id
+        with client.volumes().open("old") as volume:
+            volume.write(0, content)
+    site.back_up()
+    site.crash("chunkserver-1")
+    site.lose_metaservers()
+
+    both = site.local.describe(None, 2, None)
+    late, empty = both.chunkservers
+    site.local.start_missing(replace(both, formed=False, chunkservers=[empty]))
+    with site.connect() as client:
+
+        def create_pool():
+            with contextlib.suppress(NoPlacementError, UnavailableError):
+                return client.create_pool("default", replica_count=1, copyset_count=2)
+
+        def foreign():
+            return [f.subject for f in client.health().findings if f.code == "chunkserver_foreign"]
+
+        wait_for(create_pool)
+        site.local.start_missing(both)
+        assert wait_for(foreign) == [late.data_address]
+        assert len(client.status().chunkservers) == 1
+        assert client.volumes().create("new", MIB).volume_id == number
+        assert_content(client, "new", bytes(MIB))
+        client.volumes().delete("new")
+        until(lambda: not client.status().deletions_pending, "the copysets have the deletion")
+
+    site.crash(empty.name)
+    site.lose_metaservers()
+    site.local.directory.save(replace(both, chunkservers=[late]))
+    site.restore()
+    with site.connect() as client:
+        assert_content(client, "old", content)

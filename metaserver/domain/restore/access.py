@@ -81,18 +81,6 @@ def restart_shares(state: MetaState, numbers: Numbers) -> Iterator[Difference]:
         )
 
 
-def report_keys(state: MetaState, uses_keys: bool) -> Iterator[Difference]:
-    """The chunkservers know nothing of keys, so only the operator can bring them up to date."""
-    if state.keys or uses_keys:
-        yield Difference(
-            "keys_restored",
-            "keys",
-            "The keys are those of the backup. A key that was revoked later is valid again, and "
-            "one that was created later is unknown.",
-            "Check `curve key list`, and revoke or create those keys again.",
-        )
-
-
 def hold_trash(state: MetaState, numbers: Numbers) -> Iterator[Difference]:
     """A volume may have left the trash after the backup, so its old expiry must not delete it."""
     for volume_id, trashed in sorted(state.trash.items()):

@@ -7,6 +7,7 @@ Invariants (docs/decisions/0027-restoring-metadata.md):
 3. No data is deleted, formatted or given to another volume because the backup does not know it
    (new_volumes.py, changed_volumes.py, transfers.py).
 4. The tables of the copysets agree with their Raft configurations (copysets.py).
+5. Every change since the backup is recovered, or named in the report (fates.py).
 
 It must not know the network or the clock. Any thread.
 """
@@ -19,6 +20,7 @@ from functools import reduce
 from operator import or_
 
 from curve_py.features import FEATURES, LAYERS, feature_names
+from curve_py.types import copyset_text
 from metaserver.domain.entities import Agreement, Reason, RefusedError
 from metaserver.domain.restoration import Difference
 from metaserver.domain.restore import access
@@ -46,8 +48,9 @@ def reconcile(
             Reason.CONFLICT,
             "No chunkserver of the backup has reported to these metaservers.",
             "Check that the backup is of this cluster, that the chunkservers run and list these "
-            "metaservers, and that no old metaserver runs.",
+            "metaservers, that these have the present keyring, and that no old metaserver runs.",
         )
+    _check_one_founding(survey)
     backup_version = state.counters.version
     state.counters = counters_after(state, survey, numbers)
     state.volume_ids = {i: replace(ids, left=0) for i, ids in state.volume_ids.items()}
@@ -69,6 +72,20 @@ def reconcile(
     rebuild_lineage(state, survey)
     access.end_attachments(state, survey, numbers, copysets.unread)
     return differences
+
+
+def _check_one_founding(survey: Survey) -> None:
+    """Metaservers that were bootstrapped again have formed the same copysets on other stores."""
+    for copyset_id, leader in survey.leaders.items():
+        for store_id, replica in survey.holders[copyset_id].items():
+            if replica.voters and set(replica.voters).isdisjoint(survey.voters(copyset_id)):
+                one, other = (survey.stores[i].chunkserver.data_address for i in (leader, store_id))
+                raise RefusedError(
+                    Reason.CONFLICT,
+                    f"The chunkservers {one} and {other} lead different copysets with the id "
+                    f"{copyset_text(copyset_id)}, so they belong to two clusters with one id.",
+                    "Stop the chunkservers that do not belong to the backup's cluster.",
+                )
 
 
 def _agree(state: MetaState, survey: Survey) -> Iterator[Difference]:

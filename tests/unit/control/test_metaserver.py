@@ -145,11 +145,12 @@ async def test_no_pool_is_made_over_that_of_lost_metaservers(
     old = cluster.stores[1]
     old.formed[1 << 32] = ([(store.store_id, "voter") for store in cluster.stores], old.store_id)
 
-    async def servers_up() -> bool:
-        answer = await cluster.call("ListChunkservers", pb.ListChunkserversRequest())
-        return sum(c.state == pb.CHUNKSERVER_STATE_UP for c in answer.chunkservers) == 3
+    async def is_refused() -> bool:
+        status = await cluster.call("GetClusterStatus", pb.GetClusterStatusRequest())
+        states = [each.state for each in status.chunkservers]
+        return states == [pb.CHUNKSERVER_STATE_UP] * 2 and bool(status.foreign_chunkservers)
 
-    await eventually(servers_up)
+    await eventually(is_refused)
     with pytest.raises(ConflictError, match=r"127\.0\.0\.1:9001.* never made"):
         await cluster.call("CreatePool", pb.CreatePoolRequest(copyset_count=1))
     old.formed.clear()  # emptied
@@ -157,7 +158,7 @@ async def test_no_pool_is_made_over_that_of_lost_metaservers(
     async def made() -> bool:
         try:
             await cluster.call("CreatePool", pb.CreatePoolRequest(copyset_count=1))
-        except ConflictError:
+        except (ConflictError, NoPlacementError):
             return False
         return True
 

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 from types import SimpleNamespace
+from typing import get_args
 from unittest.mock import AsyncMock
 
 import pytest
 
+from curve_py.errors import ConflictError
 from curve_py.placement import copyset_index
+from curve_py.proto.common_pb2 import StoreReport
 from curve_py.types import CHUNK_BYTES, REGION_CHUNKS
 from metaserver.domain import admin_commands as admin
 from metaserver.domain import commands as cmd
@@ -31,9 +34,11 @@ from metaserver.domain.entities import (
     VolumeContent,
     VolumeIds,
 )
+from metaserver.domain.events import Recorded
 from metaserver.domain.image_copies import COPY_PLACEMENTS
 from metaserver.domain.ports import CopysetOutcome, UnreachableError
-from metaserver.domain.restoration import Restoration
+from metaserver.domain.restoration import Difference, Restoration
+from metaserver.domain.restore.fates import FATES
 from metaserver.domain.restore.layouts import Stated
 from metaserver.domain.restore.numbers import Numbers
 from metaserver.domain.restore.reconcile import reconcile
@@ -50,6 +55,8 @@ from metaserver.domain.snapshot import Capture, restore
 from metaserver.domain.state import MetaState
 from metaserver.domain.transfer_records import Content, Remote, TransferState
 from metaserver.service import surveyor
+from metaserver.service.foreign_stores import ForeignStores
+from metaserver.service.health import Health
 from metaserver.service.lost_layers import LostLayers
 from metaserver.service.maps import Maps
 
@@ -150,6 +157,47 @@ class Scene:
 @pytest.fixture
 def scene():
     return Scene()
+
+
+def test_every_command_has_one_fate():
+    declared = [name for names in FATES for name in names.split()]
+    commands = {each.__name__ for each in (*get_args(cmd.Command), *machine._HANDLERS, Recorded)}
+    assert set(declared) == commands, (
+        "Give the command a row in metaserver/domain/restore/fates.py."
+    )
+    assert len(declared) == len(commands)
+
+
+def test_stores_of_two_clusters_with_one_id_are_not_mixed(scene):
+    stores = {
+        store: SeenStore(scene.backup.chunkservers[store], {FIRST: SeenReplica(voters=(store,))})
+        for store in (A, D)
+    }
+    with pytest.raises(RefusedError, match="two clusters with one id"):
+        reconcile(scene.backup, Survey(stores, {FIRST: Contents()}), Numbers(NOW_MS), Stated())
+
+
+def test_a_forgotten_store_registers_only_if_its_copyset_needs_it(scene):
+    state, health = scene.backup, Health()
+    foreign, store = ForeignStores(health), replace(state.chunkservers[A], store_id=STRANGER)
+
+    def lead(peer):
+        replica = {"copyset_id": FIRST, "term": 1, "role": "REPLICA_ROLE_LEADER"}
+        report = StoreReport(replicas=[replica | {"peers": [{"store_id": peer}]}])
+        health.record(A, 1, 0, report, 1, "host")
+
+    with pytest.raises(ConflictError):
+        foreign.check(state, store, [FIRST])
+    gap = Difference("copysets_without_leader", "default", "")
+    state.restoration = Restoration(b"", NOW_MS, 0, (gap,))
+    foreign.check(state, store, [FIRST])
+    lead(B)
+    with pytest.raises(ConflictError):
+        foreign.check(state, store, [FIRST])
+    assert foreign.addresses() == [store.data_address]
+    lead(STRANGER)
+    foreign.check(state, store, [FIRST])
+    assert foreign.addresses() == []
 
 
 def test_no_number_is_repeated_although_no_copyset_has_seen_it(scene):
