@@ -10,7 +10,7 @@ import contextlib
 import ipaddress
 import re
 import socket
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from curve_py.errors import ConfigError, InvalidError
 from curve_py.lists import split_list
@@ -79,6 +79,30 @@ def source_address(peers: Iterable[str]) -> str:
         f"This machine has no route to {', '.join(peers)}, so its own address is not known.",
         "Check the network and the name service.",
     )
+
+
+def floating_subnet(
+    address: str, own: Collection[ipaddress.IPv4Interface], node: str = "this node"
+) -> ipaddress.IPv4Interface:
+    """The one of a node's `own` addresses beside which it can hold a share's floating address.
+    Raises ConfigError.
+    """
+    wanted = ipaddress.IPv4Address(address)
+    fitting = [each for each in own if wanted in each.network]
+    for each in fitting:
+        subnet = each.network
+        if wanted == each.ip or (subnet.num_addresses > 2 and wanted in (subnet[0], subnet[-1])):
+            raise ConfigError(
+                f"The floating address {address} belongs to {node} or to its subnet {subnet}.",
+                "Give the share an address that no machine uses.",
+            )
+    if not fitting:
+        subnets = sorted({str(each.network) for each in own if not each.is_loopback})
+        raise ConfigError(
+            f"No interface of {node} is in the subnet of the floating address {address}.",
+            f"Give the share an unused address of the servers' subnet ({', '.join(subnets[:8])}).",
+        )
+    return max(fitting, key=lambda each: each.network.prefixlen)
 
 
 def _joined(host: str, port: int) -> str:

@@ -17,9 +17,11 @@ from dataclasses import dataclass
 
 from pyroute2 import AsyncIPRoute, NetlinkError
 
+from curve_py.addresses import floating_subnet
 from curve_py.errors import ConfigError
 
 LIFETIME_SECONDS = 4
+_REPORTED_MAX = 128
 _SECONDARY = 0x01  # IFA_F_SECONDARY
 _ETHERNET, _ARP, _IPV4 = 1, 0x0806, 0x0800
 _BROADCAST = b"\xff" * 6
@@ -35,13 +37,28 @@ class _Entry:
     is_floating: bool
 
 
+async def own_addresses() -> list[str]:
+    """The node's lasting IPv4 addresses with their prefix lengths; empty if they cannot be read.
+
+    Those of the largest subnets are kept, because kube-proxy can add thousands of single addresses.
+    """
+    try:
+        async with AsyncIPRoute() as netlink:
+            own = [entry.address for entry in await _entries(netlink) if not entry.is_floating]
+    except (NetlinkError, OSError):
+        return []
+    own.sort(key=lambda address: address.network.prefixlen)
+    return [str(address) for address in own[:_REPORTED_MAX]]
+
+
 async def hold(address: str) -> int:
     """Adds the address or renews its lifetime, and returns the interface's index. Raises
     ConfigError.
     """
     try:
         async with AsyncIPRoute() as netlink:
-            subnet = _subnet_for(ipaddress.IPv4Address(address), await _entries(netlink))
+            own = {e.address: e for e in await _entries(netlink) if not e.is_floating}
+            subnet = own[floating_subnet(address, own)]
             await netlink.addr(
                 "replace",
                 index=subnet.index,
@@ -97,27 +114,6 @@ async def _entries(netlink: AsyncIPRoute) -> list[_Entry]:
         )
         async for message in await netlink.addr("dump", family=socket.AF_INET)
     ]
-
-
-def _subnet_for(address: ipaddress.IPv4Address, entries: list[_Entry]) -> _Entry:
-    own = [entry for entry in entries if not entry.is_floating]
-    for entry in own:
-        subnet = entry.address.network
-        if address == entry.address.ip or (
-            subnet.num_addresses > 2 and address in (subnet[0], subnet[-1])
-        ):
-            raise ConfigError(
-                f"The floating address {address} belongs to this node or to its subnet {subnet}.",
-                "Give the share an address that no machine uses.",
-            )
-    fitting = [entry for entry in own if address in entry.address.network]
-    if not fitting:
-        subnets = sorted({str(e.address.network) for e in own if not e.address.is_loopback})
-        raise ConfigError(
-            f"No interface of this node is in the subnet of the floating address {address}.",
-            f"Give the share an unused address of the servers' subnet ({', '.join(subnets[:8])}).",
-        )
-    return max(fitting, key=lambda entry: entry.address.network.prefixlen)
 
 
 def _refused(action: str, code: int) -> ConfigError:

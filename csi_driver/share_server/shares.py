@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from csi_driver.handle import Handle, parse_handle
+from csi_driver.share_server import floating
 from csi_driver.share_server.parts import Parts, first_of
 from csi_driver.share_server.paths import SharePaths
 from csi_driver.share_server.record import ShareRecord
@@ -27,6 +28,7 @@ _log = logging.getLogger(__name__)
 _HEARTBEAT_SECONDS = 5.0
 _RETRY_SECONDS = 0.25
 _GATHER_SECONDS = 0.02  # between two heartbeats, so that changes close together are sent as one
+_INTERFACES_SECONDS = 10.0
 _RELEASE_SECONDS = 10.0
 _FAREWELL_SECONDS = 1.0
 
@@ -37,6 +39,7 @@ class Shares:
         self._parts = parts
         self._directory = directory / "shares"
         self._address = address
+        self._interfaces: list[str] = []
         self._records: dict[Handle, ShareRecord] = {}
         self._tasks = asyncio.TaskGroup()
         self._has_news = asyncio.Event()
@@ -57,11 +60,12 @@ class Shares:
     async def run(self) -> None:
         """Until cancelled."""
         remains = await asyncio.to_thread(self._remains)
+        self._interfaces = await floating.own_addresses()
         async with self._tasks:
             for handle, floating_address in remains.items():
                 _log.warning("clearing what a killed server left", extra={"volume": str(handle)})
                 self._add(handle, floating_address)
-            await self._beat()
+            await first_of(self._beat(), self._watch_interfaces())
 
     async def hand_over(self) -> None:
         """Asks the metaservers to move all shares, and then stops those that are still here."""
@@ -117,6 +121,11 @@ class Shares:
                 await asyncio.sleep(_RETRY_SECONDS)
             await asyncio.sleep(_GATHER_SECONDS)
 
+    async def _watch_interfaces(self) -> None:
+        while True:
+            await asyncio.sleep(_INTERFACES_SECONDS)
+            self._interfaces = await floating.own_addresses()
+
     async def _poll(self) -> None:
         answer: pb.ShareHeartbeatResponse = await self._parts.client.call(
             "ShareHeartbeat", self._request(), _HEARTBEAT_SECONDS
@@ -131,6 +140,7 @@ class Shares:
         return pb.ShareHeartbeatRequest(
             node_id=self._parts.node_id,
             address=self._address,
+            interfaces=self._interfaces,
             version=VERSION,
             leaving=self._is_leaving,
             # Remains from another cluster can have the id of an assigned share, which then wins.

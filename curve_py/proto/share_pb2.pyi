@@ -342,7 +342,7 @@ class DeleteShareDirectoryRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., directory_id: _Optional[int] = ...) -> None: ...
 
 class ShareHeartbeatRequest(_message.Message):
-    __slots__ = ("header", "node_id", "address", "version", "leaving", "reports", "known_versions")
+    __slots__ = ("header", "node_id", "address", "version", "leaving", "reports", "known_versions", "interfaces")
     class KnownVersionsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -357,6 +357,7 @@ class ShareHeartbeatRequest(_message.Message):
     LEAVING_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     KNOWN_VERSIONS_FIELD_NUMBER: _ClassVar[int]
+    INTERFACES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     node_id: str
     address: str
@@ -364,7 +365,8 @@ class ShareHeartbeatRequest(_message.Message):
     leaving: bool
     reports: _containers.RepeatedCompositeFieldContainer[ShareReport]
     known_versions: _containers.ScalarMap[int, int]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., version: _Optional[str] = ..., leaving: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[ShareReport, _Mapping]]] = ..., known_versions: _Optional[_Mapping[int, int]] = ...) -> None: ...
+    interfaces: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., node_id: _Optional[str] = ..., address: _Optional[str] = ..., version: _Optional[str] = ..., leaving: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[ShareReport, _Mapping]]] = ..., known_versions: _Optional[_Mapping[int, int]] = ..., interfaces: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ShareAssignment(_message.Message):
     __slots__ = ("volume_id", "name", "uuid", "size_bytes", "port", "floating_address", "generation", "version", "unchanged", "read_write", "read_only", "directories")

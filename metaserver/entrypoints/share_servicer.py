@@ -54,13 +54,26 @@ class ShareServicer(ServicerBase):
 
     def _floating_address(self, text: str) -> str:
         address = convert_shares.floating_address_of(text)
-        for node_id, heartbeat in self._shares.heartbeats.servers.items():
-            if heartbeat.address == address:
-                raise ConflictError(
-                    f"{address} is the address of node {node_id}, so it cannot move with a share.",
-                    "Give an unused address of the same subnet.",
-                )
+        if address and (owner := self._known_addresses().get(address)):
+            raise ConflictError(
+                f"{address} is the address of {owner}, so it cannot move with a share.",
+                "Give an unused address of the same subnet.",
+            )
         return address
+
+    def _known_addresses(self) -> dict[str, str]:
+        """The owners by IP address. A share server that claimed one would cut its owner off."""
+        state = self._replicator.state
+        owners = {m.grpc_address.rpartition(":")[0]: "a metaserver" for m in self._members}
+        owners |= {
+            s.data_address.rpartition(":")[0]: "a chunkserver" for s in state.chunkservers.values()
+        }
+        for share in state.shares.values():
+            owners |= {client.address: f"node {client.node_id}" for client in share.clients}
+        for node_id, heartbeat in self._shares.heartbeats.servers.items():
+            for address in (heartbeat.address, *heartbeat.interfaces):
+                owners[address.partition("/")[0]] = f"node {node_id}"
+        return owners
 
     async def GetShare(self, request: pb.GetShareRequest, _: Any) -> pb.Share:
         convert.check_header(request.header)
@@ -107,7 +120,8 @@ class ShareServicer(ServicerBase):
             sets_address=request.HasField("floating_address"),
             floating_address=self._floating_address(request.floating_address),
         )
-        await self._need_share(request.volume_id)
+        share = _find(await self._replicator.read_barrier(), "", request.volume_id)
+        await self._shares.check_new_address(share, command.floating_address)
         await self._meta.change(command)
         return self._detailed(_find(self._replicator.state, "", request.volume_id))
 

@@ -18,6 +18,7 @@ class ServerHeartbeat(Heartbeat):
     address: str
     reports: Mapping[int, pb.ShareReport]  # by volume, as is the next
     known_versions: Mapping[int, int]
+    interfaces: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +44,7 @@ class ShareHeartbeats(ServerHeartbeats[ServerHeartbeat]):
             request.address,
             {report.volume_id: report for report in request.reports},
             dict(request.known_versions),
+            tuple(request.interfaces),
         )
         for report in request.reports:
             if report.failure:

@@ -15,9 +15,11 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
+from ipaddress import IPv4Interface
 from itertools import starmap
 
-from curve_py.errors import ConflictError, CurveTimeoutError
+from curve_py.addresses import floating_subnet
+from curve_py.errors import ConfigError, ConflictError, CurveTimeoutError, InvalidError
 from curve_py.proto import share_pb2 as pb
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import Share, ShareChanged, ShareStep
@@ -187,6 +189,30 @@ class Shares:
             raise ConflictError(
                 f"Share '{volume.name}' is mounted by {', '.join(mounted_from()[:5])}.", remedy
             )
+
+    async def check_new_address(self, share: Share, address: str) -> None:
+        """Raises InvalidError if that floating address would leave the share without a server."""
+        heartbeats = self.heartbeats
+        if not share.server or address in ("", share.floating_address):
+            return
+        await until(  # a new leader has yet to hear the servers
+            self._replicator,
+            lambda: heartbeats.is_up(share.server) or heartbeats.is_server_silent(share.server),
+            heartbeats.failover_seconds,
+        )
+        refusal = None
+        for node_id, heartbeat in heartbeats.servers.items():
+            if heartbeat.leaving or not heartbeats.is_up(node_id):
+                continue
+            try:
+                if own := [IPv4Interface(text) for text in heartbeat.interfaces]:
+                    floating_subnet(address, own, f"node {node_id}")
+            except ConfigError as error:
+                refusal = InvalidError(error.message, error.remedy)
+            else:
+                return
+        if refusal is not None:
+            raise refusal
 
     # --- Polls ----------------------------------------------------------------------------------
 
