@@ -316,41 +316,23 @@ install_promtool() {
   _once "$CURVE_BUILD/bin/.prometheus" "$(sha256sum </etc/os-release)" _unpack_promtool
 }
 
-# Unpacks NFS-Ganesha, and the libraries of it that the machine lacks, from the distribution's
-# packages. Installing them would start Ganesha, rpcbind and D-Bus on the machine.
 _unpack_ganesha() {
-  local root=$CURVE_BUILD/ganesha apt=$CURVE_BUILD/ganesha/apt libraries package triplet
+  local root=$CURVE_BUILD/ganesha current=current
   rm -rf "$root"
-  _private_apt "$apt"
-  mapfile -t libraries < <(_apt "$apt" apt-get install --simulate --no-install-recommends \
-    nfs-ganesha-vfs | awk '$1 == "Inst" && $2 ~ /^lib/ { print $2 }')
-  _apt "$apt" apt-get download nfs-ganesha nfs-ganesha-vfs "${libraries[@]}" ||
-    die "apt cannot download the package nfs-ganesha-vfs; check the machine's apt sources" \
-      "(Ubuntu has it in universe)"
-  for package in "$apt"/*.deb; do dpkg-deb --extract "$package" "$root"; done
-  rm -rf "$apt"
-  # The default directory of Ganesha's plugins is compiled in, and no variable overrides it. It is
-  # replaced by the path of a descriptor, which the script below opens on the unpacked directory.
-  triplet=$(basename "$(dirname "$root"/usr/lib/*/ganesha)")
-  python3 - "$root/usr/lib/ganesha/libganesha_nfsd.so" "/usr/lib/$triplet/ganesha" <<'PY'
-import pathlib, sys
-
-library, old, new = pathlib.Path(sys.argv[1]), sys.argv[2].encode() + b"\0", b"/proc/self/fd/9\0"
-content = library.read_bytes()
-if old not in content:
-    sys.exit(f"{library} does not name {sys.argv[2]} as the directory of its plugins")
-library.write_bytes(content.replace(old, new + old[len(new) :]))
-PY
-  cat >"$CURVE_BUILD/bin/ganesha.nfsd" <<SCRIPT
-#!/bin/sh
-root=\$(dirname "\$(readlink -f "\$0")")/../ganesha
-export LD_LIBRARY_PATH="\$root/usr/lib/ganesha:\$root/usr/lib/$triplet:\$root/lib/$triplet"
-exec "\$root/usr/bin/ganesha.nfsd" "\$@" 9<"\$root/usr/lib/$triplet/ganesha"
-SCRIPT
-  chmod +x "$CURVE_BUILD/bin/ganesha.nfsd"
+  tools/fetch-ganesha distribution "$root/distribution"
+  if grep -qx VERSION_CODENAME=bookworm /etc/os-release; then
+    tools/fetch-ganesha current "$root/current"
+  else
+    note "   the image's Ganesha is fetched only on Debian 12; the tests use the distribution's"
+    current=distribution
+  fi
+  ln -sfr "$root/$current/ganesha.nfsd" "$CURVE_BUILD/bin/ganesha.nfsd"
+  ln -sfr "$root/distribution/ganesha.nfsd" "$CURVE_BUILD/bin/old-ganesha.nfsd"
 }
-# install_ganesha: provides $CURVE_BUILD/bin/ganesha.nfsd, which finds its libraries and plugins.
+# install_ganesha: provides the image's Ganesha as $CURVE_BUILD/bin/ganesha.nfsd. The distribution's,
+# which hosts run, is old-ganesha.nfsd there.
 install_ganesha() {
   mkdir -p "$CURVE_BUILD/bin"
-  _once "$CURVE_BUILD/bin/.ganesha" "$(sha256sum </etc/os-release)" _unpack_ganesha
+  _once "$CURVE_BUILD/bin/.ganesha" "$(cat /etc/os-release tools/fetch-ganesha | sha256sum)" \
+    _unpack_ganesha
 }

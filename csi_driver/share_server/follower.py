@@ -12,7 +12,8 @@ import asyncio
 import contextlib
 
 from csi_driver.failures import CsiError
-from csi_driver.share_server.ganesha_config import configuration
+from csi_driver.share_server.ganesha_config import admission_warning, configuration
+from csi_driver.share_server.ganesha_version import GaneshaVersion
 from csi_driver.share_server.parts import Parts, first_of
 from csi_driver.share_server.record import ShareRecord
 from curve_py.errors import CurveError
@@ -29,12 +30,15 @@ _REMOVAL_SLICE_SECONDS = 2.0  # the volume cannot be unmounted during a slice
 class Follower:
     """For one run of Ganesha, which was started with the configuration `loaded`."""
 
-    def __init__(self, parts: Parts, record: ShareRecord, loaded: str) -> None:
+    def __init__(
+        self, parts: Parts, record: ShareRecord, loaded: str, version: GaneshaVersion
+    ) -> None:
         self._parts = parts
         self._helper = parts.helper
         self._record = record
         self._paths = record.paths
         self._loaded = loaded
+        self._version = version
         self._limits: dict[int, int] = {}  # of the complete directories, by id; 0 is no limit
         self._admitted = ShareAssignment()  # the one whose clients Ganesha admits
         self._in_work = ShareAssignment()  # the one whose directories are being created
@@ -54,10 +58,11 @@ class Follower:
         record = self._record
         while True:
             assignment = record.assignment
-            text = configuration(assignment, self._paths, self._parts.settings)
+            text = configuration(assignment, self._paths, self._parts.settings, self._version)
             if text != self._loaded:
                 await self._helper.reload_ganesha(self._paths, text, _RELOAD_SECONDS)
                 self._loaded = text
+            record.warn("admission", admission_warning(assignment, self._version))
             self._admitted = assignment
             self._tell_progress()
             await record.until(lambda: record.assignment.version != self._admitted.version)

@@ -1,7 +1,8 @@
-"""The configuration of one share's Ganesha, as text (ganesha-config(8), version 4.3).
+"""The configuration of one share's Ganesha, as text (ganesha-config(8), versions 4.3 to 15).
 
-Invariant: no text from a user or from the metaservers can add a setting. Paths are quoted, and
-addresses are parsed and printed again. Pure functions, any thread.
+Invariants: no text from a user or from the metaservers can add a setting, because paths are quoted,
+and addresses are parsed and printed again; Ganesha accepts the text for any list of clients. Pure
+functions, any thread.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterable
 
+from csi_driver.share_server.ganesha_version import GaneshaVersion
 from csi_driver.share_server.paths import SharePaths
 from csi_driver.share_server.settings import ShareServerSettings
 from curve_py.errors import InvalidError
@@ -18,14 +20,28 @@ CONNECTIONS_MAX = 4096
 _THREADS_MAX = 64
 _CACHED_FILES_MAX = 20_000
 _IO_BYTES_MAX = 1 << 20
+# Older Ganeshas ignore these settings, with a warning. In newer ones they turn off an admin
+# port on every address, a need for CAP_SYS_RESOURCE, sends that pin memory, and a day's wait before
+# a dead client's record is dropped.
+NEWER_SETTINGS = (
+    "GRPC",
+    "Allow_Set_Io_Flusher_Fail",
+    "Tcp_Zerocopy_Enabled",
+    "Expired_Client_Threshold",
+)
 
 
-def configuration(share: ShareAssignment, paths: SharePaths, settings: ShareServerSettings) -> str:
+def configuration(
+    share: ShareAssignment,
+    paths: SharePaths,
+    settings: ShareServerSettings,
+    version: GaneshaVersion,
+) -> str:
     """Raises InvalidError for a name, path or address that Ganesha cannot be given."""
     # A client reclaims its state only from a server with the same owner and scope, and treats two
     # servers with the same owner as one.
     identity = quoted(f"curve-{share.uuid}")
-    # Never 4.2: Ganesha answers its READ_PLUS without the data, and Linux then reads zeros.
+    # Never 4.2: Ganesha 4.3 answers its READ_PLUS without the data, and Linux then reads zeros.
     minor_versions = "0, 1" if settings.allow_nfs_4_0 else "1"
     # Ganesha caches neither names nor attributes, because the share server creates and removes
     # directories without telling it. The kernel's caches below it are always right.
@@ -39,6 +55,11 @@ NFS_CORE_PARAM {{
     Clustered = false;
     RPC_Max_Connections = {CONNECTIONS_MAX};
     RPC_Ioq_ThrdMax = {_THREADS_MAX};
+    Allow_Set_Io_Flusher_Fail = true;
+    Tcp_Zerocopy_Enabled = false;
+}}
+GRPC {{
+    Grpc_Enable = false;
 }}
 NFSV4 {{
     Minor_Versions = {minor_versions};
@@ -46,6 +67,7 @@ NFSV4 {{
     Server_Scope = {identity};
     Lease_Lifetime = {settings.lease_seconds};
     Grace_Period = {settings.grace_seconds};
+    Expired_Client_Threshold = 0;
     RecoveryBackend = fs;
     RecoveryRoot = {quoted(str(paths.recovery))};
     RecoveryDir = {quoted(paths.records.name)};
@@ -97,7 +119,7 @@ EXPORT {{
     FSAL {{
         Name = VFS;
     }}
-{_clients(share.read_write, "RW")}{_clients(share.read_only, "RO")}}}
+{_clients(share.read_write, "RW", version)}{_clients(share.read_only, "RO", version)}}}
 """
 
 
@@ -111,15 +133,30 @@ def quoted(text: str) -> str:
     return f'"{text}"'
 
 
-def _clients(networks: Iterable[str], access: str) -> str:
-    """The first block that matches a client decides."""
-    listed = ", ".join(word for network in networks for word in _words_of(network))
-    if not listed:
+def admission_warning(share: ShareAssignment, version: GaneshaVersion) -> str:
+    """Names the allowed networks that `configuration` leaves out; empty if there are none."""
+    left_out = [text for text in share.read_write if "/" in text and not _words_of(text, version)]
+    if not left_out:
         return ""
-    return f"    CLIENT {{ Protocols = 4; Access_Type = {access}; Clients = {listed}; }}\n"
+    return (
+        f"{version} cannot admit {', '.join(left_out)}, because it takes no IPv6 prefix from /100 "
+        "to /127. Allow single addresses or a larger network instead, or install a current "
+        "Ganesha (see docs/guides/shares.md)."
+    )
 
 
-def _words_of(text: str) -> list[str]:
+def _clients(networks: Iterable[str], access: str, version: GaneshaVersion) -> str:
+    """The first block that matches a client decides. Each entry has a block of its own, because a
+    newer Ganesha refuses a block in which two entries mean the same.
+    """
+    return "".join(
+        f"    CLIENT {{ Protocols = 4; Access_Type = {access}; Clients = {word}; }}\n"
+        for network in networks
+        for word in _words_of(network, version)
+    )
+
+
+def _words_of(text: str, version: GaneshaVersion) -> list[str]:
     try:
         given = ipaddress.ip_network(text, strict=False)
     except ValueError:
@@ -130,4 +167,6 @@ def _words_of(text: str) -> list[str]:
     # Ganesha's parser does not take the prefix length 0.
     if network.prefixlen == 0:
         return [half.exploded for half in network.subnets()]
+    if network.prefixlen >= 100 and not version.parses_long_prefixes:
+        return []
     return [network.exploded]

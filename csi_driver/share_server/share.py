@@ -22,6 +22,7 @@ from csi_driver.proto.csi_pb2 import VolumeCapability
 from csi_driver.share_server import floating, null_call
 from csi_driver.share_server.follower import Follower
 from csi_driver.share_server.ganesha_config import configuration
+from csi_driver.share_server.ganesha_version import GaneshaVersion
 from csi_driver.share_server.parts import Parts, first_of
 from csi_driver.share_server.record import ShareRecord
 from curve_py.client.records import AttachMode
@@ -155,14 +156,16 @@ class Share:
             raise failed_precondition("The node agent no longer has the share's device.")
 
         async def run_ganesha() -> None:
-            loaded = await self._start_ganesha(taken, device.device)
+            # The program is asked at each start, because its package may have been replaced.
+            version = await self._helper.ganesha_version(self._parts.ganesha)
+            loaded = await self._start_ganesha(taken, device.device, version)
             record.tell(serving=True)
             seconds = time.monotonic() - began
             metrics.starts.inc()
             metrics.last_start_seconds.set(seconds)
             extra = {"share": record.name, "generation": taken.generation}
             _log.info("share is served", extra=extra | {"seconds": round(seconds, 2)})
-            follower = Follower(self._parts, record, loaded)
+            follower = Follower(self._parts, record, loaded, version)
             await first_of(self._await_exit(), self._watch_ganesha(), follower.run())
 
         await first_of(run_ganesha(), self._watch_volume(device.device))
@@ -187,19 +190,21 @@ class Share:
         mounted = mounts_at(await self._helper.mounts(), target)
         self._record.tell(enforces_sizes=any("prjquota" in mount.state for mount in mounted))
 
-    async def _start_ganesha(self, taken: pb.TakeShareResponse, device: str) -> str:
+    async def _start_ganesha(
+        self, taken: pb.TakeShareResponse, device: str, version: GaneshaVersion
+    ) -> str:
         """Returns the configuration that it was started with."""
         share, parts, paths = self._record.assignment, self._parts, self._paths
         # With a failure in the report, the metaservers assume that the next Ganesha will start with
         # the newest list of clients. That is no longer so from here on.
         self._record.tell(failure="")
         admitted = [*share.read_write, *share.read_only]
-        text = configuration(share, paths, parts.settings)
+        text = configuration(share, paths, parts.settings, version)
         records = await self._unbroken(
             self._helper.prepare_volume(paths, admitted, taken.dead_addresses)
         )
         _log.info("starting Ganesha", extra={"share": share.name, "may_reclaim": len(records)})
-        await self._unbroken(
+        corrected = await self._unbroken(
             self._helper.start_ganesha(
                 paths,
                 parts.ganesha,
@@ -210,6 +215,7 @@ class Share:
                 parts.settings.grace_seconds,
             )
         )
+        self._record.warn("ganesha", version.warning(corrected))
         if not await null_call.answers(share.port, SILENCE_SECONDS):
             raise failed_precondition(
                 f"Ganesha does not answer on port {share.port}. Check the node's firewall."

@@ -18,10 +18,12 @@ RUN case "$(dpkg --print-architecture) to $TARGETARCH" in \
     apt-get update && apt-get install -y --no-install-recommends $compiler && \
     rm -rf /var/lib/apt/lists/*
 WORKDIR /src
+COPY tools/fetch-ganesha tools/lib.sh tools/
+RUN tools/fetch-ganesha current /opt/ganesha $TARGETARCH
 COPY pyproject.toml CMakeLists.txt README.md ./
 COPY cmake cmake
 COPY native native
-COPY tools/constraints.txt tools/cross.sh tools/lib.sh tools/
+COPY tools/constraints.txt tools/cross.sh tools/
 COPY tools/bench/suites tools/bench/suites
 COPY curve_py curve_py
 COPY metaserver metaserver
@@ -37,23 +39,24 @@ RUN if [ -z "$TARGETARCH" ] || [ "$TARGETARCH" = "$(dpkg --print-architecture)" 
     fi
 
 FROM --platform=$TARGETPLATFORM docker.io/library/debian:12-slim
-# What the extension is linked with, the mount helper's programs, the share server's Ganesha, and
-# the programs with which the agent forwards the ports of shares. Ganesha's package depends on
-# rpcbind and D-Bus, but nothing starts them. Ganesha reads /etc/mtab, which containerd does
+# What the extension is linked with, the mount helper's programs, and the programs with which the
+# agent forwards the ports of shares. Ganesha comes from the first stage with its own libraries.
+# It reads /etc/netconfig of libtirpc-common, and /etc/mtab, which containerd does
 # not provide. The package nvme-cli generates a host identity, which nodes must not share.
 # Workers read qcow2 images with QEMU's tools, and need the CA certificates for HTTPS.
 RUN apt-get update && apt-get install -y --no-install-recommends \
       python3 liburing2 libssl3 e2fsprogs xfsprogs util-linux mount cryptsetup-bin dmsetup \
-      nfs-ganesha nfs-ganesha-vfs nftables conntrack iproute2 nvme-cli \
+      libtirpc-common netbase nftables conntrack iproute2 nvme-cli \
       qemu-utils libnbd0 ca-certificates && \
     rm -rf /var/lib/apt/lists/* /etc/nvme/hostnqn /etc/nvme/hostid && \
     ln -sf /proc/self/mounts /etc/mtab && \
     groupadd --system --gid 7100 curve && \
     useradd --system --uid 7100 --gid 7100 --home-dir /var/lib/curve --create-home curve
+COPY --from=build /opt/ganesha /opt/ganesha
 COPY --from=build /opt/curve /opt/curve
-ENV PATH=/opt/curve/bin:$PATH PYTHONSAFEPATH=1 PYTHONDONTWRITEBYTECODE=1
+ENV PATH=/opt/curve/bin:/opt/ganesha:$PATH PYTHONSAFEPATH=1 PYTHONDONTWRITEBYTECODE=1
 # Fails the build if the two stages disagree about the architecture.
-RUN python -c 'import curve_py._native.checksum'
+RUN python -c 'import curve_py._native.checksum' && ganesha.nfsd -v
 # Metaservers, chunkservers and the CSI controller need no more; the node's DaemonSet is root.
 USER 7100:7100
 CMD ["curve", "--help"]

@@ -1,5 +1,6 @@
 # Preloaded into NFS-Ganesha. The second dot in its name keeps Python from taking it for a module.
-add_library(grace_waker MODULE grace_waker.cc)
+# A running share server of an earlier version finds it by this name after an upgrade.
+add_library(grace_waker MODULE directory_delegations.cc grace_waker.cc recovery_records.cc)
 set_target_properties(grace_waker PROPERTIES PREFIX "" SUFFIX ".preload.so")
 target_compile_options(grace_waker PRIVATE ${CURVE_WARNINGS})
 target_link_options(grace_waker PRIVATE -Wl,--as-needed)

@@ -1,9 +1,9 @@
-// A library that the share server preloads into NFS-Ganesha, to shorten the pause of a takeover.
+// Shortens the pause of a takeover. The share server preloads this folder's library into Ganesha.
 //
-// Ganesha 4.3 ends a grace period only when its reaper thread runs, which is every half lease. All
+// Ganesha ends a grace period only when its reaper thread runs, which is every half lease. All
 // clients may have reclaimed long before, and they double their own wait with each refusal. This
-// library wakes the reaper ten times a second while a grace period can last. The reaper still
-// decides whether grace may end, so correctness does not depend on this library. It does nothing in
+// file wakes the reaper ten times a second while a grace period can last. The reaper still
+// decides whether grace may end, so correctness does not depend on this file. It does nothing in
 // a program without Ganesha's `reaper_wake`.
 
 #include <dlfcn.h>

@@ -18,11 +18,12 @@ from dataclasses import dataclass
 
 NOENT, IO, ACCESS, NOSPC, ROFS, STALE = 2, 5, 13, 28, 30, 70
 DELAY, DENIED, GRACE, MINOR_VERS_MISMATCH, NO_GRACE = 10008, 10010, 10013, 10021, 10033
-_STALE_CLIENTID, _BADSESSION = 10022, 10052
+NOTSUPP, OP_ILLEGAL = 10004, 10044
+_STALE_CLIENTID, _BADSESSION, _RETRY_UNCACHED_REP = 10022, 10052, 10068
 _CLOSE, _CREATE, _GETATTR, _GETFH, _LOCK, _LOOKUP, _OPEN = 4, 6, 9, 10, 12, 15, 18
 _PUTFH, _PUTROOTFH, _READ, _READDIR, _REMOVE, _WRITE = 22, 24, 25, 26, 28, 38
 _EXCHANGE_ID, _CREATE_SESSION, _DESTROY_SESSION, _SEQUENCE = 42, 43, 44, 53
-_DESTROY_CLIENTID, _RECLAIM_COMPLETE = 57, 58
+_GET_DIR_DELEGATION, _DESTROY_CLIENTID, _RECLAIM_COMPLETE = 46, 57, 58
 _MODE, _SPACE_TOTAL = 33, 44  # attributes
 _CLONE_NEWNET = 0x40000000
 _IO_BYTES = 512 << 10
@@ -93,14 +94,23 @@ class NfsClient:
     """
 
     def __init__(
-        self, namespace, address, port, export, *, privileged=True, seconds=90.0, minor_version=1
+        self,
+        namespace,
+        address,
+        port,
+        export,
+        *,
+        privileged=True,
+        seconds=90.0,
+        minor_version=1,
+        name="curve-test",
     ):
         self.seconds = seconds
         self.identities = []  # the server's owner and scope, for each session
         self.write_verifier = b""
         self._namespace, self._server = namespace, (address, port)
         self._export, self._privileged, self._minor_version = export, privileged, minor_version
-        self._name = f"curve-test-{os.urandom(6).hex()}"
+        self._name = f"{name}-{os.urandom(6).hex()}"
         self._socket = None
         self._ids = itertools.count(1)
         self._client_id = self._session = b""
@@ -198,6 +208,12 @@ class NfsClient:
     def total_bytes(self, path=""):
         return self._attribute(path, _SPACE_TOTAL)
 
+    def delegate_directory(self, path=""):
+        """Asks for a delegation without any notifications."""
+        no_delay = _long(0) + _words(0)
+        request = _words(_GET_DIR_DELEGATION, 0, 0) + 2 * no_delay + _words(0, 0)
+        self._on(self.handle(path), lambda: request)
+
     def renew(self):
         self._call(list)
 
@@ -241,13 +257,15 @@ class NfsClient:
             except NfsError as error:
                 if error.status in (_BADSESSION, _STALE_CLIENTID):
                     self._session = b""
-                elif error.status not in (GRACE, DELAY):
+                elif error.status not in (GRACE, DELAY, _RETRY_UNCACHED_REP):
                     raise
                 self._pause()
 
     def _in_session(self, operations):
         self._sequence += 1
-        sequence = _words(_SEQUENCE) + self._session + _words(self._sequence, 0, 0, 1)
+        # Like Linux, it does not ask the server to keep the answer to a read. Ganesha 15 refuses.
+        keep = not any(int.from_bytes(each[:4]) in (_READ, _READDIR) for each in operations)
+        sequence = _words(_SEQUENCE) + self._session + _words(self._sequence, 0, 0, keep)
         reply = self._compound([sequence, *operations])
         reply.take(8 + 36)
         return reply

@@ -40,7 +40,8 @@ from curve_py.service.meta_client import MetaClient
 SERVERS = "servers"
 OUTSIDER = "outsider"
 _BUILD = Path(os.environ.get("CURVE_BUILD", Path(__file__).parents[2] / "build"))
-GANESHA = _BUILD / "bin" / "ganesha.nfsd"
+GANESHA = _BUILD / "bin" / "ganesha.nfsd"  # the image's
+OLD_GANESHA = GANESHA.with_name("old-ganesha.nfsd")  # the distribution's, which hosts run
 
 
 def send(processes: Sequence[int], number: int) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from csi_driver.share_server.ganesha_config import configuration
+from csi_driver.share_server.ganesha_version import GaneshaVersion
 from csi_driver.share_server.main import main
 from csi_driver.share_server.paths import SharePaths
 from csi_driver.share_server.settings import ShareServerSettings
@@ -41,7 +42,9 @@ def test_a_bad_setting_is_explained(tmp_path, monkeypatch, capsys, flag, value, 
 
 def text_of(**fields):
     settings = ShareServerSettings(secret_file="secret", metaservers="127.0.0.1:1")
-    return configuration(ShareAssignment(**fields), SharePaths("/home"), settings)
+    return configuration(
+        ShareAssignment(**fields), SharePaths("/home"), settings, GaneshaVersion(())
+    )
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ import math
 from collections.abc import Mapping, Sequence
 
 from csi_driver.mounter.client import Mounter
+from csi_driver.share_server.ganesha_version import GaneshaVersion
 from csi_driver.share_server.helper.directories import Project
 from csi_driver.share_server.paths import SharePaths
 from curve_py.proto.share_pb2 import ShareAssignment
@@ -53,6 +54,11 @@ class Helper(Mounter):
 
     # --- Ganesha --------------------------------------------------------------------------------
 
+    async def ganesha_version(self, program: str) -> GaneshaVersion:
+        return GaneshaVersion.parse(
+            await self._call("ganesha_version", _UNLIMITED, program=program, seconds=_START_SECONDS)
+        )
+
     async def start_ganesha(
         self,
         paths: SharePaths,
@@ -62,8 +68,8 @@ class Helper(Mounter):
         epoch: int,
         text: str,
         grace_seconds: int,
-    ) -> None:
-        await self._call(
+    ) -> list[str]:
+        corrected: list[str] = await self._call(
             "start_ganesha",
             _UNLIMITED,
             home=str(paths.home),
@@ -75,6 +81,7 @@ class Helper(Mounter):
             grace_seconds=grace_seconds,
             seconds=_START_SECONDS,
         )
+        return corrected
 
     async def reload_ganesha(self, paths: SharePaths, text: str, seconds: float) -> None:
         await self._call(

@@ -20,7 +20,8 @@ from collections.abc import Callable
 from pathlib import Path
 from uuid import UUID
 
-from csi_driver.mounter.programs import CommandError, summary
+from csi_driver.mounter.programs import CommandError, run, summary
+from csi_driver.share_server.ganesha_config import NEWER_SETTINGS
 from csi_driver.share_server.helper.volume import file_system_uuid
 from csi_driver.share_server.paths import SharePaths
 from curve_py import _native
@@ -44,9 +45,11 @@ _ROUTINE = re.compile(
     r"RADOS URLs|log fields|"
     r"capabilities|CAP_SYS_RESOURCE|ID Mapper|successfully (started|parsed)|started successfully|"
     r"Admin thread|delayed executor|will set dead|SIGHUP_HANDLER|Reread exports|-{20}|"
+    r"DIRECTORY_SERVICES|Conditional logging|pwnam implementation|NFS_CORE_PARAM update|"
+    rf"Unknown (parameter|block) \(({'|'.join(NEWER_SETTINGS)})\)|PR_SET_IO_FLUSHER|"
     r"^check grace"  # ten times a second during a grace period
 )
-_GRACE_WAKER = Path(_native.__file__).with_name("grace_waker.preload.so")  # native/ganesha
+_LIBRARY = Path(_native.__file__).with_name("grace_waker.preload.so")  # native/ganesha
 _LOAD_SECONDS = 10  # from Ganesha's start until its grace period begins, generously
 _ENVIRONMENT = {
     "LC_ALL": "C",
@@ -65,6 +68,7 @@ class _Ganesha:
         self.has_started = False
         self.reloads = 0
         self.config_errors: list[str] = []
+        self.corrected: list[str] = []  # the topics that the preloaded library has announced
         self.file_system_ids: dict[str, UUID] = {}  # by mount point
         self.ending = ""  # how it has exited
         self._share = share
@@ -126,6 +130,8 @@ class _Ganesha:
             self.has_started = True
         elif text == "Reread exports complete":
             self.reloads += 1
+        elif component == "CURVE":
+            self.corrected.append(text)
         elif added := _FILE_SYSTEM.match(text):
             halves = struct.pack("=QQ", int(added[2], 16), int(added[3], 16))
             self.file_system_ids[added[1]] = UUID(bytes=halves)
@@ -154,6 +160,11 @@ class _Ganesha:
 _running: dict[str, _Ganesha] = {}
 
 
+def ganesha_version(program: str, seconds: float) -> str:
+    """Returns what the program prints about its version."""
+    return run([program, "-v"], seconds)[1]
+
+
 def start_ganesha(
     home: str,
     program: str,
@@ -163,14 +174,16 @@ def start_ganesha(
     configuration: str,
     grace_seconds: int,
     seconds: float,
-) -> None:
-    """Returns when Ganesha has started. The caller kills it after an error, too."""
+) -> list[str]:
+    """Returns what the preloaded library has corrected, when Ganesha has started. The caller kills
+    Ganesha after an error, too.
+    """
     paths = SharePaths(home)
     _write(paths, configuration)
     files = ["-f", str(paths.configuration), "-p", str(paths.pid_file)]
     command = [program, "-F", "-L", "STDOUT", "-E", str(epoch), *files]
     # LD_PRELOAD is split at spaces, which the library's own path may have.
-    with _GRACE_WAKER.open("rb") as library:
+    with _LIBRARY.open("rb") as library:
         environment = {
             "LD_PRELOAD": f"/proc/{os.getpid()}/fd/{library.fileno()}",
             "GRACE_WAKER_SECONDS": str(grace_seconds + _LOAD_SECONDS),
@@ -187,6 +200,7 @@ def start_ganesha(
             "its file handles would not be valid on another node. Ganesha needs libblkid, the "
             "node's /dev, and /etc/mtab as a link to /proc/mounts.",
         )
+    return ganesha.corrected
 
 
 def reload_ganesha(home: str, configuration: str, seconds: float) -> None:

@@ -22,6 +22,7 @@ _SHARE_COMMANDS = (
     volume.read_clients,
     volume.read_device,
     volume.check_volume,
+    ganesha.ganesha_version,
     ganesha.start_ganesha,
     ganesha.reload_ganesha,
     ganesha.wait_for_ganesha,

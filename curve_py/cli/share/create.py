@@ -17,7 +17,7 @@ from curve_py.cli.options import (
     StripeUnitOption,
 )
 from curve_py.cli.output import Output
-from curve_py.cli.share.fields import NONE, access_line, mount_lines, share_fields
+from curve_py.cli.share.fields import NONE, access_line, mount_lines, share_fields, warning_lines
 from curve_py.cli.volume.size import rounding_lines
 from curve_py.client import Cluster, ShareList, Shares
 from curve_py.client.directory import ClusterDirectory
@@ -101,6 +101,7 @@ def run(
         *rounding_lines(size, share.size_bytes),
         admitted,
         *mount_lines(share, len(listed.servers)),
+        *warning_lines(share),
     )
 
 

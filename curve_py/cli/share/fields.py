@@ -53,5 +53,9 @@ def mount_lines(share: ShareInfo, server_count: int) -> Iterator[str]:
         )
 
 
+def warning_lines(share: ShareInfo) -> list[str]:
+    return [f"Warning: {share.warning}"] if share.warning else []
+
+
 def not_served_line(share: ShareInfo) -> str:
     return f"The change takes effect when the share is served again. {share.problem}"

@@ -8,7 +8,14 @@ import typer
 
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.cli.share.fields import NONE, access_line, mount_lines, not_served_line, share_fields
+from curve_py.cli.share.fields import (
+    NONE,
+    access_line,
+    mount_lines,
+    not_served_line,
+    share_fields,
+    warning_lines,
+)
 from curve_py.client import Cluster
 from curve_py.errors import InvalidError
 
@@ -55,4 +62,5 @@ def run(
         *([not_served_line(share)] if share.problem else []),
         access_line(share),
         *mount_lines(share, len(servers)),
+        *warning_lines(share),
     )

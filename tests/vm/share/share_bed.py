@@ -55,11 +55,12 @@ class Node(guest_bed.Node):
         self._server_settings = server_settings
         self._pod_ports = itertools.count(CSI_PORT + 1)
 
-    def start_server(self) -> None:
+    def start_server(self, ganesha: str = "ganesha.nfsd") -> None:
         if not self.runs("agent"):
             self.start_agent()
         ready = self.directory / "server.ready"
         settings = {"directory": str(self.directory / "server"), "ready_file": str(ready)}
+        settings["ganesha"] = ganesha
         self._start("share-server", settings | self._server_settings | self._agent_socket(), ready)
 
         def is_heard() -> bool:

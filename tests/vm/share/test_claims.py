@@ -35,6 +35,8 @@ def test_two_nodes_share_files(nodes, claim):
     assert two.call(Path.read_text, DATA / "file") == "renamed"
     assert two.call(os.listdir, DATA) == ["file"]
 
+    one.call(workloads.move_and_list, DATA / "moved")
+
     held = one.call(workloads.lock, DATA / "file", 0)
     assert two.call(workloads.lock, DATA / "file", 0) is None
     assert two.call(workloads.lock, DATA / "file", 1) is not None

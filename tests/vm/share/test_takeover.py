@@ -54,6 +54,23 @@ def test_a_stopping_server_hands_over(bed, guest_servers, claim):
     finish(loads)
 
 
+def test_ganesha_is_upgraded_under_mounted_claims(bed, host_servers, nodes, claim):
+    old, new = host_servers
+    bed.serve_from([])
+    old.start_server("old-ganesha.nfsd")
+    try:
+        shared = claim("upgraded", 512 * MIB)
+        loads = [Load(shared.start_pod(node)) for node in nodes]
+        loads[0].pod.call(workloads.move_and_list, DATA / "old")
+        generation = bed.share("upgraded").generation
+        new.start_server()
+    finally:
+        old.end("share-server")
+    assert bed.server_of("upgraded", generation) is new
+    loads[1].pod.call(workloads.move_and_list, DATA / "new")
+    finish(loads)
+
+
 def test_a_share_grows_under_writes(host_servers, nodes, claim):
     shared = claim("resized", 512 * MIB)
     loads = [Load(shared.start_pod(node)) for node in nodes]

@@ -84,6 +84,17 @@ def fill_inodes(directory: Path) -> int:
     return 0
 
 
+def move_and_list(directory: Path) -> None:
+    """Changes to a directory make Linux 6.19 and later ask for a delegation of it."""
+    directory.mkdir()
+    for number in range(20):
+        parent = directory / str(number)
+        (parent / "before").mkdir(parents=True)
+        (parent / "before").rename(parent / "after")
+        assert os.listdir(parent) == ["after"]
+        assert len(os.listdir(directory)) == number + 1
+
+
 def _record(path: Path, number: int) -> bytes:
     return hashlib.sha256(f"{path.name} {number}".encode()).digest() * (RECORD_BYTES // 32)
 
