@@ -36,6 +36,7 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.common_pb2 import STANDING_COPY
 from curve_py.service.http import Health
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.version import VERSION
@@ -115,12 +116,12 @@ class Heartbeats:
 
     async def enter(self, stop: asyncio.Event) -> None:
         """Registers before the store serves. As long as the metaservers hear it from another
-        address it waits: two of one store would each have its vote (R1). Where none of them
+        process it waits: two of one store would each have its vote (R1). Where none of them
         answers, asked one after the other, it serves without. Raises FencedError if the store was
         removed from the cluster.
         """
         silent = 0
-        while not stop.is_set() and silent < self._metaservers:
+        while not stop.is_set() and (silent < self._metaservers or self._is_copy()):
             try:
                 await self._register(_ENTER_SECONDS)
                 return
@@ -137,6 +138,11 @@ class Heartbeats:
                 return
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(stop.wait(), self._interval_seconds)
+
+    def _is_copy(self) -> bool:
+        """A known copy must not serve merely because the metaservers are down."""
+        instance = self._client.instance
+        return instance is not None and instance.standing == STANDING_COPY
 
     async def run(self) -> FencedError | ExistsError:
         """Until the metaservers say that the store was removed from the cluster, or is served
@@ -266,5 +272,5 @@ def _obstacle(error: CurveError) -> str:
     if isinstance(error, UnauthenticatedError):
         return "the metaservers refuse its secret or its clock"
     if isinstance(error, ExistsError):
-        return "the metaservers still hear this store at another address"
+        return "the metaservers still hear this store from another process"
     return f"the metaservers refuse it ({error.kind}); its log has the reason"

@@ -35,6 +35,7 @@ from curve_py.proto.access_pb2_grpc import (
 from curve_py.proto.chunkserver_pb2_grpc import add_ChunkserverAdminServicer_to_server
 from curve_py.service import memory
 from curve_py.service.http import Health, HttpPort
+from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.keyring_servicer import KeyringServicer
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.meta_client import AsyncMetaClient
@@ -132,6 +133,9 @@ async def serve(
     http = HttpPort(registry, lambda: _health(store), readiness)
     server = make_server(credential, registry)
     client = AsyncMetaClient(settings.metaservers, credential)
+    place = place_of(settings.store_path, str(settings.wal.resolve()))
+    instance = Instance(Service.CHUNKSERVER, uuid_text(native.store_id), place, settings.store_path)
+    holding = instance.attach_to(client)
     beating: asyncio.Task[FencedError | ExistsError] | None = None
     misses = MissReports(native, client)
     store.on_misses = misses.add
@@ -188,7 +192,7 @@ async def serve(
         remember(settings, native, removed=True)
         raise
     finally:
-        for task in filter(None, (beating, reporting, rekeying)):
+        for task in filter(None, (beating, reporting, rekeying, holding)):
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
         with contextlib.suppress(grpc.RpcError):

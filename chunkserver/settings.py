@@ -37,7 +37,7 @@ class ChunkserverSettings(ServiceSettings):
 
     store_path: UserPath = Field(
         description="Directory of the store. It holds the files wal and data, the table of "
-        "peers and identity.json."
+        "peers, identity.json and instance.json."
     )
     wal_device: UserPath | None = Field(
         None,

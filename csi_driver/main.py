@@ -9,7 +9,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import socket
 from collections.abc import Sequence
+from pathlib import Path
 
 import grpc
 from prometheus_client import CollectorRegistry
@@ -44,8 +46,9 @@ from curve_py.client.agent import AsyncAgentClient
 from curve_py.client.async_cluster import AsyncCluster
 from curve_py.client.enrolment import keep_refreshed
 from curve_py.config import load_settings
-from curve_py.errors import CurveError, InternalError
+from curve_py.errors import ConflictError, CurveError, InternalError
 from curve_py.service.http import Health, HttpPort
+from curve_py.service.instance import Instance, Service
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.server import GRACE_SECONDS
 from curve_py.service.structured_log import set_up_logging
@@ -62,10 +65,21 @@ def main(arguments: Sequence[str] | None = None) -> int:
         credential = Credential.load(
             settings.secret_file, f"csi-{settings.mode}-{settings.node_id}"
         )
+        _check_socket_is_free(settings.socket)
     except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
     set_up_logging("csi", settings.log_level)
     return run_service(PROGRAM, lambda stop: serve(settings, credential, stop))
+
+
+def _check_socket_is_free(path: Path) -> None:
+    """Listening replaces the socket, which would cut a running driver off from its callers."""
+    with socket.socket(socket.AF_UNIX) as probe, contextlib.suppress(OSError):
+        probe.setblocking(False)
+        probe.connect(str(path))
+        raise ConflictError(
+            f"Another process serves the socket {path}.", "Stop it, or choose another endpoint."
+        )
 
 
 async def serve(settings: CsiSettings, credential: Credential, stop: asyncio.Event) -> None:
@@ -93,6 +107,9 @@ async def serve(settings: CsiSettings, credential: Credential, stop: asyncio.Eve
             add_GroupControllerServicer_to_server(GroupController(client), server)
             add_SnapshotMetadataServicer_to_server(SnapshotMetadata(cluster), server)
         if mounter is not None:
+            # Its devices and mounts are the kernel's, so the boot alone is its place.
+            instance = Instance(Service.CSI_NODE, settings.node_id, "", settings.socket.parent)
+            tending.append(instance.attach_to(client))
             routes = Routes(settings.node_id, client)
             initiator = Initiator(settings.node_id, mounter)
             devices = Devices(agent, mounter, NvmeDevices(routes, initiator, mounter))

@@ -126,7 +126,9 @@ def assemble(
     gateway = GrpcSurveyGateway(credential, lambda: replicator.state.agreement.required)
     ask_log_versions = partial(log_version.ask_members, listed.members, credential)
     features = Features(replicator, health, gateway, ask_log_versions)
-    metaserver = Metaserver(replicator, health, gateway, features, cluster_id, cluster_name)
+    metaserver = Metaserver(
+        replicator, health, gateway, features, cluster_id, cluster_name, gateway_failover_seconds
+    )
     recovery = Recovery(replicator, gateway, health, recovery_settings)
     write_offs = WriteOffs(replicator, gateway, health, LostLayers(replicator, gateway, gateway))
     staying = listed.staying_addresses
@@ -147,6 +149,7 @@ def assemble(
         metaserver.found_cluster,
         *membership.all(),
         *features.all(),
+        metaserver.instances.listen,
         *Duties(replicator, gateway, health).all(),
         *Silences(replicator, health).all(),
         *recovery.all(),

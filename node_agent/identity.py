@@ -1,5 +1,6 @@
-"""Which attachments are this agent's own, where several agents call their node the same: machines
-that were cloned, or an agent of `curve volume attach` beside that of the system.
+"""Which attachments are this agent's own, where several agents call their node the same, such as an
+agent of `curve volume attach` beside that of the system. A copy of the directory has the same id,
+and the metaservers refuse it (curve_py/service/instance.py).
 
 Owns: the file `id` in the agent's directory, made once, and what `holder` of the agent's
 attachments begins with, for the metaservers know agents by their node only. Loading blocks (disk).

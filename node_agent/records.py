@@ -92,6 +92,10 @@ class Records:
         os.replace(fresh, link)
         write_durably(self._records / f"{record.volume_uuid}.json", json.dumps(asdict(record)))
 
+    def remove_all(self) -> None:
+        for path in list(self._records.glob("*.json")):
+            self.remove(path.stem)
+
     def remove(self, uuid: str) -> None:
         """A failure is only logged: the next agent drops a record whose device is gone."""
         try:

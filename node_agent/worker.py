@@ -30,6 +30,7 @@ from curve_py.errors import ConflictError, CurveError
 from curve_py.host_errors import explain, host_error
 from curve_py.proto.agent_pb2_grpc import add_NodeAgentServicer_to_server
 from curve_py.service import memory
+from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.server import GRACE_SECONDS, listen_unix, make_server
 from curve_py.service.structured_log import set_up_logging
@@ -125,6 +126,13 @@ async def serve(
     io_threads = settings.io_threads or automatic_threads(len(os.sched_getaffinity(0)))
     cluster.node().allow_threads(io_threads)
     records = Records(settings.directory)
+    place = place_of(settings.directory)
+    instance = Instance(
+        Service.AGENT, settings.node_id, place, settings.directory, identity.agent_id
+    )
+    if instance.is_beside_original:
+        records.remove_all()  # they name the original's devices, which this kernel has
+    holding = instance.attach_to(cluster.client)
     devices = Devices(cluster, identity, records, holder, settings.device_type)
     shares = ShareRoutes(cluster.client, settings)
     refreshing = asyncio.create_task(keep_refreshed(cluster.client, Role.NODE, settings.node_id))
@@ -172,6 +180,7 @@ async def serve(
             await server.stop(GRACE_SECONDS)
         await shares.close()
         await devices.close()
+        holding.cancel()
         await cluster.close()
         if http is not None:
             await http.close()

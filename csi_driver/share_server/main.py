@@ -38,6 +38,7 @@ from curve_py.errors import ConfigError, CurveError, InternalError, UnavailableE
 from curve_py.proto import agent_pb2
 from curve_py.service import memory
 from curve_py.service.http import Health, HttpPort
+from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.service.structured_log import set_up_logging
@@ -145,6 +146,7 @@ async def _serve(
     async def work() -> None:
         nonlocal shares
         node_id, address = await _identify(settings, devices)
+        instance = Instance(Service.SHARE_SERVER, node_id, place_of(directory), directory)
         staging, in_flight = Staging(client, devices, helper), InFlight()
         parts = Parts(
             settings, node_id, ganesha, client, helper, devices, staging, in_flight, metrics
@@ -154,7 +156,11 @@ async def _serve(
         upkeep = Upkeep(client, served, helper, in_flight, _UPKEEP_SECONDS, registry)
         _log.info("serving", extra={"node": node_id, "address": address, "http": http_address})
         refreshing = keep_refreshed(client, Role.SHARE_SERVER, node_id)
-        await first_of(shares.run(), upkeep.run(), refreshing, become_ready(shares))
+        holding = instance.attach_to(client)
+        try:
+            await first_of(shares.run(), upkeep.run(), refreshing, become_ready(shares))
+        finally:
+            holding.cancel()
 
     async def become_ready(shares: Shares) -> None:
         nonlocal readiness

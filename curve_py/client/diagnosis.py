@@ -81,6 +81,7 @@ def diagnose(survey: Survey) -> HealthReport:
     if survey.security:
         found += security_findings(survey.security, time.time_ns() // 1_000_000)
     found += feature_findings(survey)
+    found += (finding("service_copy", c.name, c.refusal, c.remedy) for c in status.copies)
     found += map(_foreign, status.foreign_chunkservers)
     if not (status.pools or status.foreign_chunkservers):
         remedy = "Start all chunkservers, then run `curve pool create`."

@@ -42,6 +42,10 @@ CODES: dict[str, tuple[Severity, str]] = {
         _ERROR,
         "A chunkserver is refused, because other metaservers with this cluster id gave it data.",
     ),
+    "service_copy": (
+        _WARN,
+        "A second copy of a service runs, as on a cloned host, and is refused.",
+    ),
     "metaserver_down": (_WARN, "A metaserver does not answer this client."),
     "metaserver_cut_off": (_WARN, "A metaserver answers, but knows no leader."),
     "metaserver_changing": (_WARN, "A metaserver is joining, catching up or leaving."),

@@ -11,6 +11,7 @@ import errno
 import logging
 import socket
 from collections.abc import Sequence
+from pathlib import Path
 
 from prometheus_client import CollectorRegistry
 
@@ -26,6 +27,7 @@ from curve_py.gateway.metrics import TargetMetrics
 from curve_py.gateway.settings import ANY_ADDRESS, GatewaySettings
 from curve_py.service import memory
 from curve_py.service.http import Health, HttpPort
+from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.service.structured_log import set_up_logging
@@ -81,6 +83,8 @@ async def _serve(
 ) -> None:
     node = start_node(credential.secret())
     client = AsyncMetaClient(settings.metaservers, credential)
+    place = place_of(Path("/proc/self/ns/net"), settings.nvme_listen)
+    holding = Instance(Service.GATEWAY, settings.name, place, None).attach_to(client)
     gateway = Gateway(settings, address, node, client)
     registry = CollectorRegistry()
     registry.register(TargetMetrics(node, gateway.exports))
@@ -92,6 +96,7 @@ async def _serve(
         await gateway.run(stop)
     finally:
         refreshing.cancel()
+        holding.cancel()
         await http.close()  # it asks the node
         await gateway.close()
         await client.close()

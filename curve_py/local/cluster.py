@@ -60,7 +60,7 @@ _POLL_SECONDS = 0.05
 _WITHOUT_SECONDS = 20.0  # for copysets to find leaders without a chunkserver that has ended
 _STORE_FILES = ("wal", "data", "identity.json")
 _DATA_FILES = re.compile(
-    r"(wal|data|snapshot|state-[0-9]+|(identity|peers|members)\.json)(\.new)?"
+    r"(wal|data|snapshot|state-[0-9]+|(identity|instance|peers|members)\.json)(\.new)?"
     r"|(identity|members)\.new"
     r"|protection\.(json|new)"
     f"|{RESTORE_MARK}"

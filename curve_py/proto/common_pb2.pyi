@@ -26,6 +26,14 @@ class ErrorCode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ERROR_CODE_NO_SPACE: _ClassVar[ErrorCode]
     ERROR_CODE_FORBIDDEN: _ClassVar[ErrorCode]
 
+class Standing(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    STANDING_UNSPECIFIED: _ClassVar[Standing]
+    STANDING_HOLDER: _ClassVar[Standing]
+    STANDING_REBOOTED: _ClassVar[Standing]
+    STANDING_MOVED: _ClassVar[Standing]
+    STANDING_COPY: _ClassVar[Standing]
+
 class ReplicaRole(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     REPLICA_ROLE_UNSPECIFIED: _ClassVar[ReplicaRole]
@@ -56,6 +64,11 @@ ERROR_CODE_UNSUPPORTED: ErrorCode
 ERROR_CODE_INTERNAL: ErrorCode
 ERROR_CODE_NO_SPACE: ErrorCode
 ERROR_CODE_FORBIDDEN: ErrorCode
+STANDING_UNSPECIFIED: Standing
+STANDING_HOLDER: Standing
+STANDING_REBOOTED: Standing
+STANDING_MOVED: Standing
+STANDING_COPY: Standing
 REPLICA_ROLE_UNSPECIFIED: ReplicaRole
 REPLICA_ROLE_FOLLOWER: ReplicaRole
 REPLICA_ROLE_CANDIDATE: ReplicaRole
@@ -81,14 +94,38 @@ class ErrorDetail(_message.Message):
     def __init__(self, code: _Optional[_Union[ErrorCode, str]] = ..., message: _Optional[str] = ..., remedy: _Optional[str] = ..., leader_address: _Optional[str] = ..., retry_after_ms: _Optional[int] = ...) -> None: ...
 
 class RequestHeader(_message.Message):
-    __slots__ = ("protocol_version", "request_id", "for_key")
+    __slots__ = ("protocol_version", "request_id", "for_key", "instance")
     PROTOCOL_VERSION_FIELD_NUMBER: _ClassVar[int]
     REQUEST_ID_FIELD_NUMBER: _ClassVar[int]
     FOR_KEY_FIELD_NUMBER: _ClassVar[int]
+    INSTANCE_FIELD_NUMBER: _ClassVar[int]
     protocol_version: int
     request_id: bytes
     for_key: str
-    def __init__(self, protocol_version: _Optional[int] = ..., request_id: _Optional[bytes] = ..., for_key: _Optional[str] = ...) -> None: ...
+    instance: ServiceInstance
+    def __init__(self, protocol_version: _Optional[int] = ..., request_id: _Optional[bytes] = ..., for_key: _Optional[str] = ..., instance: _Optional[_Union[ServiceInstance, _Mapping]] = ...) -> None: ...
+
+class ServiceInstance(_message.Message):
+    __slots__ = ("service", "name", "agent_id", "boot_id", "place", "standing", "process_id", "hostname", "pid")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    AGENT_ID_FIELD_NUMBER: _ClassVar[int]
+    BOOT_ID_FIELD_NUMBER: _ClassVar[int]
+    PLACE_FIELD_NUMBER: _ClassVar[int]
+    STANDING_FIELD_NUMBER: _ClassVar[int]
+    PROCESS_ID_FIELD_NUMBER: _ClassVar[int]
+    HOSTNAME_FIELD_NUMBER: _ClassVar[int]
+    PID_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    name: str
+    agent_id: str
+    boot_id: str
+    place: str
+    standing: Standing
+    process_id: bytes
+    hostname: str
+    pid: int
+    def __init__(self, service: _Optional[str] = ..., name: _Optional[str] = ..., agent_id: _Optional[str] = ..., boot_id: _Optional[str] = ..., place: _Optional[str] = ..., standing: _Optional[_Union[Standing, str]] = ..., process_id: _Optional[bytes] = ..., hostname: _Optional[str] = ..., pid: _Optional[int] = ...) -> None: ...
 
 class Empty(_message.Message):
     __slots__ = ()

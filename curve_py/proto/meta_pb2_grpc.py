@@ -63,6 +63,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.EnableFeatureRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
                 _registered_method=True)
+        self.HoldName = channel.unary_unary(
+                '/curve.v1.MetaService/HoldName',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.HoldNameRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.HoldNameResponse.FromString,
+                _registered_method=True)
         self.RegisterChunkserver = channel.unary_unary(
                 '/curve.v1.MetaService/RegisterChunkserver',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.RegisterChunkserverRequest.SerializeToString,
@@ -499,6 +504,13 @@ class MetaServiceServicer:
 
     def EnableFeature(self, request, context):
         """Enables a feature and all earlier ones, which rules out a downgrade. CONFLICT: a server is too old or down.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def HoldName(self, request, context):
+        """Keeps the name of the instance in the header, or says why another instance has it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1084,6 +1096,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.EnableFeatureRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
+            'HoldName': grpc.unary_unary_rpc_method_handler(
+                    servicer.HoldName,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.HoldNameRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.HoldNameResponse.SerializeToString,
+            ),
             'RegisterChunkserver': grpc.unary_unary_rpc_method_handler(
                     servicer.RegisterChunkserver,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.RegisterChunkserverRequest.FromString,
@@ -1603,6 +1620,33 @@ class MetaService:
             '/curve.v1.MetaService/EnableFeature',
             curve__py_dot_proto_dot_meta__pb2.EnableFeatureRequest.SerializeToString,
             curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def HoldName(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/HoldName',
+            curve__py_dot_proto_dot_meta__pb2.HoldNameRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.HoldNameResponse.FromString,
             options,
             channel_credentials,
             insecure,

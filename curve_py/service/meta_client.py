@@ -39,6 +39,7 @@ from curve_py.proto import (
     membership_pb2_grpc,
     meta_pb2_grpc,
 )
+from curve_py.proto.common_pb2 import ServiceInstance
 from curve_py.proto.membership_pb2 import GetMemberViewRequest
 from curve_py.service.channel import AsyncSignedChannel, SignedChannel
 from curve_py.service.known_metaservers import KnownMetaservers, known_metaservers
@@ -342,6 +343,7 @@ class AsyncMetaClient:
     def __init__(self, addresses: Sequence[str], secret: bytes | Credential) -> None:
         self.credential = Credential.of(secret)
         self._route = _Route(known_metaservers(tuple(addresses), self.credential.fingerprint))
+        self.instance: ServiceInstance | None = None  # of a service (instance.py)
         self._channels: dict[str, tuple[AsyncSignedChannel, Any]] = {}
         self._refreshing: asyncio.Task[None] | None = None
         with contextlib.suppress(RuntimeError):  # without a loop, the first call starts it
@@ -360,6 +362,8 @@ class AsyncMetaClient:
     ) -> Any:
         """The answer to `method`. Retries until `timeout` seconds are over. Raises CurveError."""
         _with_header(request)
+        if self.instance is not None:
+            request.header.instance.CopyFrom(self.instance)
         attempts = _Attempts(self._route, method, timeout)
         while True:
             address = self._route.current

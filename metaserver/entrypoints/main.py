@@ -32,10 +32,13 @@ from curve_py.proto.meta_pb2_grpc import add_MetaServiceServicer_to_server
 from curve_py.restore_mark import RESTORE_MARK
 from curve_py.service.http import Health as HttpHealth
 from curve_py.service.http import HttpPort
+from curve_py.service.instance import INSTANCE_FILE, Instance, Service, place_of
 from curve_py.service.keyring_servicer import KeyringServicer
 from curve_py.service.lifecycle import fail, run_service
+from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.service.server import GRACE_SECONDS, Server, listen, make_server
 from curve_py.service.structured_log import set_up_logging
+from curve_py.types import uuid_text
 from curve_py.volume_map import split_address
 from metaserver.adapters.roster_file import load_roster, save_roster
 from metaserver.bootstrap import Member, Parts, assemble, open_node
@@ -57,7 +60,6 @@ from metaserver.entrypoints.rest.on_demand import OnDemandApi
 from metaserver.entrypoints.settings import MetaserverSettings
 from metaserver.entrypoints.share_metrics import ShareMetrics
 from metaserver.entrypoints.transfer_metrics import TransferMetrics
-from metaserver.service.backup_notes import BackupNotes
 from metaserver.service.member_list import MemberList
 
 PROGRAM = "curve-metaserver"
@@ -76,7 +78,35 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
     set_up_logging("metaserver", settings.log_level)
-    return run_service(PROGRAM, lambda stop: serve(settings, credential, stop))
+    return run_service(PROGRAM, lambda stop: _serve_unless_copy(settings, credential, stop))
+
+
+async def _serve_unless_copy(
+    settings: MetaserverSettings, credential: Credential, stop: asyncio.Event
+) -> None:
+    """A copy would vote a second time (R1), so it does not open its log while the original runs."""
+    directory = settings.data_dir
+    name = uuid_text(settings.node_id)
+    instance = Instance(Service.METASERVER, name, place_of(directory), directory)
+    addresses = [member.grpc_address for member in _member_list(settings).members]
+    if not settings.beginning:
+        async with AsyncMetaClient(addresses, credential) as client:
+            await instance.wait_for_name(client, stop)
+    if stop.is_set():
+        return
+    async with AsyncMetaClient(addresses, credential) as client:
+        holding = instance.attach_to(client)
+        try:
+            await serve(settings, credential, stop)
+        finally:
+            holding.cancel()
+
+
+def _member_list(settings: MetaserverSettings) -> MemberList:
+    configured = [
+        Member(m.node_id, m.peer_address, m.grpc_address, m.leaving) for m in settings.members
+    ]
+    return MemberList(settings.node_id, configured, load_roster(settings.data_dir))
 
 
 def _check_directory(settings: MetaserverSettings) -> None:
@@ -86,9 +116,8 @@ def _check_directory(settings: MetaserverSettings) -> None:
     directory = settings.data_dir
     # wal.new is what a first start leaves that was cut off: it was no member yet. lost+found is at
     # the root of every new ext4.
-    used = directory.is_dir() and any(
-        entry.name not in ("wal.new", "lost+found", RESTORE_MARK) for entry in directory.iterdir()
-    )
+    unused = ("wal.new", "lost+found", RESTORE_MARK, INSTANCE_FILE, "instance.new")
+    used = directory.is_dir() and any(entry.name not in unused for entry in directory.iterdir())
     if used and not (directory / "wal").exists():
         found = ", ".join(sorted(entry.name for entry in directory.iterdir())[:5])
         raise ConfigError(
@@ -137,10 +166,7 @@ async def serve(
     node: RaftNode | None = None,
 ) -> None:
     """Runs one metaserver until `stop` is set. `node` is given by tests only. Raises CurveError."""
-    configured = [
-        Member(m.node_id, m.peer_address, m.grpc_address, m.leaving) for m in settings.members
-    ]
-    listed = MemberList(settings.node_id, configured, load_roster(settings.data_dir))
+    listed = _member_list(settings)
     incarnation = read_incarnation(settings.secret_file)
     node = node or _open_node(settings, listed.members, credential)
     node.set_keyring(credential.keyring())
@@ -166,8 +192,10 @@ async def serve(
     registry = make_registry(replicator, node, cluster_metrics)
     registry.register(ShareMetrics(replicator, parts.shares.heartbeats))
     registry.register(GatewayMetrics(replicator, parts.nvme_gateways.heartbeats))
-    backup_notes = BackupNotes(replicator, incarnation)
-    registry.register(TransferMetrics(replicator, parts.workers, backup_notes, cluster_metrics))
+    registry.register(TransferMetrics(replicator, parts.workers, cluster_metrics))
+    gatekeeper = RoleGatekeeper(
+        replicator, listed.staying_addresses, credential, parts.metaserver.instances
+    )
     gatekeeper = RoleGatekeeper(replicator, listed.staying_addresses, credential)
     http = MetaserverHttpPort(
         registry,

@@ -10,6 +10,7 @@ import os
 import socket
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import replace
+from itertools import islice
 from typing import Any
 
 from curve_py.access.credential import Credential
@@ -43,6 +44,7 @@ from metaserver.domain.reach import fenced_copysets
 from metaserver.domain.scheduler import Tables
 from metaserver.domain.state import MetaState
 from metaserver.entrypoints import convert, convert_snapshots, convert_tasks, convert_transfers
+from metaserver.entrypoints.authorization import copies
 from metaserver.entrypoints.event_servicer import EventServicer
 from metaserver.entrypoints.gateway_servicer import GatewayServicer
 from metaserver.entrypoints.pool_servicer import PoolServicer
@@ -78,6 +80,7 @@ _ROLES = {
 }
 _LIST_DEFAULT = 1000
 _LIST_MAX = 10_000
+_COPIES_MAX = 100
 _WRITE_OFFS_AT_ONCE = 64
 # Messages made before other work gets its turn.
 _MESSAGES_PER_SLICE = 200
@@ -201,6 +204,7 @@ class MetaServicer(
             features_required=state.agreement.required,
             features_enabled=state.agreement.enabled,
             features_automatic=automatic_features(state),
+            copies=list(islice(self._meta.instances.copies(), _COPIES_MAX)),
         )
 
     async def EnableFeature(self, request: pb.EnableFeatureRequest, _: Any) -> Empty:
@@ -211,6 +215,20 @@ class MetaServicer(
         for name in feature_names(self._replicator.state.agreement.enabled & ~before):
             await record_change(self._replicator, Text("feature.enable", name))
         return Empty()
+
+    async def HoldName(self, request: pb.HoldNameRequest, _: Any) -> pb.HoldNameResponse:
+        convert.check_header(request.header)
+        self._replicator.require_leader()
+        instances, instance, who = self._meta.instances, request.header.instance, caller.get()
+        assert who is not None
+        name = copies.name_of(self._replicator.state, who, instance)
+        verdict = instances.judge(name, instance, who.address)
+        return pb.HoldNameResponse(
+            standing=verdict.standing,
+            refusal=verdict.refusal,
+            remedy=verdict.remedy,
+            again_ms=int(1000 * instances.again_seconds(name, verdict)),
+        )
 
     def _cluster_info(self) -> pb.ClusterInfo:
         cluster = self._replicator.state.cluster

@@ -253,11 +253,12 @@ class Health:
 
     def check_silent(self, store_id: bytes) -> None:
         """A store that is said to be lost, by a process that cannot open it, must not be heard from
-        another process that serves it. Raises BusyError until it is certain.
+        another process that serves it. Raises BusyError or UnavailableError until it is certain.
         """
         heartbeat = self._heartbeats.get(store_id)
-        if heartbeat is None or not heartbeat.incarnation:
+        if heartbeat is not None and not heartbeat.incarnation:
             return
+        self.check_heard([store_id])
         if self.live().state_of(store_id) is StoreState.UP:
             raise BusyError(
                 "The store was heard a moment ago: only if it stays silent it counts as lost."

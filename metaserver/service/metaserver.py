@@ -74,7 +74,8 @@ from metaserver.domain.reach import reached_copysets
 from metaserver.domain.state import not_found
 from metaserver.service.features import Features
 from metaserver.service.foreign_stores import ForeignStores
-from metaserver.service.health import Health
+from metaserver.service.health import DOWN_AFTER_SECONDS, Health
+from metaserver.service.instances import Instances
 from metaserver.service.maps import EncodedMap, Maps, needed_version
 from metaserver.service.passes import until
 from metaserver.service.replicator import Replicator
@@ -140,11 +141,13 @@ class Metaserver:
         features: Features,
         cluster_id: bytes,
         cluster_name: str,
+        gateway_failover_seconds: float = DOWN_AFTER_SECONDS,
     ) -> None:
         self.replicator = replicator
         self.health = health
         self.features = features
         self.foreign_stores = ForeignStores(health)
+        self.instances = Instances(gateway_failover_seconds, lambda: len(replicator.state.nodes))
         self._gateway = gateway
         self._cluster_id = cluster_id
         self._cluster_name = cluster_name

@@ -199,7 +199,7 @@ def test_a_second_process_gets_a_name_only_from_a_silent_one(disk, cluster, clie
     twin = Gateway(cluster, client, active.name)
     twin.start()
     try:
-        wait_for(lambda: "Another process runs as gateway" in twin.log.read_text())
+        wait_for(lambda: "A second copy of gateway" in twin.log.read_text())
         with pytest.raises(ConnectionRefusedError):
             disk.connect(twin)
         with paused(active.process.pid):

@@ -36,7 +36,7 @@ EXCLUSIVE, READ_ONLY = pb.ATTACH_MODE_EXCLUSIVE, pb.ATTACH_MODE_READ_ONLY
 ROLES = {role[0].upper(): role for role in Role} | {"a": "admin", "p": "provisioner", "v": "viewer"}
 RPCS = {
     "AaPpVvNSGW": """GetNodeStatus GetMemberView GetClusterInfo GetTrust GetOwnKey ListChunkservers
-        ListPools ListCopysets GetVolume""",
+        ListPools ListCopysets GetVolume HoldName""",
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
         ListTransfers ListTrash ListNodes ListShares ListExports ScrubStores""",
     "APV": "ListEvents ListKeys",

@@ -156,7 +156,11 @@ def test_the_values_of_the_first_release_are_enough(tmp_path):
 
 @pytest.mark.parametrize(
     ("files", "flag"),
-    [((), "--restore"), (("wal.new", "awaiting-restore"), "--restore"), (("wal",), "")],
+    [
+        ((), "--restore"),
+        (("wal.new", "awaiting-restore", "instance.json"), "--restore"),
+        (("wal",), ""),
+    ],
 )
 def test_a_restore_begins_only_empty_metaservers_and_creates_nothing(tmp_path, files, flag):
     objects = render({"metaserver": {"restore": True, "joined": {"1": 1}}})

@@ -22,17 +22,19 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.proto import event_pb2, keys_pb2, meta_pb2
+from curve_py.proto.common_pb2 import STANDING_COPY
 from curve_py.service.callers import Caller
 from curve_py.service.meta_client import AsyncMetaClient
 from metaserver.domain.entities import Reason, Refusal, RefusedError
 from metaserver.domain.event_records import Event
 from metaserver.domain.key_scope import named_volumes, valid_key
 from metaserver.domain.state import MetaState
-from metaserver.entrypoints.authorization import table
+from metaserver.entrypoints.authorization import copies, table
 from metaserver.service.audit import Refusals
 from metaserver.service.data_refusals import describe_refusals
 from metaserver.service.event_origin import event_of
 from metaserver.service.event_texts import Text
+from metaserver.service.instances import Instances
 from metaserver.service.metaserver import error_of
 from metaserver.service.replicator import Replicator
 
@@ -75,8 +77,13 @@ def key_name(caller: Caller, request: Any) -> str:
 
 class RoleGatekeeper:
     def __init__(
-        self, replicator: Replicator, metaservers: Sequence[str], credential: Credential
+        self,
+        replicator: Replicator,
+        metaservers: Sequence[str],
+        credential: Credential,
+        instances: Instances,
     ) -> None:
+        self._instances = instances
         self.unsigned_methods = table.UNSIGNED
         self._replicator = replicator
         self._client = AsyncMetaClient(metaservers, credential)
@@ -95,6 +102,25 @@ class RoleGatekeeper:
         return ()
 
     def admit(self, caller: Caller, method: str, request: Any) -> None:
+        self._admit_key(caller, method, request)
+        if hasattr(request, "header") and request.header.HasField("instance"):
+            self._admit_instance(caller, method.rpartition("/")[2], request)
+
+    def _admit_instance(self, caller: Caller, method: str, request: Any) -> None:
+        instance = request.header.instance
+        if method in table.OF_FOLLOWERS:
+            return
+        if self._replicator.awaits_restore and instance.standing != STANDING_COPY:
+            return  # the restore needs the registrations of the chunkservers
+        self._replicator.require_leader()
+        verdict = copies.judge_call(self._instances, self._replicator.state, caller, request)
+        if verdict.refusal and method != "HoldName":  # which answers with the verdict
+            raise copies.refusal_error(instance, verdict)
+        if verdict.is_certain:
+            text = Text("service.copy", instance.name, instance.service, verdict.refusal)
+            self._note(caller, text)
+
+    def _admit_key(self, caller: Caller, method: str, request: Any) -> None:
         if not (name := key_name(caller, request)):
             has_refusals = isinstance(request, meta_pb2.HeartbeatRequest) and request.refusals.count
             if has_refusals and self._replicator.is_serving:

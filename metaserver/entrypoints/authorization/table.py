@@ -62,6 +62,7 @@ _ROWS: tuple[tuple[str, Grant], ...] = (
     ("DetachVolume", ADMINS | _to(*_CLIENTS, when=check_detach)),
     ("GetVolumeMap WatchVolumeMap", _to(Role.ADMIN, *_CLIENTS, when=only.own_attachment)),
     # Services
+    ("HoldName", ALL),  # copies.py limits the names that a key competes for
     ("RegisterNode FollowShares", _to(Role.NODE, when=only.as_own_node)),
     ("ShareHeartbeat TakeShare", _to(Role.SHARE_SERVER, when=only.as_own_node)),
     ("GatewayHeartbeat", _to(Role.GATEWAY, when=only.as_own_gateway)),

@@ -10,7 +10,7 @@ import pytest
 
 from chunkserver import lost
 from chunkserver.settings import ChunkserverSettings
-from curve_py.errors import BusyError, FencedError
+from curve_py.errors import BusyError, FencedError, UnavailableError
 from curve_py.proto import common_pb2 as pb
 from metaserver.domain.health_view import StoreState
 from metaserver.service.health import Health
@@ -92,11 +92,14 @@ def test_devices_that_are_exchanged_are_no_lost_store(settings: ChunkserverSetti
 def test_a_store_that_is_heard_is_not_lost() -> None:
     clock = 0.0
     health = Health(lambda: clock, gone_after_seconds=100)
+    with pytest.raises(UnavailableError):  # a new leader may hear it in a moment
+        health.check_silent(STORE)
+    clock = 5.5
     health.check_silent(STORE)  # nobody has heard it
     health.record(STORE, 4, 0, pb.StoreReport(), 1, "h")
     with pytest.raises(BusyError, match="heard a moment ago"):
         health.check_silent(STORE)
-    clock = 5.5
+    clock = 11.0
     health.check_silent(STORE)
     failure = "Damage."
     health.record(STORE, 0, 0, pb.StoreReport(failure=failure), 1, "h")

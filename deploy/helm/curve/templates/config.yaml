@@ -54,7 +54,7 @@ data:
     [ "$ordinal" != {{ $ordinal }} ] || first=--join
     {{- end }}
     {{- end }}
-    if ls -A /data/meta | grep -qvx -e 'wal\.new' -e awaiting-restore; then
+    if ls -A /data/meta | grep -qvx -e 'wal\.new' -e awaiting-restore -e 'instance\..*'; then
       first=
     elif [ -n "${FOUNDING_RECORD:-}" ] && [ "$first" != --rescue ] && [ "$first" != --restore ]; then
       trap 'exit 143' TERM

@@ -1,0 +1,224 @@
+"""Decides which process has the name of a service, so that a second copy is refused.
+
+Each call of a service names its instance (curve_py/service/instance.py). The instance that the
+leader serves is the *holder*. An instance at another place is a *rival*, and gets the name only
+after the holder has fallen silent. Nothing is replicated: a new leader learns the holders from
+their calls. docs/formats/control-plane.md has the rules and the times.
+
+Invariant: silence counts only while this leader was listening. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from curve_py.proto import common_pb2 as pb
+from curve_py.proto.meta_pb2 import ServiceCopy
+from curve_py.service.instance import INSTANCE_FILE, Service, boot_id
+from metaserver.service.health import DOWN_AFTER_SECONDS, GONE_AFTER_SECONDS
+
+COPY_AFTER_SECONDS = 15.0  # beside the holder; a shorter overlap may be a hand-over
+_LATE_CALL_SECONDS = 1.0  # the last call of a dead holder can arrive after its successor's first
+_TICK_SECONDS = 1.0
+_STALL_SECONDS = 3.0
+_RIVAL_SECONDS = 5.0  # a rival that is silent for so long has stopped
+_HOLD_SECONDS, _HOLD_SECONDS_MAX = 3.0, 10.0
+_NODES_PER_SECOND = 50  # in a larger cluster, the calls of HoldName become rarer
+_NAMES_MAX = 100_000
+_RIVALS_MAX = 16  # of one name
+# Their first calls can end the original's attachments, and nothing else would stop that.
+_OF_NODES = (Service.AGENT, Service.CSI_NODE, Service.SHARE_SERVER)
+_OWN_IDENTITY: dict[str, str] = {
+    Service.METASERVER: "delete its data_dir and add it as a new metaserver",
+    Service.CHUNKSERVER: "format a new store for it",
+    Service.GATEWAY: "give it a name and an address of its own",
+}
+
+
+class Name(NamedTuple):
+    service: str
+    name: str
+    agent_id: str = ""
+    key: str = ""  # set if the caller's key has no right to the name, so that it cannot take it
+
+
+class Verdict(NamedTuple):
+    standing: pb.Standing
+    refusal: str = ""  # empty if the instance is served
+    remedy: str = ""
+    is_certain: bool = False  # the refused instance has run beside the holder
+
+
+@dataclass(slots=True)
+class _Process:
+    place: tuple[str, str]
+    called: str
+    first_at: float  # monotonic seconds
+    heard_at: float
+
+
+@dataclass(slots=True)
+class _Claims:
+    holder: _Process | None = None
+    is_confirmed: bool = False  # else the holder of an earlier leader may still turn up
+    is_released: bool = False
+    rivals: dict[bytes, tuple[_Process, Verdict]] = field(default_factory=dict)
+
+
+class Instances:
+    """One per process; `listen` is a duty of the leader."""
+
+    def __init__(
+        self,
+        gateway_seconds: float,
+        node_count: Callable[[], int],
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        # The silence after which a service with heartbeats of its own has lost its name.
+        self._heartbeat_seconds: dict[str, float] = {
+            Service.CHUNKSERVER: DOWN_AFTER_SECONDS,
+            Service.SHARE_SERVER: DOWN_AFTER_SECONDS,
+            Service.GATEWAY: gateway_seconds,
+        }
+        self._node_count = node_count
+        self._clock = clock
+        self._boot_id = boot_id()
+        self._names: dict[Name, _Claims] = {}
+        self._ticked_at = self._listening_since = self._swept_at = -math.inf
+
+    async def listen(self) -> None:
+        try:
+            while True:
+                self.tick()
+                await asyncio.sleep(_TICK_SECONDS)
+        finally:
+            self._names.clear()
+            self._ticked_at = -math.inf
+
+    def tick(self) -> float:
+        """Notes that the leader is listening, and returns the time."""
+        now = self._clock()
+        if now - self._ticked_at > _STALL_SECONDS:
+            self._listening_since = now
+        self._ticked_at = now
+        if now - self._swept_at > GONE_AFTER_SECONDS:
+            self._swept_at = now
+            self._names = {
+                name: claims
+                for name, claims in self._names.items()
+                if self._silent_seconds(claims) < GONE_AFTER_SECONDS
+            }
+        return now
+
+    def judge(self, name: Name, instance: pb.ServiceInstance, address: str) -> Verdict:
+        """Takes one call of `instance`, which has come from `address`."""
+        now = self.tick()
+        claims = self._names.get(name) or _Claims()
+        if len(self._names) < _NAMES_MAX:
+            self._names[name] = claims
+        called = f"pid {instance.pid} on {instance.hostname} ({address})"
+        process = _Process((instance.boot_id, instance.place), called, now, now)
+        claims.rivals = {
+            i: each for i, each in claims.rivals.items() if now - each[0].heard_at < _RIVAL_SECONDS
+        }
+        standing = instance.standing
+        if earlier := claims.rivals.pop(instance.process_id, None):
+            process.first_at, standing = earlier[0].first_at, earlier[1].standing
+        if not self._may_hold(name, claims, process, standing):
+            verdict = _refusal(name, claims.holder, process, standing)
+            if len(claims.rivals) < _RIVALS_MAX:
+                claims.rivals[instance.process_id] = process, verdict
+            return verdict
+        claims.holder, claims.is_released = process, False
+        has_listened = now - self._listening_since >= self._patience_seconds(name)
+        claims.is_confirmed |= has_listened or standing == pb.STANDING_HOLDER
+        return Verdict(pb.STANDING_HOLDER if claims.is_confirmed else standing)
+
+    def is_free_for(self, name: Name, instance: pb.ServiceInstance) -> bool:
+        """Whether an instance that now has another name can be the successor of that holder."""
+        now = self.tick()
+        process = _Process((instance.boot_id, instance.place), "", now, now)
+        claims = self._names.get(name) or _Claims()
+        return self._may_hold(name, claims, process, pb.STANDING_REBOOTED)
+
+    def release(self, name: Name) -> None:
+        """The holder is exiting, so its successor need not wait."""
+        if claims := self._names.get(name):
+            claims.is_released = True
+
+    def again_seconds(self, name: Name, verdict: Verdict) -> float:
+        """The pause before an instance's next HoldName."""
+        if verdict.refusal:
+            return _TICK_SECONDS
+        if verdict.standing == pb.STANDING_HOLDER and name.service in self._heartbeat_seconds:
+            return _HOLD_SECONDS_MAX
+        return self._hold_seconds()
+
+    def copies(self) -> Iterator[ServiceCopy]:
+        now = self._clock()
+        for name, claims in self._names.items():
+            for rival, verdict in claims.rivals.values():
+                if verdict.is_certain and now - rival.heard_at < _RIVAL_SECONDS:
+                    yield ServiceCopy(
+                        name=name.name, refusal=verdict.refusal, remedy=verdict.remedy
+                    )
+
+    def _may_hold(
+        self, name: Name, claims: _Claims, process: _Process, standing: pb.Standing
+    ) -> bool:
+        if claims.holder is not None and claims.holder.place == process.place:
+            return True
+        if standing == pb.STANDING_COPY:  # it must not slip in while the original restarts
+            return self._silent_seconds(claims) >= GONE_AFTER_SECONDS
+        if claims.is_released or self._silent_seconds(claims) >= self._patience_seconds(name):
+            return True
+        if standing == pb.STANDING_HOLDER:
+            return not claims.is_confirmed
+        if claims.holder is not None:
+            return False
+        # This leader is too new to know the holder. Its own host is no copy, because it leads.
+        is_own_host = standing == pb.STANDING_REBOOTED and process.place[0] == self._boot_id
+        return is_own_host or standing == pb.STANDING_UNSPECIFIED or name.service not in _OF_NODES
+
+    def _silent_seconds(self, claims: _Claims) -> float:
+        heard_at = claims.holder.heard_at if claims.holder else -math.inf
+        return self._ticked_at - max(heard_at, self._listening_since)
+
+    def _hold_seconds(self) -> float:
+        return min(max(_HOLD_SECONDS, self._node_count() / _NODES_PER_SECOND), _HOLD_SECONDS_MAX)
+
+    def _patience_seconds(self, name: Name) -> float:
+        return self._heartbeat_seconds.get(name.service) or 3 * self._hold_seconds() + 1
+
+
+def _refusal(
+    name: Name, holder: _Process | None, rival: _Process, standing: pb.Standing
+) -> Verdict:
+    overlap_seconds = holder.heard_at - rival.first_at if holder else 0.0
+    if overlap_seconds >= COPY_AFTER_SECONDS:
+        standing = pb.STANDING_COPY
+    elif standing == pb.STANDING_HOLDER:  # it was away, and has been replaced
+        standing = pb.STANDING_MOVED
+    subject = f"{name.service} {name.name}"
+    if standing != pb.STANDING_COPY and overlap_seconds < _LATE_CALL_SECONDS:
+        other = f": {holder.called}" if holder else ""
+        return Verdict(
+            standing,
+            f"Another process may still run as {subject}{other}.",
+            "After a reboot or a move, this process continues by itself within seconds.",
+        )
+    original = f" The original is {holder.called}." if holder else ""
+    identity = _OWN_IDENTITY.get(name.service, "give its node a node_id of its own")
+    forget = "" if name.service == Service.GATEWAY else f"delete its {INSTANCE_FILE} and "
+    return Verdict(
+        standing,
+        f"A second copy of {subject} is refused: {rival.called}.{original}",
+        f"Stop the copy, or {identity}. For the copy to replace an original that is gone for "
+        f"good, {forget}restart it.",
+        is_certain=True,
+    )
