@@ -60,6 +60,7 @@ from metaserver.entrypoints.rest.on_demand import OnDemandApi
 from metaserver.entrypoints.settings import MetaserverSettings
 from metaserver.entrypoints.share_metrics import ShareMetrics
 from metaserver.entrypoints.transfer_metrics import TransferMetrics
+from metaserver.service.backup_notes import BackupNotes
 from metaserver.service.member_list import MemberList
 
 PROGRAM = "curve-metaserver"
@@ -192,11 +193,11 @@ async def serve(
     registry = make_registry(replicator, node, cluster_metrics)
     registry.register(ShareMetrics(replicator, parts.shares.heartbeats))
     registry.register(GatewayMetrics(replicator, parts.nvme_gateways.heartbeats))
-    registry.register(TransferMetrics(replicator, parts.workers, cluster_metrics))
+    backup_notes = BackupNotes(replicator, incarnation)
+    registry.register(TransferMetrics(replicator, parts.workers, backup_notes, cluster_metrics))
     gatekeeper = RoleGatekeeper(
         replicator, listed.staying_addresses, credential, parts.metaserver.instances
     )
-    gatekeeper = RoleGatekeeper(replicator, listed.staying_addresses, credential)
     http = MetaserverHttpPort(
         registry,
         cluster_metrics,
