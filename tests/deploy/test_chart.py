@@ -127,12 +127,14 @@ def test_the_driver_is_told_which_claims_are_the_servers():
         assert not re.fullmatch(variable["value"], claim)
 
 
-def test_the_values_of_the_first_release_are_enough(tmp_path):
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
+def test_the_values_of_a_release_are_enough(tmp_path, version):
     chart = shutil.copytree(CHART, tmp_path / "chart")
-    shutil.copy(Path(__file__).with_name("values-0.1.0.yaml"), chart / "values.yaml")
+    shutil.copy(Path(__file__).with_name(f"values-{version}.yaml"), chart / "values.yaml")
     objects = render({"metaserver": {"bootstrap": True}}, chart=chart)
-    assert claim_classes(objects) == {None}
-    assert 'data_bytes = "80GiB"' in objects["ConfigMap", "curve-config"]["data"]["chunkserver.sh"]
+    assert claim_classes(objects) == ({None} if version == "0.1.0" else claim_classes(render()))
+    script = objects["ConfigMap", "curve-config"]["data"]["chunkserver.sh"]
+    assert ('data_bytes = "80GiB"' in script) == (version == "0.1.0")
     key = ("Deployment", "curve-share-server")
     assert objects[key] == render()[key]
     assert render({"shares": {"replicas": 2}}, chart=chart)[key]["spec"]["replicas"] == 2

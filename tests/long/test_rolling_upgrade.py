@@ -1,4 +1,4 @@
-"""A cluster of release 0.1.0 is upgraded one server at a time, while a client of 0.1.0 uses it.
+"""A cluster of each release is upgraded one server at a time, while an old client uses it.
 
 The old programs are a real build of that release (tools/build-release).
 """
@@ -34,12 +34,6 @@ BOUND_SECONDS = 120
 pytestmark = pytest.mark.timeout(3600)  # the first run builds the release
 
 
-def released(program, *arguments):
-    """The command line of a program of the release, which must not find today's modules."""
-    path = ROOT / "build/release/.venv/bin" / program
-    return ["env", "-u", "PYTHONPATH", str(path), *map(str, arguments)]
-
-
 def until(condition, what):
     deadline = time.monotonic() + BOUND_SECONDS
     while not condition():
@@ -50,8 +44,8 @@ def until(condition, what):
 class OldClient:
     """verifying_client.py under the release."""
 
-    def __init__(self, directory, volume):
-        command = released("python", "-P", verifying_client.__file__, directory, volume)
+    def __init__(self, mixed, volume):
+        command = mixed.released("python", "-P", verifying_client.__file__, mixed.directory, volume)
         self._process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
@@ -75,22 +69,27 @@ class OldClient:
 class MixedCluster(RunningCluster):
     """Begins with the release's programs; each server can then run either version."""
 
-    def __init__(self, directory):
+    def __init__(self, directory, programs):
         super().__init__(directory)
+        self._programs = programs
         self.old_curve("up", "--store-size", self.store_size)
         self.local = LocalCluster(ClusterDirectory(directory))
         described = self.local.directory.load()
         self.metaservers = {each.name: each.grpc_address for each in described.metaservers}
         self.chunkservers = {each.name: each.data_address for each in described.chunkservers}
 
+    def released(self, program, *arguments):
+        """The command line of a program of the release, which must not find today's modules."""
+        return ["env", "-u", "PYTHONPATH", str(self._programs / program), *map(str, arguments)]
+
     def old_curve(self, *arguments):
-        command = released("curve", *arguments, "--dir", self.directory)
+        command = self.released("curve", *arguments, "--dir", self.directory)
         subprocess.run(command, check=True, cwd="/", timeout=self.command_seconds)
 
     def command(self, name, old):
         program = f"curve-{name.partition('-')[0]}"
         arguments = ["--config", str(self.local.directory.config_file(name))]
-        return released(program, *arguments) if old else [console_script(program), *arguments]
+        return self.released(program, *arguments) if old else [console_script(program), *arguments]
 
     def restart(self, name, old=False):
         self.local.processes.stop([name])
@@ -117,10 +116,10 @@ class MixedCluster(RunningCluster):
             address = cluster.status().leader_address
         return next(name for name, at in self.metaservers.items() if at == address)
 
-    def layers(self):
+    def feature(self, name):
         """The feature's state, and what it needs of each server."""
-        layers, *_ = self.curve("status")["features"]
-        return layers["state"], {each["address"]: each["needs"] for each in layers["waits_for"]}
+        [found] = (each for each in self.curve("status")["features"] if each["name"] == name)
+        return found["state"], {each["address"]: each["needs"] for each in found["waits_for"]}
 
     def refusal(self):
         with self.connect() as cluster, pytest.raises(ConflictError) as refused:
@@ -140,10 +139,10 @@ class MixedCluster(RunningCluster):
 
 
 @pytest.fixture
-def mixed(tmp_path):
-    subprocess.run([ROOT / "tools/build-release"], check=True)
+def mixed(tmp_path, request):
+    programs = subprocess.check_output([ROOT / "tools/build-release", request.param], text=True)
     try:
-        yield MixedCluster(tmp_path / "cluster")
+        yield MixedCluster(tmp_path / "cluster", Path(programs.strip()))
     finally:
         for pid in processes_of(tmp_path):
             with contextlib.suppress(ProcessLookupError):
@@ -163,7 +162,7 @@ def upgrade_metaservers(mixed, load):
         mixed.restart(last, old=True)
     assert f"metaserver {mixed.metaservers[last]} is too old" in mixed.refusal()
     old = [mixed.metaservers[last], *mixed.chunkservers.values()]
-    assert mixed.layers() == ("off", dict.fromkeys(old, "upgrade"))
+    assert mixed.feature("layers") == ("off", dict.fromkeys(old, "upgrade"))
     mixed.restart(last)
     load.goes_on()
 
@@ -184,8 +183,8 @@ def upgrade_chunkservers(mixed, load):
     load.goes_on()
 
 
-def check_downgrade_is_possible(mixed, load):
-    assert mixed.layers() == ("off", {})
+def check_downgrade_is_possible(mixed, load, feature):
+    assert mixed.feature(feature) == ("off", {})
     for name in ("metaserver-3", "chunkserver-1"):
         for old in (True, False):
             mixed.restart(name, old)
@@ -209,7 +208,7 @@ def check_snapshots(mixed, load, idle_writes):
         for name in ("idle", "idle@upgraded"):
             with volumes.open(name) as volume:
                 assert verified_writes(volume) == idle_writes
-    assert mixed.layers() == ("on", {})
+    assert mixed.feature("layers") == ("on", {})
 
 
 def check_old_programs_are_shut_out(mixed, load):
@@ -249,7 +248,7 @@ def check_an_old_client_uses_a_loading_volume(mixed):
         "    lazy, idle = map(cluster.volumes().open, ('lazy', 'idle'))\n"
         "    assert lazy.read(0, lazy.size) == idle.read(0, idle.size)"
     )
-    command = released("python", "-P", "-c", program, mixed.directory)
+    command = mixed.released("python", "-P", "-c", program, mixed.directory)
     subprocess.run(command, check=True, timeout=BOUND_SECONDS)
 
 
@@ -263,25 +262,80 @@ def check_strictness_waits_for_an_old_client(mixed, load):
     load.goes_on()
 
 
-def test_a_rolling_upgrade_under_load(mixed):
+def start_clients(mixed):
+    """Returns the client of the volume `busy`, and the number of writes in `idle`."""
     for name in ("idle", "busy"):
         layout = ("--stripe-unit", "64KiB", "--stripe-count", "4")
         mixed.old_curve("volume", "create", name, "64MiB", *layout)
-    filling = OldClient(mixed.directory, "idle")
+    filling = OldClient(mixed, "idle")
     filling.goes_on(300)
     idle_writes = filling.finish()
-    load = OldClient(mixed.directory, "busy")
+    load = OldClient(mixed, "busy")
     load.goes_on()
+    return load, idle_writes
 
+
+@pytest.mark.parametrize("mixed", ["0.1.0"], indirect=True)
+def test_a_rolling_upgrade_under_load(mixed):
+    load, idle_writes = start_clients(mixed)
     upgrade_metaservers(mixed, load)
     upgrade_chunkservers(mixed, load)
-    check_downgrade_is_possible(mixed, load)
+    check_downgrade_is_possible(mixed, load, "layers")
     check_snapshots(mixed, load, idle_writes)
     check_old_programs_are_shut_out(mixed, load)
     check_an_old_chunkserver_cannot_join(mixed)
     check_an_old_client_uses_a_loading_volume(mixed)
     check_strictness_waits_for_an_old_client(mixed, load)
+    check_content_once_strict(mixed, load, idle_writes)
 
+
+@pytest.mark.parametrize("mixed", ["0.2.0"], indirect=True)
+def test_a_rolling_upgrade_with_snapshots_and_backups(mixed):
+    load, idle_writes = start_clients(mixed)
+    url = str(mixed.directory / "backups")
+    schedule = ("snapshot", "schedule", "busy", "--every=10s", "--keep=2", f"--backup-to={url}")
+    mixed.old_curve(*schedule)
+    leader = mixed.leader()
+    first, last = (name for name in mixed.metaservers if name != leader)
+    for name in (first, leader, *mixed.chunkservers):
+        mixed.restart(name)
+        load.goes_on()
+    while mixed.leader() == last:
+        mixed.restart(last, old=True)
+    mixed.curve(*schedule)  # the old metaserver must be able to read this entry
+    assert mixed.feature("guards") == ("off", {mixed.metaservers[last]: "upgrade"})
+    assert "is too old" in mixed.run("backup", "adopt", "busy", json=False).stderr
+    mixed.restart(last)
+    check_snapshots(mixed, load, idle_writes)
+    check_downgrade_is_possible(mixed, load, "guards")
+
+    mixed.curve("backup", "adopt", "busy")
+    assert mixed.feature("guards") == ("on", {})
+    for name in ("metaserver-3", "chunkserver-1"):
+        mixed.local.processes.stop([name])
+        mixed.run_old(name)
+        mixed.restart(name)
+        load.goes_on()
+    check_an_old_client_uses_a_loading_volume(mixed)
+    check_the_schedule_still_backs_up(mixed, url)
+    check_content_once_strict(mixed, load, idle_writes)
+
+
+def check_the_schedule_still_backs_up(mixed, url):
+    since_ms = 1000 * time.time()
+    with mixed.connect() as cluster:
+        snapshots = cluster.snapshots()
+        until(lambda: snapshots.schedules("busy")[0].backup.backed_up_at_ms > since_ms, "a backup")
+        snapshots.unschedule("busy", "10s")
+        done = [
+            each for each in cluster.tasks().transfers if each.schedule and each.state == "done"
+        ]
+        mixed.old_curve("backup", "restore", done[-1].name, "restored", "--from", url, "--wait")
+        with cluster.volumes().open("restored") as volume:
+            assert verified_writes(volume)
+
+
+def check_content_once_strict(mixed, load, idle_writes):
     busy_writes = load.finish()
     assert mixed.curve("security", "strict")["strict"]
     with mixed.connect() as cluster:

@@ -1,8 +1,8 @@
 """Prints what the installed Curve offers to scripts and programs, one `name = value` per line.
 
-    RELEASE/bin/python -P record_surface.py SOURCE_TREE > surface-0.1.0.txt
+    RELEASE/bin/python -P record_surface.py SOURCE_TREE > surface-VERSION.txt
 
-It runs under release 0.1.0 and under today's code alike, so it uses only released interfaces.
+It runs under each release and under today's code alike, so it uses only released interfaces.
 Declarations are read by introspection. JSON fields, metrics and HTTP routes are observed on a
 small cluster with a block device, which needs root. The source tree supplies the chart's values.
 test_stored_cluster.py checks the fields of `curve store`.
@@ -19,6 +19,7 @@ import inspect
 import io
 import json
 import os
+import pkgutil
 import re
 import socket
 import subprocess
@@ -35,6 +36,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 import curve_py.client
 import curve_py.errors
+import curve_py.proto
 from curve_py.cli.main import main as curve_main
 from curve_py.cli.tree import app
 from curve_py.proto import meta_pb2 as pb
@@ -45,6 +47,13 @@ SERVICES = {
     "curve-agent": ("node_agent.settings", "AgentSettings"),
     "curve-csi": ("csi_driver.settings", "CsiSettings"),
 }
+IS_FIRST_RELEASE = not hasattr(curve_py.client, "Snapshots")
+if not IS_FIRST_RELEASE:
+    SERVICES |= {
+        "curve-gateway": ("curve_py.gateway.settings", "GatewaySettings"),
+        "curve-share-server": ("csi_driver.share_server.settings", "ShareServerSettings"),
+        "curve-worker": ("curve_py.worker.settings", "WorkerSettings"),
+    }
 JSON_TYPES = {dict: "object", list: "list", str: "text", bool: "boolean", type(None): "null"}
 WAIT_SECONDS = 120.0
 
@@ -127,8 +136,9 @@ def parameters(call, title):
 
 def protocol():
     """Names matter to code that uses the generated modules, and numbers to older peers."""
-    for name in ("common", "meta", "chunkserver", "agent"):
-        file = importlib.import_module(f"curve_py.proto.{name}_pb2").DESCRIPTOR
+    modules = pkgutil.iter_modules(curve_py.proto.__path__, "curve_py.proto.")
+    for name in (each.name for each in modules if each.name.endswith("_pb2")):
+        file = importlib.import_module(name).DESCRIPTOR
         for service in file.services_by_name.values():
             for rpc in service.methods:
                 sent, answered = rpc.input_type.name, rpc.output_type.name
@@ -148,6 +158,36 @@ def messages(kinds, enums):
                 f"{field.number} {'repeated ' * field.is_repeated}{of}",
             )
         yield from messages(kind.nested_types, kind.enum_types)
+
+
+def rest_api():
+    from metaserver.entrypoints.rest.app import build_app
+
+    document = build_app(None)._app.openapi()
+    for path, methods in document["paths"].items():
+        for method, route in methods.items():
+            title = f"rest {method.upper()} {path}"
+            yield title, min(route["responses"])
+            for one in route.get("parameters", ()):
+                yield f"{title}: {one['name']}", one["in"]
+                if one["required"]:
+                    yield f"required {title}: {one['name']}", ""
+    for name, schema in document["components"]["schemas"].items():
+        yield f"rest {name}", ""
+        for key, field in schema.get("properties", {}).items():
+            yield f"rest {name}: {key}", field.get("type", "")
+        if schema.get("additionalProperties") is False:  # the body of a request
+            yield from ((f"required rest {name}: {key}", "") for key in schema.get("required", ()))
+
+
+def declared_names(source):
+    """The reference lists all declared metrics, also those of services that do not run here."""
+    from curve_py.client.findings import CODES
+
+    yield from ((f"finding {code}", "") for code in CODES)
+    page = (source / "docs/reference/metrics.md").read_text()
+    for name, kind in re.findall(r"^\| `(curve_\w+).*?\| (counter|gauge|histogram) ", page, re.M):
+        yield f"metric {name}", kind
 
 
 def bench_report():
@@ -290,6 +330,75 @@ def change_servers(session):
     session.seen += fields("json chunkserver remove: ", removed)
 
 
+def use_snapshots_and_backups(session):
+    record, url, age = session.record, session.directory / "backups", session.directory / "age"
+    for verb in ("create", "show", "rollback"):
+        record(f"snapshot {verb}", "v@s")
+    record("snapshot diff", "v@s")
+    record("volume clone", "v@s", "clone")
+    record("volume flatten", "clone")
+    record("backup keygen", age)
+    task = record("backup create", "v@s", "--to", url)["task"]
+    record("task wait", task["task_id"])
+    record("backup restore", "v@s", "restored", "--from", url, "--wait")
+    record("volume import", "imported", age)
+    for verb in ("show", "verify"):
+        record(f"backup {verb}", "v@s", "--from", url)
+    record("metadata backup", "--to", url)
+    for noun in ("backup", "metadata"):
+        record(f"{noun} list", "--from", url)
+    record("backup delete", "v@s", "--from", url, "--force")
+    record("metadata schedule", "--to", url, "--every", "1d")
+    record("snapshot schedule", "v", "--every", "1d", "--keep", "1", "--backup-to", url)
+    for verb in ("snapshot list", "snapshot schedules", "volume list", "metadata unschedule"):
+        record(verb)
+    record("snapshot unschedule", "v")
+    record("snapshot delete", "v@s")
+
+
+def administer(session):
+    record = session.record
+    record("volume qos", "clone", "--iops", "1000")
+    record("volume rename", "clone", "renamed")
+    record("pool update", "default", "--trash-time", "1d")
+    for verb in ("restore", "purge"):
+        record("volume delete", "renamed")
+        record("trash list")
+        record(f"trash {verb}", "renamed")
+    record("pool delete", "second")
+    record("key create", "k", "--role", "viewer", "--output", session.directory / "key")
+    record("key revoke", "k")
+    for verb in ("key list", "security status", "security ca", "metaserver list", "events"):
+        record(verb)
+
+
+def use_a_gateway(session, metaserver):
+    record, address = session.record, free_address()
+    command = [Path(sys.executable).with_name("curve-gateway"), f"--metaservers={metaserver}"]
+    command += [f"--secret-file={session.directory}/secret", "--name=g"]
+    command += [f"--nvme-listen={free_address()}", f"--http-listen={address}"]
+    with subprocess.Popen(command, stdout=sys.stderr) as gateway:
+        try:
+            session.wait(lambda answer: "error" not in answer, "gateway export", "v")
+            record("gateway export", "v")
+            record("gateway allow", "v", "nqn.2026-01.example:host")
+            record("gateway show", "v")
+            record("gateway list")
+            record("gateway unexport", "v")
+        finally:
+            gateway.kill()
+
+
+def use_a_share(session):
+    """No server takes the share, so `curve health` has a finding."""
+    with curve_py.client.Cluster.connect() as cluster:
+        cluster.shares().create("s", "1GiB")
+    for verb in ("share list", "health"):
+        session.record(verb)
+    for verb in ("share show", "share delete"):
+        session.record(verb, "s")
+
+
 def observe(directory):
     os.environ["CURVE_DIR"] = str(directory)
     session = Session(directory)
@@ -312,6 +421,11 @@ def observe(directory):
         publish(session, "w")
         record("volume delete", "w")
         session.seen += fields("json failure: ", session.ask("volume show", "w")[0])
+        if not IS_FIRST_RELEASE:
+            use_snapshots_and_backups(session)
+            administer(session)
+            use_a_gateway(session, metaserver["address"])
+            use_a_share(session)
     finally:
         record("down")
     return session.seen
@@ -320,6 +434,8 @@ def observe(directory):
 def main(source):
     found = [*commands(typer.main.get_command(app), "curve"), *services(), *library()]
     found += [*protocol(), *bench_report(), *chart(source)]
+    if not IS_FIRST_RELEASE:
+        found += [*rest_api(), *declared_names(source)]
     with tempfile.TemporaryDirectory(prefix="curve-surface-") as directory:
         found += observe(Path(directory))
     surface = {}

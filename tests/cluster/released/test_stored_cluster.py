@@ -1,4 +1,4 @@
-"""Today's servers open a killed cluster that release 0.1.0 wrote (write_cluster.py)."""
+"""Today's servers open the killed clusters that the releases wrote (write_cluster.py)."""
 
 from __future__ import annotations
 
@@ -6,24 +6,28 @@ import json
 import os
 import signal
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
+from released.additions import SCATTERED, serving_image
 from running_cluster import RunningCluster, processes_of
 
 from curve_py.bench.systems import CurveSystem
+from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError
 from curve_py.local.cluster import LocalCluster
+from metaserver.domain.snapshot import restore
 
 KIB, MIB = 1 << 10, 1 << 20
-ARCHIVE = Path(__file__).with_name("cluster-0.1.0.tar.xz")
 
 
 @pytest.fixture
-def old(tmp_path):
+def old(tmp_path, request):
     """Its first `curve up` gives it free ports and a secret, as it does for any copy."""
-    subprocess.run(["tar", "--no-same-owner", "-xf", ARCHIVE, "-C", tmp_path], check=True)
+    archive = Path(__file__).with_name(f"cluster-{getattr(request, 'param', '0.1.0')}.tar.xz")
+    subprocess.run(["tar", "--no-same-owner", "-xf", archive, "-C", tmp_path], check=True)
     try:
         yield RunningCluster(tmp_path / "cluster")
     finally:
@@ -45,7 +49,9 @@ def check_writes_are_only_in_the_log(old, name, released):
     inspected = old.curve("store", "inspect", str(store))
     assert as_released(inspected, released) == released
     flushed = {copyset["copyset"]: copyset["applied_index"] for copyset in inspected["copysets"]}
-    records = map(json.loads, old.run("store", "dump-wal", str(store)).stdout.splitlines())
+    dumped = old.run("store", "dump-wal", str(store))
+    assert dumped.returncode == 0, dumped.stderr
+    records = map(json.loads, dumped.stdout.splitlines())
     pending = [x for x in records if "command" in x and x["index"] > flushed.get(x["copyset"], 0)]
     assert {record["command"] for record in pending} >= {"write", "zero", "fence", "delete_volume"}
     assert any(record.get("blocks") for record in pending)  # a large write
@@ -81,21 +87,31 @@ def freeze(cluster, expected):
     return frozen | {("clone", 0): frozen["striped@released", 0]}
 
 
-def test_a_killed_cluster_of_the_release_reads_right_and_goes_on(old, tmp_path):
+@pytest.mark.parametrize("old", ["0.1.0", "0.2.0"], indirect=True)
+def test_the_stores_can_be_inspected_and_have_unflushed_writes(old, tmp_path):
+    said = json.loads((tmp_path / "expected/said.json").read_text())
+    for name, released in said["stores"].items():
+        check_writes_are_only_in_the_log(old, name, released)
+
+
+def prepare(old, tmp_path):
+    """Returns the volumes as the release listed them, and their content."""
     said = json.loads((tmp_path / "expected/said.json").read_text())
     expected = {
         (file.parent.name, int(file.name)): bytearray(file.read_bytes())
         for file in tmp_path.glob("expected/*/*")
     }
-    assert {name for name, _ in expected} == {volume["name"] for volume in said["volumes"]}
     assert len(list(old.directory.glob("data/metaserver-*/snapshot"))) == 3
-    for name, released in said["stores"].items():
-        check_writes_are_only_in_the_log(old, name, released)
-
     for config in old.directory.glob("etc/chunkserver-*.toml"):  # the stores may flush again
         config.write_text(config.read_text().replace("idle_ms = 3600000", "idle_ms = 200"))
+    return said["volumes"], expected
+
+
+def test_a_killed_cluster_of_the_release_reads_right_and_goes_on(old, tmp_path):
+    listed, expected = prepare(old, tmp_path)
+    assert {name for name, _ in expected} == {volume["name"] for volume in listed}
     old.curve("up")
-    assert as_released(old.curve("volume", "list")["volumes"], said["volumes"]) == said["volumes"]
+    assert as_released(old.curve("volume", "list")["volumes"], listed) == listed
     with old.connect() as cluster:
         volumes = cluster.volumes()
         [held] = volumes.get("held").attachments
@@ -109,13 +125,16 @@ def test_a_killed_cluster_of_the_release_reads_right_and_goes_on(old, tmp_path):
         check_content(volumes, frozen)
         volumes.create("deleted", 16 * MIB)  # the name of two volumes that had data
         expected["deleted", 0] = bytearray(16 * MIB)
+    check_after_a_checkpoint(old, expected | frozen)
 
-    # Today's checkpoint is written on top of the released one, and opens too.
+
+def check_after_a_checkpoint(old, expected):
+    """Today's checkpoint is written on top of the released one, and opens too."""
     CurveSystem(LocalCluster(ClusterDirectory(old.directory))).wait_drained()
     old.curve("down")
     old.curve("up")
     with old.connect() as cluster:
-        check_content(cluster.volumes(), expected | frozen)
+        check_content(cluster.volumes(), expected)
         # Reads come from leaders only. This compares the followers' copies with theirs.
         assert not [c for c in cluster.volumes().check("plain") if c.error or c.differences]
 
@@ -134,3 +153,60 @@ def test_its_pool_grows_and_a_resize_replaces_its_fences(old):
                 volume.write(offset, offset.to_bytes(512))
                 assert volume.read(offset, 512) == offset.to_bytes(512)
             assert volume.read(0, MIB) == head
+
+
+def check_access(old, cluster):
+    """The directory was moved, and must be as strict as it was."""
+    security = cluster.security().status()
+    assert (security.strict, security.data_tls) == (True, True)
+    for word in ("flushed", "logged"):
+        with Cluster.connect(old.directory, secret=old.directory / f"{word}.key") as admin:
+            assert admin.backups().metadata_schedule().recipient
+    revoked = {key.name for key in cluster.keys().list() if key.revoked_at_ms}
+    assert revoked == {"revoked-flushed", "revoked-logged"}
+    assert cluster.shares().get("shared").allowed_networks == ("192.0.2.0/24",)
+    assert cluster.gateways().get("exported").hosts[0].nqn == "nqn.2026-01.example:host"
+
+
+def check_unowned_schedules(cluster):
+    def reported():
+        return {f.subject for f in cluster.health().findings if f.code == "backup_owner_unknown"}
+
+    assert not reported()
+    named = {each.volume for each in cluster.keys().revoke("logged").backups.orders}
+    assert named == reported() == {"", "clone-flushed", "clone-logged"}
+    assert "guards" not in cluster.status().features_enabled
+    cluster.backups().adopt(unowned=True)
+    assert not reported()
+
+
+@pytest.mark.parametrize("old", ["0.2.0"], indirect=True)
+def test_a_killed_strict_cluster_with_layers_and_a_load_goes_on(old, tmp_path, monkeypatch):
+    monkeypatch.setenv("no_proxy", "*")
+    listed, expected = prepare(old, tmp_path)
+    with (old.directory / "data/chunkserver-1/data").open("rb") as store:
+        assert any(os.pread(store.fileno(), 4, 128 * KIB + 80))  # the extents of root 0
+    [snapshot] = old.directory.glob("data/metaserver-1/state-*")
+    [trashed] = restore([snapshot.read_bytes()]).trash.values()
+    old.curve("up")
+    for schedule in (each for volume in listed for each in volume["schedules"]):
+        del schedule["next_at_ms"], schedule["failure"]  # it is due a year after it was written
+    assert as_released(old.curve("volume", "list")["volumes"], listed) == listed
+    with old.connect() as cluster:
+        volumes = cluster.volumes()
+        load_id = volumes.get("loading").load_id
+        with serving_image(is_whole=True):
+            cluster.transfers().wait(load_id)
+        check_access(old, cluster)
+        if 1000 * (time.time() + 3600) < trashed.expires_at_ms:  # the trash keeps at most a year
+            for word in ("flushed", "logged"):
+                cluster.trash().restore(f"trashed-{word}")
+                expected[f"trashed-{word}", 0] = expected[f"plain@{word}", 0].copy()
+        with volumes.open("scattered") as volume:
+            assert all(volume.read(at, 512) == (at + 1).to_bytes(512) for at in SCATTERED)
+        check_content(volumes, expected)
+        check_unowned_schedules(cluster)
+        write_on(volumes, {key: data for key, data in expected.items() if "@" not in key[0]})
+        cluster.snapshots().delete("striped@flushed")  # today's code merges the release's layers
+        del expected["striped@flushed", 0]
+    check_after_a_checkpoint(old, expected)

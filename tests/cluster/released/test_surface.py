@@ -1,4 +1,4 @@
-"""Everything that release 0.1.0 offered to scripts and programs is still there."""
+"""Everything that the releases offered to scripts and programs is still there."""
 
 from __future__ import annotations
 
@@ -41,8 +41,9 @@ def test_the_released_surface_is_still_there():
         check=False,
     )
     assert done.returncode == 0, done.stderr
-    found = breaks(parse((HERE / "surface-0.1.0.txt").read_text()), parse(done.stdout))
-    assert not found, "\n".join(found)
+    for version in ("0.1.0", "0.2.0"):
+        found = breaks(parse((HERE / f"surface-{version}.txt").read_text()), parse(done.stdout))
+        assert not found, "\n".join([f"since {version}:", *found])
 
 
 def test_only_additions_are_compatible():

@@ -1,12 +1,13 @@
-"""Writes cluster-0.1.0.tar.xz: the directory of a cluster of release 0.1.0 that was killed.
+"""Writes cluster-VERSION.tar.xz: the directory of a cluster of a release that was killed.
 
 Run it with the Python of an installation of that release (docs/development.md):
 
-    RELEASE/bin/python -P write_cluster.py cluster-0.1.0.tar.xz
+    RELEASE/bin/python write_cluster.py cluster-VERSION.tar.xz
 
-The archive has `cluster/` without its secret and logs, and `expected/` with what the release said
+The archive has `cluster/` without its logs, and `expected/` with what the release said
 about its volumes and stores. `expected/VOLUME/OFFSET` holds the bytes that a read must return. They
-come from a model in this file, not from reads.
+come from a model in this file, not from reads. The cluster of 0.1.0 lacks its secret. That of 0.2.0
+is strict, and also has what additions.py creates.
 """
 
 from __future__ import annotations
@@ -21,20 +22,29 @@ import tempfile
 import time
 from pathlib import Path
 
-from curve_py.cli.bench.systems import CurveSystem
-from curve_py.cli.local import ports
-from curve_py.cli.local.cluster import LocalCluster, service_names
-
 from curve_py.client import AttachMode, Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ExistsError
 from curve_py.proto import meta_pb2 as pb
 
+try:
+    import additions
+
+    from curve_py.bench.systems import CurveSystem
+    from curve_py.local import ports
+    from curve_py.local.cluster import LocalCluster, service_names
+except ModuleNotFoundError:  # release 0.1.0
+    from curve_py.cli.bench.systems import CurveSystem
+    from curve_py.cli.local import ports
+    from curve_py.cli.local.cluster import LocalCluster, service_names
+
+    additions = None
+
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 # The stores remember their peers' addresses, and call them after a start. No other cluster on a
 # test machine listens on this loopback address.
 ports.LOOPBACK = "127.0.1.0"
-# Every store option of the release.
+# Every store option of release 0.1.0.
 STORE_SETTINGS = """server = "{name}"
 wal_bytes = "64MiB"
 
@@ -83,10 +93,13 @@ class Model:
         volume.write_zeroes(offset, size, keep_space=True)
         self._note(name, offset, bytes(size))
 
+    def copy(self, source, name):
+        self.content[name, 0] = self.content[source, 0].copy()
+
     def _note(self, name, offset, data):
-        for start, size in RANGES.get(name, ()):
-            if start <= offset < start + size:
-                self.content[name, start][offset - start : offset - start + len(data)] = data
+        for (known, start), content in self.content.items():
+            if known == name and start <= offset < start + len(content):
+                content[offset - start : offset - start + len(data)] = data
 
 
 def write_round(volumes, model, word, shift):
@@ -145,6 +158,9 @@ def live_and_die(local, description, model):
         volumes.create("grown", 8 * MIB)
         volumes.create("far", 64 * GIB)
         write_round(volumes, model, "flushed", 0)
+        if additions:
+            additions.add_round(cluster, model, directory, "flushed")
+            additions.add_once(cluster, model)
         fill_metaserver_logs(cluster, directory)
     CurveSystem(local).wait_drained()
     local.stop(description)
@@ -159,6 +175,8 @@ def live_and_die(local, description, model):
     volumes = cluster.volumes()
     volumes.create("held", 16 * MIB, pool="second")
     write_round(volumes, model, "logged", 64 * KIB)
+    if additions:
+        additions.add_round(cluster, model, directory, "logged")
     first = volumes.open("held", holder="first")
     model.write(first, "held", 0, 8 * KIB, "logged-first")
     second = volumes.open("held", AttachMode.EXCLUSIVE, holder="second")
@@ -173,10 +191,12 @@ def live_and_die(local, description, model):
 
 
 def main(archive):
-    with tempfile.TemporaryDirectory(prefix="curve-0.1.0-") as made:
+    with tempfile.TemporaryDirectory(prefix="curve-released-") as made:
         top, model = Path(made), Model()
         local = LocalCluster(ClusterDirectory(top / "cluster"), copysets=4)
         description = local.describe(3, 3, 64 * MIB)
+        if additions:
+            additions.create_keyring(local.directory)
         for server in description.chunkservers:
             with open(local.directory.config_file(server.name), "a") as config:
                 config.write(STORE_SETTINGS.format(name=server.name))
@@ -196,7 +216,7 @@ def main(archive):
             if file.is_file() and file.stat().st_size > MIB:
                 subprocess.run(["fallocate", "--dig-holes", file], check=True)
         command = ["tar", "--create", "--sparse", "--sort=name", "--use-compress-program=xz -3"]
-        command += ["--exclude=secret", "--exclude=*.log", "--file", archive]
+        command += ["--exclude=secret"] * (not additions) + ["--exclude=*.log", "--file", archive]
         subprocess.run([*command, "--directory", top, "cluster", "expected"], check=True)
     os._exit(0)  # without closing the two attachments
 
