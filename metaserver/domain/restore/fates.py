@@ -58,6 +58,7 @@ FATES: dict[str, Recovered | Undone] = {
     "ExpireMaintenance NoteScheduleFailure RunMetadataSchedule": Recovered(
         "The leader proposes them when they are due."
     ),
+    "RenewBackupClaim": Recovered("A restored cluster takes over the claims in the repository."),
     "CreateKey RevokeKey": _KEYS,
     "ResizeVolume": Undone(
         "sizes",
@@ -81,10 +82,10 @@ FATES: dict[str, Recovered | Undone] = {
         "Later changes of QoS limits are undone, and recovered volumes have no limits.",
         "Set them again with `curve volume qos`.",
     ),
-    "UpdateSchedules ScheduleMetadata": Undone(
+    "UpdateSchedules ScheduleMetadata AdoptBackups": Undone(
         "schedules",
         "Later schedules of snapshots and backups are gone, and removed ones are back. The others "
-        "have their earlier retention, repository, credentials and encryption.",
+        "have their earlier retention, repository, credentials, encryption and owning key.",
         "Check `curve snapshot schedules` and `curve metadata schedule`.",
     ),
     "CreateBackup ReportTransfer CancelTransfer RetryTransfer FlattenVolume RollbackVolume": Undone(
@@ -92,6 +93,11 @@ FATES: dict[str, Recovered | Undone] = {
         "Later backups, flattenings and rollbacks that had not finished have stopped. Tasks that "
         "were cancelled later may run again.",
         "Check `curve task list` and `curve backup list`, and repeat what is missing.",
+    ),
+    "NoteBackupDamage": Undone(
+        "backups",
+        "`curve health` has forgotten the damage that was found in backups later.",
+        "Run `curve backup verify` again for those backups.",
     ),
     "AttachVolume PublishVolume PublishExport RegisterNode": Undone(
         "attachments",

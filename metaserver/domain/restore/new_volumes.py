@@ -165,10 +165,10 @@ class NewVolumes:
         It ends before a copyset that never saw its volume, because a clone would fail there.
         """
         assert snapshot.snapshot is not None
-        survey, width = self._survey, layout.stripe_count
+        survey, width, owner_id = self._survey, layout.stripe_count, snapshot.snapshot.volume_id
         if survey.chunks(snapshot.volume_id):
             snapshot = replace(snapshot, size_bytes=size_covering(snapshot, chunk))
-        seen = {*survey.traces(snapshot.volume_id), *survey.traces(snapshot.snapshot.volume_id)}
+        seen = {*survey.traces(snapshot.volume_id), *survey.traces(owner_id)}
         for region in range(region_of(chunk, width, layout.region_chunks), region_count(snapshot)):
             copyset_id = snapshot.pool_id << 32 | layout.index_of(region)
             row, column = divmod(region, width)
