@@ -133,3 +133,22 @@ def test_a_csi_driver_leaves_a_served_socket_alone(cluster, client):
         done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     path.unlink()
     assert "Another process serves the socket" in done.stderr
+
+
+@pytest.mark.long
+def test_a_clone_of_a_csi_node_plugin_is_reported(cluster, client, tmp_path):
+    def plugin(name):
+        return copy_of(
+            tmp_path,
+            "curve-csi",
+            "--agent-socket",  # it has no agent, like a node that uses only gateways
+            "--mode=node",
+            "--node-id=cloned-node",
+            "--http-listen=127.0.0.1:0",
+            f"--endpoint=unix://{tempfile.mkdtemp(dir=cluster.directory)}/{name}.sock",
+            f"--metaservers={','.join(client.metaservers)}",
+            f"--secret-file={cluster.directory / 'secret'}",
+        )
+
+    with plugin("one"), plugin("other"):
+        until(lambda: "second copy of csi-node cloned-node" in reported(client), "no report")
