@@ -1,0 +1,42 @@
+"""The decorators with which a file in verbs/ joins the test. Each function takes the `World`."""
+
+from __future__ import annotations
+
+DECK = []  # the steps of one round
+COMMANDS = set()
+SET_UPS, CHECKS, REPAIRS, CLEAN_UPS = [], [], [], []
+
+
+def verb(*commands, weight=1):
+    """A step that runs `weight` times in each round, and does what these `curve` commands do."""
+
+    def register(function):
+        COMMANDS.update(commands)
+        DECK.extend([function] * weight)
+        return function
+
+    return register
+
+
+def set_up(function):
+    """Runs once, before the first round."""
+    SET_UPS.append(function)
+    return function
+
+
+def check(function):
+    """Compares the cluster with the model, after each round and each restore of the metadata."""
+    CHECKS.append(function)
+    return function
+
+
+def after_restore(function):
+    """Repeats the changes that a restore of the metadata may undo, as the operator would."""
+    REPAIRS.append(function)
+    return function
+
+
+def clean_up(function):
+    """Removes a feature's objects at the end, when all volumes and snapshots are deleted."""
+    CLEAN_UPS.append(function)
+    return function

@@ -1,0 +1,100 @@
+"""Runs one seed: rounds of all verbs in random order, and then the deletion of everything.
+
+A shuffled deck takes the place of Hypothesis' state machines. It runs every verb in each round,
+and shrinking would need hundreds of clusters and failures that do not depend on timing.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import os
+import pkgutil
+import random
+import shutil
+import signal
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from image_server import ImageServer
+
+from seams import registry, verbs
+from seams.servers import Servers
+from seams.world import World, until
+
+STEP_SECONDS_MAX = 240
+
+for _module in pkgutil.iter_modules(verbs.__path__):
+    importlib.import_module(f"{verbs.__name__}.{_module.name}")
+
+
+def run(seed, rounds, metaserver_count):
+    lines, began = [], time.monotonic()
+
+    def note(text, indent="      "):
+        lines.append(f"{time.monotonic() - began:6.1f} s {indent}{text}")
+        print(lines[-1], flush=True)
+
+    with contextlib.ExitStack() as stack:
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="curve-seams-")))
+        (directory / "images").mkdir()
+        web = stack.enter_context(ImageServer(directory / "images"))
+        servers = Servers(directory / "cluster", metaserver_count)
+        stack.callback(servers.stop)
+        servers.heal()
+        world = World(servers, stack.enter_context(servers.connect()), directory, web, note)
+        print(f"seed {seed}")
+        try:
+            for number, step in enumerate(_steps(seed, rounds), 1):
+                note(f"{number:3} {step.__name__}", indent="")
+                world.random.seed(f"{seed} {number}")
+                _take(step, world)
+        except BaseException as error:
+            logs = Path(os.environ.get("CURVE_BUILD", "build"), "results", f"seams-{seed}")
+            shutil.copytree(servers.directory / "log", logs, dirs_exist_ok=True)
+            (logs / "steps.txt").write_text("\n".join(lines) + "\n")
+            error.add_note(f"Repeat with SEAMS_SEED={seed}. The steps and logs are in {logs}.")
+            raise
+
+
+def _steps(seed, rounds):
+    order = random.Random(seed)
+    yield from (wait_for_features, *registry.SET_UPS)
+    for _ in range(rounds):
+        yield from order.sample(registry.DECK, len(registry.DECK))
+        yield from registry.CHECKS
+    yield from (delete_everything, *registry.CLEAN_UPS, space_comes_back)
+
+
+def _take(step, world):
+    before = signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"{step.__name__} hangs"))
+    signal.alarm(STEP_SECONDS_MAX)
+    try:
+        fault, world.next_fault = world.next_fault, None
+        with ThreadPoolExecutor(1) as thread:
+            world.fault = thread.submit(fault or (lambda: None))
+            step(world)
+            world.fault.result()
+    finally:
+        signal.alarm(0)
+        signal.signal(signal.SIGALRM, before)
+
+
+def wait_for_features(world):
+    until(lambda: "guards" in world.client.status().features_enabled)
+
+
+def delete_everything(world):
+    world.empty(world.pools)
+    until(lambda: not world.open_transfers())
+
+
+def space_comes_back(world):
+    world.heal()
+    until(lambda: not world.client.status().deletions_pending)
+    until(lambda: not any(c.used_bytes or c.reserved_bytes for c in world.client.chunkservers()))
+    assert not [*world.client.volumes().list(), *world.client.snapshots().list()]
+    assert not any(pool.provisioned_bytes for pool in world.client.pools())

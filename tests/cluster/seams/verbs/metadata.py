@@ -1,0 +1,129 @@
+"""Backups of the metadata, and the runbook for the loss of all metaservers."""
+
+from dataclasses import dataclass
+
+from curve_py.backup import metadata
+from curve_py.backup.repository import Repository
+from seams import registry
+from seams.content import BLOCK
+from seams.registry import verb
+from seams.verbs.pools import DAY, set_trash_time
+from seams.world import until
+
+
+@dataclass
+class Saved:
+    name: str
+    ids: set[int]  # of the volumes and snapshots until then
+    task_ids: set[int]  # of the transfers that were running
+
+
+class SavedMetadata(list):
+    """Oldest first."""
+
+
+def note_saved(world, name):
+    task_ids = {each.task_id for each in world.open_transfers()}
+    world.part(SavedMetadata).append(Saved(name, set(world.ever), task_ids))
+
+
+@registry.set_up
+@verb("metadata backup")
+def back_up_metadata(world):
+    note_saved(world, metadata.store(world.client.client, Repository(world.url)).name)
+
+
+@verb("metadata schedule", "metadata unschedule", "metadata list")
+def schedule_metadata(world):
+    backups, repository = world.client.backups(), Repository(world.url)
+    backups.unschedule_metadata()
+    backups.schedule_metadata(world.url, DAY, 100, key_file=world.key_file)
+    until(lambda: backups.metadata_schedule().backed_up_at_ms)
+    note_saved(world, metadata.list_backups(repository)[-1].name)
+
+
+@verb("metadata restore")
+def lose_and_restore_metadata(world):
+    saved = world.random.choice(world.part(SavedMetadata)[-2:])
+    world.note(f"from backup {world.part(SavedMetadata).index(saved) + 1}, {saved.name}")
+    settle(world, saved)
+    if doubts := restore(world, saved).get("placement_assumed"):
+        restore(world, saved, *(f"--placement={i}={placement_of(world, int(i))}" for i in doubts))
+    for volume in world.volumes:
+        world.detach(volume, is_fenced=True)
+    trashed = world.trash[:]
+    find_pools(world)
+    find_volumes(world)
+    for repair in registry.REPAIRS:
+        repair(world)
+    find_snapshots(world)
+    for check in registry.CHECKS:
+        check(world)
+    for volume in trashed:
+        set_trash_time(world, volume.pool, DAY)
+        world.delete(volume, skip_trash=False)
+
+
+def restore(world, saved, *options):
+    """Returns the subjects of the report, by kind."""
+    options = [*options, f"--from={world.url}", f"--key-file={world.key_file}", "--timeout=120"]
+    for record in world.volumes + world.trash + world.snapshots:
+        volume = getattr(record, "volume", record)
+        if volume.stripe_count > 1 and record.id not in saved.ids:
+            options.append(f"--stripes={record.id}={BLOCK}:{volume.stripe_count}")
+    world.servers.lose_metaservers()
+    subjects = {}
+    for each in world.servers.curve("metadata", "restore", saved.name, *options)["differences"]:
+        subjects.setdefault(each["kind"], []).append(each["subject"])
+    world.note(str(subjects))
+    world.heal()
+    return subjects
+
+
+def placement_of(world, record_id):
+    volume = getattr(world.ever[record_id], "volume", world.ever[record_id])
+    return (volume.origin or volume).id
+
+
+def settle(world, saved):
+    """Waits for the work that no restore can know of: newer tasks, and unsent deletions."""
+    client = world.client
+    world.heal()
+    world.delete_orphans()
+    until(lambda: all(t.schedule or t.task_id in saved.task_ids for t in world.open_transfers()))
+    until(lambda: not client.status().deletions_pending)
+    copyset_count = sum(pool.copyset_count for pool in world.pools)
+    until(lambda: all(each.replica_count == copyset_count for each in client.chunkservers()))
+
+
+def find_pools(world):
+    names = {each.pool_id: each.name for each in world.client.pools()}
+    assert names.keys() == {pool.id for pool in world.pools}
+    for pool in world.pools:
+        pool.name = names[pool.id]
+
+
+def find_volumes(world):
+    """Takes all volumes out of the trash, so that they are repaired and checked too."""
+    trash = world.client.trash()
+    for each in list(trash.list()):
+        world.after_transfers(trash.restore, each.volume_id, new_name=world.unique_name("back"))
+    world.volumes += world.trash
+    world.trash.clear()
+    names = {each.volume_id: each.name for each in world.client.volumes().list()}
+    assert names.keys() == {volume.id for volume in world.volumes}
+    for volume in world.volumes:
+        volume.name = names[volume.id]
+
+
+def find_snapshots(world):
+    """A recovered snapshot has a new name and an estimated size, and no schedule deletes it."""
+    found = {each.snapshot_id: each for each in world.client.snapshots().list()}
+    for snapshot in world.snapshots:
+        assert snapshot.id in found, f"{snapshot.name} is lost"
+        snapshot.name, snapshot.size = found[snapshot.id].name, found[snapshot.id].size_bytes
+    for info in world.unlisted_snapshots():
+        if not info.schedule:
+            if not info.damaged:  # the loss may have interrupted a scheduled snapshot
+                world.ever[info.volume_id].assert_had(world.read(info.name), 0, info.name)
+            world.after_transfers(world.client.snapshots().delete, info.name)

@@ -1,0 +1,103 @@
+"""Schedules, which take snapshots and backups while the other steps run."""
+
+import contextlib
+
+from curve_py.backup.repository import Repository
+from curve_py.client import Cluster
+from curve_py.errors import NotFoundError
+from curve_py.types import EVERY_SECONDS_MIN
+from seams.registry import after_restore, check, verb
+from seams.verbs.backups import restore, restored_content
+from seams.world import until
+
+
+class Schedules(dict):
+    """The arguments of each volume's schedule."""
+
+
+def put(world, volume, client=None):
+    options = world.part(Schedules)[volume]
+    world.note(f"schedule {options['name']} of {volume.name}")
+    (client or world.client).snapshots().schedule(
+        volume.name, EVERY_SECONDS_MIN, backup_to=world.url, **options
+    )
+
+
+@verb("snapshot schedule", weight=2)
+def schedule(world, client=None):
+    """Adds a schedule, or changes the retention of one."""
+    volume = world.some_volume()
+    volume.was_scheduled = True
+    new = {"name": world.unique_name("auto"), "key_file": world.pick([None, world.key_file])}
+    options = world.part(Schedules).setdefault(volume, new)
+    options.update(keep=world.pick([1, 2]), keep_backups=world.pick([1, 2]))
+    put(world, volume, client)
+    return volume
+
+
+@verb("backup adopt")
+def revoke_owner_and_adopt(world):
+    client, name = world.client, world.unique_name("key")
+    client.keys().create(name, "admin", world.directory / name)
+    with Cluster.connect(world.servers.directory, secret=world.directory / name) as owner:
+        volume = schedule(world, owner)
+    client.keys().revoke(name)
+    assert client.snapshots().schedules(volume.name)[0].backup.paused
+    client.backups().adopt(volume.name)
+    assert not client.snapshots().schedules(volume.name)[0].backup.paused
+
+
+@verb("snapshot unschedule")
+def unschedule_and_use_results(world):
+    """The other verbs get a snapshot of the schedule, and a volume from its newest backup."""
+    schedules, snapshots = world.part(Schedules), world.client.snapshots()
+    volume = next((each for each in schedules if each in world.volumes), None) or schedule(world)
+    name = schedules.pop(volume)["name"]
+    world.note(f"{name} of {volume.name}")
+
+    def taken():
+        return [each for each in world.unlisted_snapshots() if each.schedule == name]
+
+    def backups():
+        stored = Repository(world.url).backups()
+        return [b for b in stored if b.is_complete and b.snapshot.startswith(f"{name}-")]
+
+    until(lambda: taken() and backups())
+    assert snapshots.unschedule(volume.name, name) == ()
+    info = taken()[-1]
+    world.add_snapshot(info, volume, info.size_bytes, checked_content(world, info))
+    world.snapshots[-1].was_backed_up = True
+    newest = max(backups(), key=lambda each: each.snapshot)
+    size = max(volume.size, Repository(world.url).manifest(newest).snapshot.size_bytes)
+    restore(world, newest.unique_name, size, restored_content(world, newest))
+
+
+def checked_content(world, info):
+    content = world.read(info.name)
+    world.ever[info.volume_id].assert_had(content, info.created_at_ms, info.name)
+    return content
+
+
+@check
+@verb("snapshot schedules")
+def check_schedules(world):
+    for volume in world.volumes:
+        wanted = filter(None, [world.part(Schedules).get(volume)])
+        assert [
+            (each.name, each.keep, each.backup.keep, bool(each.backup.recipient))
+            for each in world.client.snapshots().schedules(volume.name)
+        ] == [(w["name"], w["keep"], w["keep_backups"], bool(w["key_file"])) for w in wanted]
+    for info in world.unlisted_snapshots():
+        with contextlib.suppress(NotFoundError):  # it has expired meanwhile
+            checked_content(world, info)
+
+
+@after_restore
+def repeat_schedules(world):
+    for volume in world.volumes:
+        wanted = world.part(Schedules).get(volume)
+        for each in world.client.snapshots().schedules(volume.name):
+            if not wanted or each.name != wanted["name"]:
+                world.client.snapshots().unschedule(volume.name, each.name)
+        if wanted:
+            put(world, volume)
