@@ -20,6 +20,7 @@ VERSION = 1
 FLAG_READ_ONLY = 1
 FLAG_QOS = 2
 FLAG_TICKET = 4
+FLAG_EXCLUSIVE = 8
 _HEADER = struct.Struct("<4sHHIQQQQQIHHIIQ")
 _STORE = struct.Struct("<16sHBB16s")
 _COPYSET = struct.Struct("<BB7H")
@@ -120,6 +121,11 @@ def with_qos(data: bytes, qos: AttachmentQos) -> bytes:
 def with_ticket(data: bytes, ticket: Ticket) -> bytes:
     """Like `with_qos`, and after it."""
     return _with_section(data, FLAG_TICKET, _TICKET.pack(*astuple(ticket)))
+
+
+def as_exclusive(data: bytes) -> bytes:
+    """Marks an encoded map as that of the volume's only writer (R9). Raises CorruptError."""
+    return _with_section(data, FLAG_EXCLUSIVE, b"")
 
 
 def _with_section(data: bytes, flag: int, section: bytes) -> bytes:

@@ -18,7 +18,7 @@ from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.qos import AttachmentQos
 from curve_py.service.meta_client import MetaClient
-from curve_py.volume_map import Ticket, with_qos, with_ticket
+from curve_py.volume_map import Ticket, as_exclusive, with_qos, with_ticket
 
 FENCE_SECONDS = 60.0  # for calls that are answered once every copyset has applied a fence (R12)
 ATTACH_SECONDS = FENCE_SECONDS
@@ -46,6 +46,8 @@ class Attached:
 def native_map(message: pb.VolumeMap) -> bytes:
     """The encoded map for the native client, with its I/O limits and ticket if it has them."""
     encoded, qos, ticket = message.encoded, message.qos, message.ticket
+    if message.exclusive:
+        encoded = as_exclusive(encoded)
     if message.HasField("qos"):
         limits = qos_limits(qos.limits)
         encoded = with_qos(encoded, AttachmentQos(limits, qos.attachment_count, qos.writer_count))

@@ -184,6 +184,7 @@ def map_message(encoded: EncodedMap) -> meta_pb2.VolumeMap:
         encoded=encoded.encoded,
         qos=asdict(encoded.qos) if encoded.qos else None,
         ticket=asdict(encoded.ticket) if encoded.ticket else None,
+        exclusive=encoded.exclusive,
     )
 
 

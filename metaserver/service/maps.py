@@ -24,6 +24,7 @@ class EncodedMap:
     encoded: bytes
     qos: AttachmentQos | None
     ticket: Ticket | None
+    exclusive: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +69,12 @@ class Maps:
         encoded = encode(volume_map, table.encoded)
         ticket = issue_ticket(issuer, volume_map) if issuer else None
         return EncodedMap(
-            volume.volume_id, volume_map.map_version, encoded, _qos_of(volume), ticket
+            volume.volume_id,
+            volume_map.map_version,
+            encoded,
+            _qos_of(volume),
+            ticket,
+            attachment.mode is AttachMode.EXCLUSIVE,
         )
 
     def _table(self, state: MetaState, pool: Pool, count: int) -> _Table:

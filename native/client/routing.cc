@@ -85,11 +85,15 @@ void VolumeClientState::send(Piece* piece, Link* link) {
   body.volume = map.volume;
   body.epoch = map.epoch;
   body.copyset = copyset.id;
-  body.term = is_change(piece->type) ? copyset.term : 0;
+  const bool reads_own_writes =
+      (map.exclusive || CURVE_MUTANT("r9_every_client_is_sole_writer")) &&
+      (piece->type == wire::FrameType::kRead || piece->type == wire::FrameType::kBlockStatus);
+  body.term = is_change(piece->type) || reads_own_writes ? copyset.term : 0;
   body.chunk = piece->chunk;
   body.offset_bytes = piece->offset_bytes;
   body.bytes = piece->bytes;
   body.flags = piece->type == wire::FrameType::kZero && piece->flags ? wire::kFlagMayUnmap : 0;
+  if (reads_own_writes) body.flags |= wire::kFlagSoleWriter;
   piece->generation = (piece->generation + 1) & 0x7fffffff;
   piece->sent_term = copyset.term;
   piece->sent_ns = loop.now_ns();

@@ -39,6 +39,7 @@ struct VolumeMap {
   uint64_t size_bytes = 0;
   Epoch epoch = 0;
   bool read_only = false;
+  bool exclusive = false;  // no other client writes the volume under this fence
   base::Layout layout;
   uint32_t pool = 0;
   std::vector<StoreAddress> stores;

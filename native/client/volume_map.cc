@@ -15,7 +15,7 @@ namespace {
 constexpr size_t kHeaderBytes = 76, kStoreBytes = 36, kCopysetBytes = 16, kChecksumBytes = 4;
 constexpr size_t kQosBytes = 64, kTicketBytes = 80;
 constexpr uint16_t kFormatVersion = 1, kFlagReadOnly = 1, kFlagQos = 2, kFlagTicket = 4,
-                   kNoStore = 0xffff;
+                   kFlagExclusive = 8, kNoStore = 0xffff;
 
 Error malformed(const std::string& what) {
   return Error{Code::kInvalid, "The volume map is malformed: " + what + "."};
@@ -108,7 +108,8 @@ Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes) {
   std::memcpy(&crc, bytes.data() + total - kChecksumBytes, sizeof(crc));
   if (base::crc32c(bytes.first(total - kChecksumBytes)) != crc)
     return malformed("its checksum does not match");
-  if (flags & ~(kFlagReadOnly | kFlagQos | kFlagTicket)) return malformed("unknown flags");
+  if (flags & ~(kFlagReadOnly | kFlagQos | kFlagTicket | kFlagExclusive))
+    return malformed("unknown flags");
   if (!std::has_single_bit(copysets)) return malformed("the copyset count is not a power of two");
   if (stores >= kNoStore) return malformed("too many stores");
   const uint32_t unit = map.layout.stripe_unit_bytes;
@@ -125,6 +126,7 @@ Result<VolumeMap> decode_volume_map(std::span<const std::byte> bytes) {
   if (pool > UINT32_MAX) return malformed("the pool id is out of range");
   map.pool = static_cast<uint32_t>(pool);
   map.read_only = flags & kFlagReadOnly;
+  map.exclusive = flags & kFlagExclusive;
   map.stores.resize(stores);
   for (StoreAddress& store : map.stores) {
     store.store = reader.store_id();

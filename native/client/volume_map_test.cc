@@ -88,12 +88,13 @@ TEST(VolumeMapTest, DividesTheLimitsAmongTheAttachments) {
 }
 
 TEST(VolumeMapTest, RefusesWhatIsOutOfRange) {
-  EXPECT_FALSE(decode_volume_map(encode(3)).ok());               // no power of two
-  EXPECT_FALSE(decode_volume_map(encode(2, 12345)).ok());        // stripe unit
-  EXPECT_FALSE(decode_volume_map(encode(2, 4096)).ok());         // stripe unit
-  EXPECT_FALSE(decode_volume_map(encode(2, 65536, 2)).ok());     // no such store
-  EXPECT_FALSE(decode_volume_map(encode(2, 65536, 1, 8)).ok());  // unknown flag
-  EXPECT_FALSE(decode_volume_map(encode(2, 65536, 1, 4)).ok());  // the ticket is missing
+  EXPECT_FALSE(decode_volume_map(encode(3)).ok());            // no power of two
+  EXPECT_FALSE(decode_volume_map(encode(2, 12345)).ok());     // stripe unit
+  EXPECT_FALSE(decode_volume_map(encode(2, 4096)).ok());      // stripe unit
+  EXPECT_FALSE(decode_volume_map(encode(2, 65536, 2)).ok());  // no such store
+  EXPECT_TRUE(decode_volume_map(encode(2, 65536, 1, 8))->exclusive);
+  EXPECT_FALSE(decode_volume_map(encode(2, 65536, 1, 16)).ok());  // unknown flag
+  EXPECT_FALSE(decode_volume_map(encode(2, 65536, 1, 4)).ok());   // the ticket is missing
   for (uint16_t shift : {17, 32, 65535})
     EXPECT_FALSE(decode_volume_map(encode(2, 65536, 1, 1, shift)).ok()) << shift;
 }

@@ -1,6 +1,7 @@
 #include "native/copyset/store_node.h"
 
 #include <atomic>
+#include <future>
 
 #include "native/io/loop_thread.h"
 #include "native/io/nvme_device.h"
@@ -15,6 +16,17 @@ struct StoreNode::State {
   std::string address;
   std::atomic<uint64_t> next_ticket{1};
   bool stopped = false;
+
+  // Blocks for a round of beats, or until the lease ends (R9).
+  bool leads(CopysetId copyset) {
+    if (stopped || !thread->running()) return false;
+    const auto confirmed = std::make_shared<std::promise<bool>>();
+    std::future<bool> answer = confirmed->get_future();
+    thread->call([=, this] {
+      server->replica().confirm_leadership(copyset, [=](bool yes) { confirmed->set_value(yes); });
+    });
+    return answer.get();
+  }
 };
 
 StoreNode::StoreNode(std::unique_ptr<State> state) : state_(std::move(state)) {}
@@ -196,7 +208,7 @@ uint64_t StoreNode::change_layers(const LayerOrder& order) {
 
 std::optional<std::vector<LayerName>> StoreNode::layer_names(CopysetId copyset) {
   std::optional<std::vector<LayerName>> out;
-  if (state_->stopped || !state_->thread->running()) return out;
+  if (!state_->leads(copyset)) return out;
   state_->thread->call_and_wait([&] { out = state_->server->layer_names(copyset); });
   return out;
 }
@@ -210,7 +222,7 @@ std::optional<uint64_t> StoreNode::freed_blocks(CopysetId copyset, VolumeId snap
 
 std::optional<CopysetDescription> StoreNode::describe(CopysetId copyset, uint64_t from_id) {
   std::optional<CopysetDescription> out;
-  if (state_->stopped || !state_->thread->running()) return out;
+  if (!state_->leads(copyset)) return out;
   state_->thread->call_and_wait([&] { out = state_->server->describe(copyset, from_id); });
   return out;
 }

@@ -377,15 +377,16 @@ void MetaNode::set_members(std::vector<Member> members, Term term) {
   });
 }
 
-// R9: the read index is taken while the lease holds; the answer follows everything committed before
-// it. A read that another thread asked for may be younger than this turn's time, if the turn was
-// held up: until then another member may have led and answered.
+// R9: the read index is taken once a majority has confirmed a round of beats that began after the
+// read. The answer follows everything committed before that index.
 void MetaNode::State::turn() {
-  const uint64_t now = thread->loop().precise_now_ns();
+  const uint64_t now = thread->loop().now_ns();
   for (size_t i = 0; i < reads.size();) {
     Read& read = reads[i];
     const bool leads = group && group->is_leader();
-    if (leads && !read.index && group->raft().lease_valid(now))
+    if (leads && !read.round) read.round = group->raft().ask_round();
+    if (leads && !read.index && group->raft().lease_valid(now) &&
+        group->raft().round_confirmed(read.round))
       read.index = group->raft().read_index();
     const bool ready = read.index && delivered >= read.index;
     if (!ready && leads && now < read.give_up_ns) {

@@ -95,8 +95,8 @@ struct MetaNode::State final : replica::StateMachine, io::Listener {
 
   struct Read {
     uint64_t ticket;
-    Index index;  // 0: the lease is not there yet
-    Term term;
+    Index index;  // 0: the leadership is not confirmed yet
+    raft::Round round;
     uint64_t give_up_ns;
   };
   std::vector<Read> reads;

@@ -10,7 +10,8 @@ namespace curve::raft {
 namespace {
 
 constexpr uint64_t kBusyNs = 1'000'000'000;
-constexpr size_t kCommitNotesMax = 2048;  // in one beat, which is to fit a frame with its leads
+constexpr size_t kCommitNotesMax = 2048;    // in one beat, which is to fit a frame with its leads
+constexpr uint64_t kRoundsInflightMax = 4;  // to one peer; further reads share a later beat
 
 }  // namespace
 
@@ -46,6 +47,11 @@ void HostCore::beat_soon(Peer* peer) {
   if (peer->beat_due || !peer->up) return;
   peer->beat_due = true;
   beats_due.push_back(peer);
+}
+
+void HostCore::beat_for_round(Peer* peer) {
+  peer->round_wanted = true;
+  if (peer->sequence - peer->confirmed_sequence < kRoundsInflightMax) beat_soon(peer);
 }
 
 // No promise depends on it: a lease ends when it ends (R9), whether beats come often or not.
@@ -127,7 +133,8 @@ void HostCore::fill_commit_notes(Peer* peer) {
 void HostCore::fill_beat(Peer* peer) {
   Beat& beat = peer->beat;
   ++peer->sequence;
-  peer->sent_ns[peer->sequence % Peer::kBeatsRemembered] = now_ns;
+  peer->sent[peer->sequence % Peer::kBeatsRemembered] = {now_ns, next_round++};
+  peer->round_wanted = false;
   beat.from_incarnation = incarnation;
   beat.to_incarnation = peer->incarnation;
   beat.sequence = peer->sequence;
@@ -169,13 +176,16 @@ void HostCore::on_reply(Peer* peer, const BeatReply& reply) {
     beat_soon(peer);
   }
   if (reply.confirmed && reply.sequence > peer->confirmed_sequence) {
-    on_confirmed(peer, reply.sequence, peer->sent_ns[reply.sequence % Peer::kBeatsRemembered]);
+    on_confirmed(peer, reply.sequence);
   }
 }
 
-void HostCore::on_confirmed(Peer* peer, uint64_t sequence, uint64_t sent_ns) {
+void HostCore::on_confirmed(Peer* peer, uint64_t sequence) {
+  const Peer::SentBeat& sent = peer->sent[sequence % Peer::kBeatsRemembered];
   peer->confirmed_sequence = sequence;
-  peer->confirmed_send_ns = sent_ns;
+  peer->confirmed_send_ns = sent.at_ns;
+  peer->confirmed_round = sent.round;
+  if (peer->round_wanted) beat_for_round(peer);
   peer->confirmed_at_ns = now_ns;
   if (sequence == peer->sequence) peer->told_digest = peer->digest_sent;
   if (sequence >= peer->commit_notes_sequence) {

@@ -393,6 +393,8 @@ void Group::trim(Index index) {
 }
 
 bool Group::lease_valid(uint64_t now_ns) const { return core_->lease_valid(now_ns); }
+Round Group::ask_round() { return core_->ask_round(); }
+bool Group::round_confirmed(Round round) const { return core_->round_confirmed(round); }
 Index Group::read_index() const { return std::max(core_->commit, core_->noop); }
 Code Group::transfer_to(const StoreId& store, uint64_t now_ns, bool for_long) {
   core_->host.advance(now_ns);

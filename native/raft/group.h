@@ -155,6 +155,11 @@ class Group {
   // R9. True while a quorum's promise holds and the no-op of this term is applied: a read may be
   // answered now.
   bool lease_valid(uint64_t now_ns) const;
+  // R9. A lease proves nothing if this machine's clock has stopped, but a round of beats does
+  // (thesis 6.4). Once a round is confirmed, no other leader had been elected when it was asked
+  // for. All callers of one turn share a beat. A round is never 0, and later ones are not lower.
+  Round ask_round();
+  bool round_confirmed(Round round) const;
   // The commit index a read must wait for once the lease holds (>= no-op of the term). Leader only.
   Index read_index() const;
   // `for_long`: should this store be the preferred one, it does not get it back for a minute or

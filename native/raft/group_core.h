@@ -220,6 +220,8 @@ struct GroupCore {
   Follower make_follower(const Member& member);
   uint64_t lease_end_ns() const;
   bool lease_valid(uint64_t now_ns) const;
+  Round ask_round();
+  bool round_confirmed(Round round) const;
   bool quorum_active() const;
   void check_quorum();
   Code transfer_to(const StoreId& store, bool for_long);

@@ -257,6 +257,22 @@ bool GroupCore::lease_valid(uint64_t now_ns) const {
   return lease_end_ns() > now_ns;
 }
 
+Round GroupCore::ask_round() {
+  for (const Follower& f : followers) {
+    if (f.role == MemberRole::kVoter) host.beat_for_round(f.peer);
+  }
+  return CURVE_MUTANT("r9_earlier_beats_confirm") ? 1 : host.next_round;
+}
+
+bool GroupCore::round_confirmed(Round round) const {
+  if (role != Role::kLeader) return false;
+  const auto confirmed = std::ranges::count_if(followers, [round](const Follower& f) {
+    return f.role == MemberRole::kVoter && f.covered() && !f.damaged &&
+           f.peer->confirmed_round >= round;
+  });
+  return static_cast<size_t>(confirmed) + self_votes() >= quorum_of(voters_in(config()));
+}
+
 // Has a majority confirmed this leader lately? A damaged member does not (R3): one that this leader
 // can make whole need only be there, for in the next term it would be as damaged.
 bool GroupCore::quorum_active() const {

@@ -51,7 +51,13 @@ struct Peer {
   uint64_t leads_digest = 0;
   uint64_t told_digest = 0;  // that the peer has confirmed last (empty: 0)
   uint64_t sequence = 0;     // of the last beat sent
-  std::array<uint64_t, kBeatsRemembered> sent_ns{};
+  struct SentBeat {
+    uint64_t at_ns = 0;
+    Round round = 0;
+  };
+  std::array<SentBeat, kBeatsRemembered> sent{};
+  Round confirmed_round = 0;
+  bool round_wanted = false;        // a read waits for the next beat
   uint64_t confirmed_sequence = 0;  // highest
   uint64_t confirmed_send_ns = 0;   // when that one was sent
   uint64_t confirmed_at_ns = 0;     // when its confirmation came
@@ -89,6 +95,7 @@ struct HostCore {
   uint64_t timer_order = 0;
   uint64_t elections = 0;
   uint64_t stamp = 0;
+  Round next_round = 1;
 
   std::unordered_map<CopysetId, std::unique_ptr<Group>> by_id;
   std::vector<Group*> sorted;
@@ -118,6 +125,7 @@ struct HostCore {
   void add_lead(Peer* peer, GroupCore* group, const Lead& lead);
   void remove_lead(Peer* peer, GroupCore* group);
   void beat_soon(Peer* peer);
+  void beat_for_round(Peer* peer);
   bool wants_beats(const Peer& peer) const;
   void arm_beats(Peer* peer);
   void note_work();
@@ -128,7 +136,7 @@ struct HostCore {
   void fill_beat(Peer* peer);
   void fill_commit_notes(Peer* peer);
   void on_reply(Peer* peer, const BeatReply& reply);
-  void on_confirmed(Peer* peer, uint64_t sequence, uint64_t sent_ns);
+  void on_confirmed(Peer* peer, uint64_t sequence);
   bool learn_incarnation(Peer* peer, Incarnation incarnation);
   // beats.cc, follower side
   BeatReply on_beat(Peer* peer, const Beat& beat);

@@ -140,6 +140,8 @@ struct BeatReply {
   std::vector<Lead> refused;  // leads this store does not agree with, with its own term
 };
 
+using Round = uint64_t;  // counts the beats that a store has sent to all its peers
+
 enum class Role : uint8_t { kFollower, kPreCandidate, kCandidate, kLeader };
 
 }  // namespace curve::raft

@@ -54,6 +54,7 @@ void Replica::stop() {
     if (peer->dialing) peer->dialing->close();
   }
   wal_.stop();
+  end_confirmations();
 }
 
 ReplicaGroup* Replica::find(CopysetId id) {
@@ -247,10 +248,29 @@ void Replica::drop_from(ReplicaGroup& group, Index first) {
   }
 }
 
+void Replica::confirm_leadership(CopysetId id, std::function<void(bool)> done) {
+  ReplicaGroup* group = find(id);
+  if (!group || stopped_) return done(false);
+  confirmations_.push_back({id, group->raft().term(), group->raft().ask_round(), std::move(done)});
+}
+
+void Replica::end_confirmations() {
+  for (Confirmation& each : std::exchange(confirmations_, {})) {
+    const ReplicaGroup* group = stopped_ ? nullptr : find(each.group);
+    const bool leads =
+        group && group->raft().term() == each.term && group->raft().lease_valid(loop_.now_ns());
+    if (leads && !group->raft().round_confirmed(each.round))
+      confirmations_.push_back(std::move(each));
+    else
+      each.done(leads);
+  }
+}
+
 void Replica::turn() {
   if (stopped_) return;
   const uint64_t now = loop_.now_ns();
   if (now >= host_.next_deadline_ns()) host_.tick(now);
+  end_confirmations();
   look_at_unapplied();
   ask_for_refused();
   send_beats();

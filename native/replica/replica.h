@@ -169,6 +169,10 @@ class Replica {
   // in memory.
   Entry* entry_at(ReplicaGroup& group, Index index);
 
+  // R9, for answers to the metaservers that rest on no new entry. `done(true)` runs when a majority
+  // has confirmed this leader after the call, and `done(false)` as soon as it has no lease.
+  void confirm_leadership(CopysetId id, std::function<void(bool)> done);
+
   // Local records (sync data and state). `done` in WAL order.
   struct LocalRecord {
     CopysetId group = 0;
@@ -243,6 +247,7 @@ class Replica {
   struct Batch;    // one WAL append being filled or in flight
   struct CatchUp;  // records read back for a slow follower
   void turn();
+  void end_confirmations();
   void take_ready(ReplicaGroup& group);
   wal::Record& log_hard_state(ReplicaGroup& group, const raft::HardState& hard);
   void persist(ReplicaGroup& group, const raft::Ready& ready);
@@ -339,6 +344,13 @@ class Replica {
   uint64_t moved_bytes_ = 0, led_bytes_ = 0;
   uint64_t cut_led_bytes_ = 0;  // at the cut of the pass that runs
   uint64_t kept_bytes_ = 0;     // for what is proposed here
+  struct Confirmation {
+    CopysetId group;
+    Term term;
+    raft::Round round;
+    std::function<void(bool)> done;
+  };
+  std::vector<Confirmation> confirmations_;
   struct Refused {
     raft::Message append;
     uint64_t payload_bytes;

@@ -49,7 +49,7 @@ void Nemesis::attack_by_transfer(uint32_t leader) {
 bool Nemesis::attack_by_pause(uint32_t leader) {
   Node& node = world_.node(leader);
   if (node.state != NodeState::kUp) return false;
-  world_.pause(node);
+  suspend(node);
   const uint64_t stopped =
       targets_.lease_ns + targets_.election_ns + random_.below(targets_.lease_ns);
   tell("attack: " + node.name + " is paused for " + in_ms(stopped) +

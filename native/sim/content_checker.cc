@@ -134,7 +134,7 @@ void ContentChecker::watch() {
 
 // All that is committed anywhere: a leader with a lease knows how much that is.
 bool ContentChecker::has_applied_all(const raft::Group& group, size_t number) {
-  return group.lease_valid(stores_.node(number).local(verdict_.world().now_ns())) &&
+  return group.lease_valid(stores_.node(number).lease_time(verdict_.world().now_ns())) &&
          group.applied() == group.commit();
 }
 

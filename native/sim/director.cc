@@ -355,6 +355,7 @@ void Director::start_client(Volume& volume, Epoch epoch) {
   options.parity = static_cast<uint32_t>(epoch % 2);
   options.small_stores = plan_.load.small_stores;
   options.loads = plan_.snapshots.loads;
+  options.late_reads = plan_.faults.stops_clocks && !volume.shared;
   options.zeroes_percent = plan_.load.zeroes_percent;
   options.large_percent =
       plan_.load.heavy ? plan_.load.large_percent_heavy : plan_.load.large_percent;
@@ -381,6 +382,7 @@ void Director::attach(Volume& volume, bool shared) {
   const Epoch epoch = volume.next_epoch++;
   const bool exclusive = !shared || !volume.shared;
   volume.shared = shared;
+  if (!shared) volume.exclusive_epochs.insert(epoch);
   if (exclusive) {
     volume.floor = epoch;
     volume.revoked.clear();

@@ -37,6 +37,7 @@ class Director {
     VolumeId id = 0, placement_id = 0;
     Epoch next_epoch = 1, floor = 0, ceiling = 0;
     std::vector<Epoch> revoked;
+    std::set<Epoch> exclusive_epochs;
     VolumeHistory* history = nullptr;
     uint64_t size_bytes = 0;
     bool busy = false, shared = false;
@@ -122,7 +123,9 @@ class Director {
   void retire(uint32_t node, uint64_t delay_ns);
   void read_next();
   client::VolumeMap map_of(const Volume& volume, Epoch epoch) const {
-    return map_of(volume.id, volume.placement_id, volume.size_bytes, epoch);
+    client::VolumeMap map = map_of(volume.id, volume.placement_id, volume.size_bytes, epoch);
+    map.exclusive = volume.exclusive_epochs.contains(epoch);
+    return map;
   }
   void send_map(uint32_t node, const client::VolumeMap& map);
   Workload* workload(uint32_t node);

@@ -122,11 +122,18 @@ void Nemesis::heal_later(std::vector<std::pair<uint32_t, uint32_t>> cuts, const 
   });
 }
 
+void Nemesis::suspend(Node& node) {
+  world_.pause(node);
+  if (!plan_.stops_clocks) return;
+  ++verdict_.counts["stopped_clocks"];
+  world_.stop_clock(node);
+}
+
 bool Nemesis::pause() {
   Node& node = world_.node(random_node());
   if (node.state != NodeState::kUp) return false;
   ++verdict_.counts["pauses"];
-  world_.pause(node);
+  suspend(node);
   const uint64_t length = duration();
   tell(node.name + " is paused for " + in_ms(length));
   world_.after(length, [this, &node, boots = node.boots] {

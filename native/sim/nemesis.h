@@ -4,8 +4,8 @@
 // is in its plan. stop() ends every fault and brings every node back.
 //
 // Invariants (docs/simulation.md, "Fault model"): clock rates stay within
-// WorldOptions::drift_ppm_max of real time (R9's bound); data at rest is damaged on one store of a
-// run only. Thread: the world's.
+// WorldOptions::drift_ppm_max of real time while they run; data at rest is damaged on one store of
+// a run only. Thread: the world's.
 #pragma once
 
 #include <cstdint>
@@ -67,6 +67,7 @@ class Nemesis {
   bool crash(Node& node, CrashKind kind, uint64_t down_ns_max);
   void revive(Node& node);
   void revive_later(Node& node, uint64_t delay_ns);
+  void suspend(Node& node);
   bool pause();
   bool cut(Fault fault);
   bool stall();

@@ -264,16 +264,25 @@ void disk(Plan& plan, Random& random) {
   plan.load.think_ns_max = random.between(1, 10) * kMillisecond;
 }
 
+// Leaders are paused with their clocks, and wake up with a lease that has long ended (R9).
+void clocks(Plan& plan, Random& random) {
+  leases(plan, random);
+  plan.faults.stops_clocks = true;
+  plan.director.transfer = 5;
+  plan.director.interval_ns_max = random.between(100, 400) * kMillisecond;
+  plan.load.zeroes_percent = random.chance(0.5) ? 12 : 40;
+}
+
 struct Theme {
   std::string_view name;
   uint32_t weight, weight_small;  // in the whole and in the small simulation
   void (*apply)(Plan&, Random&);
 };
-constexpr Theme kThemes[] = {{"mixed", 18, 12, mixed},    {"sync", 12, 14, sync},
-                             {"leases", 22, 40, leases},  {"fencing", 10, 0, fencing},
-                             {"retries", 16, 0, retries}, {"log", 8, 8, log},
-                             {"space", 10, 0, space},     {"disk", 14, 26, disk},
-                             {"members", 10, 0, members}, {"fills", 20, 0, fills}};
+constexpr Theme kThemes[] = {
+    {"mixed", 18, 12, mixed},    {"sync", 12, 14, sync},      {"leases", 22, 40, leases},
+    {"fencing", 10, 0, fencing}, {"retries", 16, 0, retries}, {"log", 8, 8, log},
+    {"space", 10, 0, space},     {"disk", 14, 26, disk},      {"members", 10, 0, members},
+    {"fills", 20, 0, fills},     {"clocks", 12, 0, clocks}};
 
 const Theme& theme_of(Random& random, bool whole, std::string_view wanted) {
   uint32_t total = 0;
@@ -422,6 +431,7 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
     plan.server.waiting_requests_max = static_cast<uint32_t>(random.between(1, 64));
   }
   plan.load.zeroes_percent = random.chance(0.3) ? 0 : 12;
+  plan.faults.stops_clocks = whole && seed % 4 == 0;
   const Theme& theme = theme_of(random, whole, changes.theme);
   plan.theme = theme.name;
   theme.apply(plan, random);
@@ -451,6 +461,7 @@ std::string describe(const Plan& plan) {
          " stores, lease " + std::to_string(plan.server.raft.lease_ns / kMillisecond) +
          " ms, a command every " +
          std::to_string(plan.director.interval_ns_max / 2 / kMillisecond) + " ms";
+  if (plan.faults.stops_clocks) out += ", pauses stop clocks";
   if (plan.snapshots.interval_ns_max) out += ", with snapshots";
   if (plan.snapshots.loads) out += " and loads";
   return out;

@@ -51,6 +51,7 @@ struct FaultPlan {
   bool overtake = false;         // attacks are mostly of a leader that others go on without
   bool parting = false;          // attacks are mostly of a leader and one that it fills
   bool straddle_leases = false;  // pauses and cuts of about the length of a lease and an election
+  bool stops_clocks = false;     // a pause stops the clock too, as in a virtual machine
   uint64_t down_ns_max = 5 * kSecond;
   bool any() const;
   bool rots() const;  // a disk changes or forgets what it holds

@@ -366,7 +366,7 @@ void StoreNodes::count(size_t number, const copyset::ServerCounters& now) {
 void StoreNodes::look_at(size_t number, StoreNode& store) {
   Node& at = node(number);
   for (const auto& [id, group] : store.server().replica().groups()) {
-    checker_.look(at.id, group->raft(), at.local(world_.now_ns()));
+    checker_.look(at.id, group->raft(), at.lease_time(world_.now_ns()));
     // A leader answers what it has applied.
     if (group->raft().role() == raft::Role::kLeader)
       checker_.acknowledged(id, group->raft().applied());

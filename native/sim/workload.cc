@@ -236,6 +236,8 @@ void Workload::finished(Request& request) {
     if (request.sweep) verdict_.fail("final read", name_ + ": " + std::string(code_name(code)));
     fencing_.failed(request.write, code, world_.now_ns());
   } else if (request.io.type != client::IoType::kFlush) {
+    if (options_.late_reads && !request.write)
+      request.begin_ns = fencing_.given_ns(request.begin_ns);
     fencing_.answered(request.write, request.begin_ns);
     if (request.write) finished_write(request);
     if (request.io.type == client::IoType::kRead) finished_read(request);

@@ -43,7 +43,9 @@ struct WorkloadOptions {
   uint32_t zeroes_percent = 12;                    // discards and write-zeroes
   uint64_t stay_ns = 0;                            // LoadPlan
   bool small_stores = false;                       // they may become full
-  bool loads = false;                              // they may fail
+  // After its fence, a leader whose clock had stopped may show it what the volume held before (R9).
+  bool late_reads = false;
+  bool loads = false;  // they may fail
   client::ClientOptions client;
 };
 

@@ -12,6 +12,7 @@
 namespace curve::sim {
 
 uint64_t Node::local(uint64_t world_ns) const {
+  if (clock_stopped) return clock_base_local;
   const int64_t passed = static_cast<int64_t>(world_ns - clock_base_world);
   const int64_t drift =  // in two parts, so that 64 bits do
       passed / 1'000'000 * clock_drift_ppm + passed % 1'000'000 * clock_drift_ppm / 1'000'000;
@@ -180,6 +181,7 @@ void World::crash(Node& node, CrashKind kind) {
   assert(node.state == NodeState::kUp || node.state == NodeState::kPaused);
   trace(&node, kind == CrashKind::kKill ? "kill" : "power_cut");
   tell(node.name, kind == CrashKind::kKill ? "is killed" : "loses its power");
+  run_clock(node);
   node.disk->cancel_sync_crash();
   // Writes in flight are resolved while the memory that they come from still exists.
   node.disk->crash(node.loop->backend(), kind);
@@ -196,10 +198,22 @@ void World::pause(Node& node) {
   node.state = NodeState::kPaused;
 }
 
+void World::stop_clock(Node& node) {
+  assert(node.state == NodeState::kPaused);
+  tell(node.name, "has a clock that stands still");
+  node.clock_stopped_local = node.clock_base_local = node.local(now_);
+  node.clock_stopped = true;
+}
+
+void World::run_clock(Node& node) const {
+  if (std::exchange(node.clock_stopped, false)) node.clock_base_world = now_;
+}
+
 void World::resume(Node& node) {
   assert(node.state == NodeState::kPaused);
   trace(&node, "resume");
   tell(node.name, "goes on after its pause");
+  run_clock(node);
   node.state = NodeState::kUp;
   wake_loops(node);
 }

@@ -88,10 +88,17 @@ struct Node {
   // local time = base_local + (world time - base_world) * rate_ppm / 1e6
   uint64_t clock_base_world = 0, clock_base_local = 0;
   int64_t clock_drift_ppm = 0;
+  bool clock_stopped = false;
+  uint64_t clock_stopped_local = 0;  // what it showed when it last stopped
   uint64_t wall_offset_ns = 0;
   uint64_t boots = 0, sync_crashes = 0;
 
   uint64_t local(uint64_t world_ns) const;
+  // The time by which checkers judge a lease. One from before the clock stopped counts as expired.
+  uint64_t lease_time(uint64_t world_ns) const {
+    const uint64_t now = local(world_ns);
+    return now < clock_stopped_local + kSecond ? now + kSecond : now;
+  }
   uint64_t to_world(
       uint64_t local_ns) const;  // the first world time at which the clock shows at least local_ns
 };
@@ -122,7 +129,8 @@ class World {
   void start(Node& node, Boot boot);
   void restart(Node& node);
   void crash(Node& node, CrashKind kind);
-  void pause(Node& node);  // SIGSTOP: kernel, disk and network go on
+  void pause(Node& node);       // SIGSTOP: kernel, disk and network go on
+  void stop_clock(Node& node);  // of a paused node, as in a virtual machine, until it runs again
   void resume(Node& node);
   void jump_clock(Node& node,
                   uint64_t forward_ns);     // wall clock only; CLOCK_BOOTTIME keeps its rate
@@ -168,6 +176,7 @@ class World {
     }
   };
   void stop_process(Node& node);
+  void run_clock(Node& node) const;
   void wake_loops(Node& node);
 
   WorldOptions options_;

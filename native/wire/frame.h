@@ -88,6 +88,9 @@ struct RequestBody {
 static_assert(sizeof(RequestBody) == 48);
 inline constexpr uint32_t kFlagMayUnmap =
     1;  // kZero: blocks may be given back (else they stay allocated if they are)
+// kRead, kBlockStatus: no other client writes the volume, and `term` is the newest that this one
+// has seen. The leader of that term then needs no round of beats to answer (R9).
+inline constexpr uint32_t kFlagSoleWriter = 2;
 
 // kReply: this, then kRead: one CRC32C per sector and the data as payload; kBlockStatus: the bits.
 struct ReplyBody {

@@ -177,7 +177,10 @@ void Membership::change_members(const MemberOrder& order, std::function<void(Mem
       outcome.applied = false;
       outcome.busy = kAloneInCheckpoint;
     }
-    return done(std::move(outcome));
+    if (!outcome.applied) return done(std::move(outcome));
+    return store_.replica.confirm_leadership(
+        order.copyset,
+        [outcome, done = std::move(done)](bool leads) { done(leads ? outcome : MemberOutcome{}); });
   }
   if (!outcome.busy.empty()) return done(std::move(outcome));
   auto proposal = std::make_unique<ConfigProposal>();

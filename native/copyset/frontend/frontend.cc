@@ -181,8 +181,11 @@ void Frontend::dispatch(Request* request) {
     return answer(request, Code::kBusy);
   if (const Code fenced = request->check_fence(); fenced != Code::kOk) {
     // A new leader may have the client's attachment among the entries that it has not applied yet.
-    return request->copyset->raft().lease_valid(now) ? answer(request, fenced)
-                                                     : reads_.park(request);
+    // A deposed leader may never have heard of it.
+    const bool is_current =
+        Reads::is_confirmed(*request) || CURVE_MUTANT("r9_deposed_leader_fences");
+    return is_current && request->copyset->raft().lease_valid(now) ? answer(request, fenced)
+                                                                   : reads_.park(request);
   }
   if (request->type == wire::FrameType::kRead || request->asks_for_bits())
     return reads_.start(request);

@@ -29,9 +29,16 @@ bool may_compare(const Request& request) {
 
 }  // namespace
 
+bool Reads::is_confirmed(Request& request) {
+  raft::Group& raft = request.copyset->raft();
+  if (request.round == 0) request.round = raft.ask_round();
+  return raft.round_confirmed(request.round);
+}
+
 void Reads::start(Request* request) {
   store_.replica.host().note_work(store_.now_ns());
-  if (!may_read(*request->copyset)) return park(request);
+  const bool is_current = request->is_of_sole_writer() || is_confirmed(*request);
+  if (!is_current || !may_read(*request->copyset)) return park(request);
   if (request->asks_for_bits()) return block_status(request);
   if (sessions_.too_many_orphans()) return router_.answer(request, Code::kBusy);
   if (!CURVE_MUTANT("r17_read_does_not_wait") &&
@@ -114,18 +121,21 @@ void Reads::block_status(Request* request) {
 }
 
 void Reads::park(Request* request) {
-  ++store_.counters.parked;
+  if (!may_read(*request->copyset)) ++store_.counters.parked;
   request->parked = true;
-  std::vector<Request*>& parked = waits_[*request->copyset].parked;
-  if (parked.empty()) parked_copysets_.push_back(request->copyset);
-  parked.push_back(request);
+  Waits& waits = waits_[*request->copyset];
+  if (waits.parked.empty()) parked_copysets_.push_back(request->copyset);
+  if (waits.parked.empty() || request->round < waits.first_round)
+    waits.first_round = request->round;
+  waits.parked.push_back(request);
 }
 
 void Reads::unpark() {
   for (size_t i = 0; i < parked_copysets_.size();) {
     const Copyset& copyset = *parked_copysets_[i];
     if (!waits_[copyset].parked.empty() && copyset.is_led_here() && store_.service.serving() &&
-        !copyset.raft().lease_valid(store_.now_ns())) {
+        !(copyset.raft().lease_valid(store_.now_ns()) &&
+          copyset.raft().round_confirmed(waits_[copyset].first_round))) {
       ++i;
       continue;
     }

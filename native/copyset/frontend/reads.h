@@ -1,8 +1,8 @@
 // Reads serves reads and block status from the leader's applied state. It also parks the requests
-// that must wait for the leader's lease.
+// that must wait for the leader's lease or for a round of beats.
 //
 // Invariant: the lease holds both when a read begins and when its reply leaves (R9), and the fence
-// is checked again at the end (R12).
+// is checked again at the end (R12). A lease alone suffices only for the sole writer of a volume.
 #pragma once
 
 #include <vector>
@@ -28,12 +28,15 @@ class Reads {
   bool may_read(const Copyset& copyset) const {
     return copyset.raft().lease_valid(store_.now_ns()) || CURVE_MUTANT("r9_lease_at_end_only");
   }
+  // Whether a majority has confirmed this leader since the request arrived. If not, a round of
+  // beats is under way, and the caller parks the request.
+  static bool is_confirmed(Request& request);
   // This replica cannot read the sectors and no peer has sent them. The client retries.
   void let_another_replica_answer(Request* request);
 
   void park(Request* request);
   void remove_parked(Request* request) { std::erase(waits_[*request->copyset].parked, request); }
-  // Called each turn: dispatches the requests whose lease holds now or will not come.
+  // Called each turn: dispatches the requests whose wait has ended or never will.
   void unpark();
   void role_changed(Copyset& copyset);
   void replica_removed(Copyset& copyset);
@@ -41,6 +44,7 @@ class Reads {
  private:
   struct Waits {
     std::vector<Request*> parked;
+    raft::Round first_round = 0;  // the lowest of `parked`
     uint64_t handed_over_ns = 0;
   };
   void finish(Request* request);

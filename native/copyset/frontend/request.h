@@ -56,6 +56,7 @@ struct Request : base::ListHook, Proposal, WaitingWrite {
   bool asks_for_bits() const {
     return type == wire::FrameType::kBlockStatus || type == wire::FrameType::kChanged;
   }
+  bool is_of_sole_writer() const { return (body.flags & wire::kFlagSoleWriter) && body.term != 0; }
   ChunkKey chunk() const { return {body.volume, body.chunk}; }
   Code check_fence() const { return copyset->fences.check(body.volume, body.epoch); }  // R12
   // kOk if this store leads the copyset, in the term that the request names (R13).
@@ -82,7 +83,8 @@ struct Request : base::ListHook, Proposal, WaitingWrite {
   uint64_t received_ns = 0, proposed_ns = 0;
   Miss miss;               // its latest one
   uint64_t load_wait = 0;  // not 0: it is in LoadWaits, under this number
-  bool parked = false;     // it waits for the lease
+  raft::Round round = 0;   // that began after it arrived; 0: it has needed none
+  bool parked = false;     // it waits for the lease, or for its round
   bool verified = false;   // the payload matches its checksums
   bool merging = false;    // it holds the lock of its chunk (R14)
   bool proposed = false;

@@ -40,7 +40,7 @@ void Writes::start(Request* request) {
 }
 
 // A discard of sectors that are not written needs no log entry, so mkfs discards a new volume of
-// any size at once. It is answered like a read, under the lease (R9), and only while no write is in
+// any size at once. It is answered like a shared read (R9), and only while no write is in
 // flight that could land behind it (R13).
 bool Writes::discards_nothing(const Request& request) const {
   const Copyset& copyset = *request.copyset;
@@ -87,7 +87,11 @@ void Writes::propose(Request* request) {
   if (uses_.holds.table_is_changing(copyset)) return wait(request);
   const Layer* head = copyset.layers.named(request->body.volume);
   if (head && head->is_snapshot()) return uses_.router.answer(request, Code::kReadOnly);
-  if (!write && discards_nothing(*request)) return uses_.router.answer(request, Code::kOk);
+  if (!write && discards_nothing(*request)) {
+    return Reads::is_confirmed(*request) || CURVE_MUTANT("r9_discard_trusts_the_clock")
+               ? uses_.router.answer(request, Code::kOk)
+               : uses_.reads.park(request);
+  }
   const bool to_parent = head && uses_.jobs.empties(copyset, *head);
   RangeCommand command = command_for(*request, to_parent ? head->parent : head);
   if (to_parent) command.upper = head->id;
