@@ -24,6 +24,7 @@ curve_test(layers_test SOURCES layers/layers_test.cc layers/loading_test.cc stat
 curve_test(fill_test SOURCES backfill/fill_test.cc DEPS copyset client io_sim)
 curve_test(background_test SOURCES flush/background_test.cc DEPS copyset client io_sim)
 curve_test(links_test SOURCES server/links_test.cc DEPS copyset client io_sim)
+curve_test(revert_test SOURCES server/revert_test.cc frontend/rounds_test.cc DEPS copyset client io_sim)
 curve_test(log_room_test SOURCES space/log_room_test.cc DEPS copyset client io_sim)
 curve_test(silent_device_test SOURCES server/silent_device_test.cc DEPS copyset client io_sim)
 curve_test(log_damage_test SOURCES server/log_damage_test.cc DEPS copyset client io_sim)

@@ -121,6 +121,23 @@ wire::Refusals StoreNode::refusals() {
   return out;
 }
 
+bool StoreNode::lacks(const replica::Mark& seen) const {
+  return !state_->stopped && !state_->thread->running() &&
+         state_->server->replica().witness().lacks(seen);
+}
+
+replica::Mark StoreNode::exchange_marks(const replica::Mark& seen) {
+  replica::Mark own;
+  if (state_->stopped) return own;
+  const auto exchange = [&] {
+    replica::Witness& witness = state_->server->replica().witness();
+    witness.check(seen, "the metaservers");
+    own = witness.mark();
+  };
+  state_->thread->running() ? state_->thread->call_and_wait(exchange) : exchange();
+  return own;
+}
+
 void StoreNode::set_peer(const StoreId& store, const std::string& address) {
   state_->thread->call([this, store, address] { state_->server->set_peer(store, {address}); });
 }

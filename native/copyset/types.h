@@ -73,7 +73,7 @@ struct CopysetStatus {
   StoreId leader;
   StoreId preferred;
   Index first, last, commit, applied;
-  bool damaged, syncing;
+  bool damaged, syncing, contradicted;
   bool learner;  // no voter of its configuration, or without one (R1)
   Index config_index;
   bool config_settled;                         // leader
@@ -178,6 +178,7 @@ struct ServerStatus {
   ScrubStatus scrub;
   StoreId store, cluster;
   Incarnation incarnation = 0;
+  uint64_t reverted_at_ns = 0;  // wall clock, when a revert was last found (R19); 0: never
   uint64_t blocks_total = 0, blocks_free = 0, blocks_reserved = 0, blocks_pending_free = 0;
   uint64_t pages_total = 0, pages_free = 0, pages_pending_free = 0;
   uint64_t blocks_of_map = 0, blocks_headroom = 0;  // the headroom counts as free
@@ -188,10 +189,10 @@ struct ServerStatus {
   uint64_t wal_capacity_bytes = 0, wal_used_bytes = 0;
   uint64_t wal_undrained_bytes = 0, overlay_blocks = 0;  // log and blocks that wait for their place
   uint64_t fence_bytes = 0, fence_bytes_max = 0;  // in a checkpoint; more volumes are refused then
-  uint64_t wal_start_position = 0, wal_head_position = 0;  // docs/formats/wal.md
-  uint64_t features = 0;                                   // enabled
-  uint64_t layers = 0, layers_to_merge = 0;                // of all replicas
-  uint64_t load_waits = 0;                                 // requests
+  uint64_t wal_start_position = 0, wal_head_position = 0, wal_sequence = 0;  // docs/formats/wal.md
+  uint64_t features = 0;                                                     // enabled
+  uint64_t layers = 0, layers_to_merge = 0;                                  // of all replicas
+  uint64_t load_waits = 0;                                                   // requests
   bool direct_io = true;
   io::IoPath io_path = io::IoPath::kFile;  // of the data
   bool wal_torn_tail = false, wal_damaged = false;

@@ -66,6 +66,7 @@ Outcome MetaNode::State::open() {
   identity.role = wire::PeerRole::kMetaserver;
   identity.id = options.id;
   identity.incarnation = wal->generation() + 1;  // what recover() makes durable (R9)
+  identity.run = thread->loop().random_u64() | 1;
   identity.access = &access.emplace(options.secret);
   raft::HostOptions raft;
   raft.fresh = empty;

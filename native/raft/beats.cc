@@ -231,7 +231,7 @@ BeatReply HostCore::on_beat(Peer* peer, const Beat& beat) {
   for (const Lead& lead : peer->refused) {
     GroupCore* group = core_of(lead.group);
     reply.refused.push_back({lead.group, group == nullptr ? 0 : group->hard.term});
-    if (group != nullptr && group->damaged && group->hard.term == lead.term)
+    if (group != nullptr && group->damaged && !group->silent() && group->hard.term == lead.term)
       group->on_leader_contact(peer->id);
   }
   take_commit_notes(peer, beat);
@@ -246,7 +246,7 @@ void HostCore::agree_on_list(Peer* peer, const Beat& beat) {
   peer->refused_digest = 0;
   for (const Lead& lead : beat.leads) {
     GroupCore* group = core_of(lead.group);
-    if (group != nullptr && lead.term >= group->hard.term) {
+    if (group != nullptr && !group->silent() && lead.term >= group->hard.term) {
       if (lead.term > group->hard.term) group->become_follower(lead.term, peer->id);
       group->on_leader_contact(peer->id);
       group->follow_hook.seen = stamp;

@@ -29,6 +29,7 @@ GroupCore::GroupCore(HostCore& owner, GroupInit init) : host(owner), id(init.id)
   handed = durable = log.last();
   damaged = init.damaged;
   syncing = init.syncing;
+  contradicted = init.contradicted;
   commit = std::max({init.commit, init.base_index, init.applied});
   if (commit > log.last()) {
     if (!damaged && !syncing) {
@@ -178,6 +179,7 @@ Ready GroupCore::take_ready() {
   ready.sync_from = sync_from;
   ready.sync_index = sync_index;
   ready.damage_cleared = std::exchange(damage_cleared, false);
+  ready.contradiction_found = std::exchange(contradiction_found, false);
   ready_hook.unlink();  // sending marked it again
   return ready;
 }
@@ -288,6 +290,8 @@ Term Group::term_at(Index index) const { return core_->log.term_at(index); }
 HardState Group::hard() const { return core_->hard; }
 bool Group::damaged() const { return core_->damaged; }
 bool Group::syncing() const { return core_->syncing; }
+bool Group::contradicted() const { return core_->contradicted; }
+bool Group::silent() const { return core_->silent(); }
 
 std::vector<Progress> Group::progress() const {
   std::vector<Progress> all;
@@ -350,6 +354,7 @@ AppendVerdict Group::step_append(const Message& message, std::span<const EntryMe
 
 void Group::step(const Message& message, uint64_t now_ns) {
   core_->host.advance(now_ns);
+  if (silent()) return;
   switch (message.type) {
     case MessageType::kPreVote:
       return core_->on_pre_vote(message);
@@ -411,6 +416,15 @@ void Group::resign(uint64_t abstain_ns, uint64_t now_ns) {
 Code Group::write_off(std::span<const StoreId> lost, uint64_t now_ns) {
   core_->host.advance(now_ns);
   return core_->write_off(lost);
+}
+void Group::hold_back() { core_->held_back = true; }
+void Group::release(uint64_t now_ns) {
+  core_->host.advance(now_ns);
+  if (std::exchange(core_->held_back, false)) core_->schedule_election();
+}
+void Group::distrust(uint64_t now_ns) {
+  core_->host.advance(now_ns);
+  core_->distrust();
 }
 void Group::begin_sync(uint64_t now_ns) {
   core_->host.advance(now_ns);

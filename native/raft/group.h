@@ -46,7 +46,8 @@ struct GroupInit {
   std::vector<LogSlot> log;  // base_index + 1 ...
   // R3: may lack entries that it acknowledged; does not vote until filled (or all members answered)
   bool damaged = false;
-  bool syncing = false;  // R10: being filled: no candidacy, no acknowledgement
+  bool syncing = false;       // R10: being filled: no candidacy, no acknowledgement
+  bool contradicted = false;  // R19: it takes part in nothing
 };
 
 struct Ready {
@@ -76,6 +77,7 @@ struct Ready {
   bool damage_found = false;
   // R3: damaged() became false since the last Ready; the owner may make that durable
   bool damage_cleared = false;
+  bool contradiction_found = false;  // R19: contradicted() became true
 };
 
 struct Progress {  // of one follower, for status
@@ -111,6 +113,11 @@ class Group {
   HardState hard() const;
   bool damaged() const;
   bool syncing() const;
+  // R19: another member has contradicted what this replica knows to be committed. One of the two
+  // histories is wrong, so the replica keeps its own and is silent until write_off() chooses it.
+  bool contradicted() const;
+  // A silent replica ignores all messages, refuses beats and does not stand for election.
+  bool silent() const;
   std::vector<Progress> progress() const;  // leader only; allocates, for status
   bool hears_everybody() const;            // leader only: all are active
   // Leader only: the highest index that every member has made durable, but for those being filled;
@@ -177,6 +184,13 @@ class Group {
   // survivor with the best log, and only when those that are left and not damaged are no majority:
   // kInvalid if they are, or if no voter would be left; kBusy while this replica has a leader.
   [[nodiscard]] Code write_off(std::span<const StoreId> lost, uint64_t now_ns);
+
+  // R19. A replica that is held back is silent. Only one that has no leader yet may be held back.
+  void hold_back();
+  void release(uint64_t now_ns);
+  // R19: the store has lost part of its past, so this replica becomes damaged (R3). The log may get
+  // shorter, down to the commit index.
+  void distrust(uint64_t now_ns);
 
   // Sync (R10), follower side. begin: durable first, by the owner, who may also begin by itself
   // when contents are gone (R4): the leader is asked for an offer then. done: the state machine

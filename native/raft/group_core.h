@@ -61,7 +61,9 @@ struct GroupCore {
   bool damage_found = false, damage_cleared = false;  // since the last Ready
   uint64_t damage_persist = 0;  // makes it durable that there is damage; 0: it is
   bool syncing = false;
-  std::pair<Term, Index> sync_end;  // the entry at which it is about to end; else zeros
+  bool held_back = false, contradicted = false;
+  bool contradiction_found = false;  // since the last Ready
+  std::pair<Term, Index> sync_end;   // the entry at which it is about to end; else zeros
 
   Index commit = 0;  // Invariant: never falls; commit <= last
   Index commit_reported = 0;
@@ -106,6 +108,7 @@ struct GroupCore {
   // Leader.
   std::vector<Follower> followers;
   Index noop = 0;
+  Term led_term = 0;  // of `noop`; both outlast the leadership
   uint64_t led_since_ns = 0;
   uint64_t uncommitted_bytes = 0;
   StoreId transferee;
@@ -136,6 +139,7 @@ struct GroupCore {
   const Config& config() const { return configs.current(); }
   bool configured() const { return config().count != 0; }
   bool self_votes() const { return self_is_voter; }
+  bool silent() const { return held_back || contradicted; }
   void mark_ready();
   void emit(const Message& message);
   Message message_to(const StoreId& to, MessageType type) const;
@@ -158,7 +162,7 @@ struct GroupCore {
   void become_follower(Term term, const StoreId& leader);
   void follow(Peer* peer);
   void unfollow();
-  void on_leader_contact(const StoreId& leader);
+  bool on_leader_contact(const StoreId& leader);
   AppendVerdict step_append(const Message& message, std::span<const EntryMeta> entries,
                             std::span<const Group::ConfigAt> configs);
   bool entries_sane(const Message& message, std::span<const EntryMeta> entries) const;
@@ -170,6 +174,9 @@ struct GroupCore {
   void emit_acknowledgement();
   void on_filled(const Message& message);
   void on_lost();
+  void distrust();
+  void contradict(const char* sentence, const StoreId& peer);
+  bool replaces_committed(std::span<const EntryMeta> entries) const;
 
   // group_election.cc
   void promise(const StoreId& to, uint64_t until_ns);

@@ -61,7 +61,7 @@ void GroupCore::schedule_election(bool hasten) {
 }
 
 void GroupCore::on_election_timer() {
-  if (role == Role::kLeader || following != nullptr || !electable()) return;
+  if (role == Role::kLeader || following != nullptr || !electable() || silent()) return;
   if (CURVE_MUTANT("liveness_nobody_campaigns") && hard.term > 2 && id % 2 == 0) return;
   // A disk that does not answer shall not raise the term again and again: one campaign waits for
   // it.
@@ -99,6 +99,7 @@ Code GroupCore::write_off(std::span<const StoreId> lost) {
     written_off = before;
     return Code::kInvalid;
   }
+  held_back = contradicted = false;
   if (role == Role::kFollower) schedule_election(true);
   return Code::kOk;
 }

@@ -1,6 +1,7 @@
 // A follower: whom it follows, what it appends and acknowledges.
 #include <algorithm>
 
+#include "native/base/log.h"
 #include "native/base/mutant.h"
 #include "native/raft/group_core.h"
 
@@ -75,14 +76,36 @@ void GroupCore::unfollow() {
   following = nullptr;
 }
 
-void GroupCore::on_leader_contact(const StoreId& store) {
+// False: the term has another leader already.
+bool GroupCore::on_leader_contact(const StoreId& store) {
+  if (!leader.is_none() && leader != store) {
+    contradict("two leaders in one term", store);
+    return false;
+  }
   contact_until_ns = host.now_ns + host.options.lease_ns;
   // (A damaged replica comes this way each time, and puts off its election timer.)
-  if (role != Role::kFollower || leader != store || following == nullptr) {
-    if (role == Role::kLeader)
-      broken_invariant(id, "another leader in the term that is led here", hard.term);
+  if (role != Role::kFollower || leader != store || following == nullptr)
     become_follower(hard.term, store);
-  }
+  return true;
+}
+
+void GroupCore::contradict(const char* sentence, const StoreId& peer) {
+  base::log(base::LogLevel::kError, "replica_contradicted",
+            {{"copyset", id},
+             {"reason", std::string(sentence)},
+             {"peer", peer.text()},
+             {"term", hard.term},
+             {"commit", commit}});
+  contradicted = contradiction_found = !CURVE_MUTANT("r19_contradiction_is_forgotten");
+  become_follower(hard.term, {});
+  forget_leader();
+}
+
+bool GroupCore::replaces_committed(std::span<const EntryMeta> entries) const {
+  return std::ranges::any_of(entries, [this](const EntryMeta& entry) {
+    return entry.index >= log.base() && entry.index <= commit &&
+           log.term_at(entry.index) != entry.term;
+  });
 }
 
 // What comes from a socket is checked before it can break an invariant.
@@ -100,7 +123,7 @@ bool GroupCore::entries_sane(const Message& message, std::span<const EntryMeta> 
 
 AppendVerdict GroupCore::step_append(const Message& message, std::span<const EntryMeta> entries,
                                      std::span<const Group::ConfigAt> append_configs) {
-  if (!entries_sane(message, entries)) return {};
+  if (silent() || !entries_sane(message, entries)) return {};
   if (message.term < hard.term) {  // an old leader: it learns the term
     Message reply = message_to(message.peer, MessageType::kAppendReply);
     reply.reject = true;
@@ -109,7 +132,7 @@ AppendVerdict GroupCore::step_append(const Message& message, std::span<const Ent
     return {};
   }
   if (message.term > hard.term) become_follower(message.term, message.peer);
-  on_leader_contact(message.peer);
+  if (!on_leader_contact(message.peer)) return {};
   // R10: neither appends nor acknowledges; the leader learns that the sync has to go on.
   if (syncing && !CURVE_MUTANT("r10_acknowledge_syncing")) {
     emit_sync_request(message.peer);
@@ -122,10 +145,11 @@ AppendVerdict GroupCore::step_append(const Message& message, std::span<const Ent
   const bool agrees =
       message.index < log.base() ||
       (message.index <= log.last() && log.term_at(message.index) == message.log_term);
+  if (agrees ? replaces_committed(entries) : message.index <= commit) {
+    contradict("a leader disagrees with what is committed", message.peer);
+    return {};
+  }
   if (!agrees) {
-    if (message.index <= commit) {
-      broken_invariant(id, "a leader disagrees with what is committed", message.index, commit);
-    }
     reject_append(message);
     return {};
   }
@@ -224,10 +248,19 @@ void GroupCore::on_filled(const Message& message) {
 // confirmed. The leader hears of the damage only once that is durable: it would take a process that
 // came back without knowing for one that is whole.
 void GroupCore::on_lost() {
-  if (damaged) return;
+  if (!damaged) distrust();
+}
+
+// A leader that was reverted together with its memory appends again in its old term. The others may
+// have different entries with those same terms and indexes, which no comparison would tell apart.
+void GroupCore::distrust() {
   damaged = damage_found = hard_changed = acknowledge = true;
+  damage_cleared = false;
   damage_persist = persist_next;
-  become_follower(hard.term, StoreId{leader});
+  become_follower(hard.term, role == Role::kLeader ? StoreId{} : StoreId{leader});
+  const bool ends_with_own = led_term != 0 && log.last_term() == led_term && log.last() > commit;
+  if (ends_with_own && !syncing && !CURVE_MUTANT("r19_reverted_leader_keeps_entries"))
+    truncate_log(std::max(commit, noop - 1));
 }
 
 }  // namespace curve::raft

@@ -34,6 +34,7 @@ void GroupCore::become_leader() {
   }
   followers.clear();
   noop = log.last() + 1;
+  led_term = hard.term;
   adapt_followers();
   const auto has = [](const std::vector<StoreId>& stores, const StoreId& store) {
     return std::find(stores.begin(), stores.end(), store) != stores.end();

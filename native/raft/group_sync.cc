@@ -29,7 +29,7 @@ void GroupCore::emit_sync_request(const StoreId& to) {
 void GroupCore::on_sync_offer(const Message& message) {
   if (message.term < hard.term) return;
   if (message.term > hard.term) become_follower(message.term, message.peer);
-  on_leader_contact(message.peer);
+  if (!on_leader_contact(message.peer)) return;
   if (!syncing && message.last > log.last()) on_lost();
   if (!syncing && verified + 1 >= message.first) {  // filled since; the leader has not heard of it
     acknowledge = true;

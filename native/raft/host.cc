@@ -132,6 +132,13 @@ void Host::on_beat_reply(const StoreId& from, const BeatReply& reply, uint64_t n
   core_->on_reply(core_->peer_of(from), reply);
 }
 
+void Host::on_new_connection(const StoreId& store, Incarnation incarnation) {
+  if (CURVE_MUTANT("liveness_reverted_store_is_not_heard")) return;
+  Peer* peer = core_->peer_of(store);
+  if (incarnation < peer->incarnation) peer->incarnation = 0;
+  peer->heard_sequence = 0;
+}
+
 void Host::on_peer_up(const StoreId& store, uint64_t now_ns) {
   core_->advance(now_ns);
   Peer* peer = core_->peer_of(store);

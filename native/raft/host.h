@@ -30,6 +30,9 @@ struct HostOptions {
   uint64_t prefer_after_ns = 3'000'000'000;
   // the store was never started before: no earlier promise to wait for
   bool fresh = false;
+  // R19: after a start, the owner holds each replica back until the other voters have said how far
+  // they have seen this store come, but no longer than this. Peers dial at least twice a second.
+  uint64_t witness_wait_ns = 1'500'000'000;
 };
 
 // One beat to send. Valid until the next call into the host.
@@ -68,6 +71,9 @@ class Host {
   // listens or reset it: may hasten an election, never shortens a promise (R9).
   void on_peer_up(const StoreId& peer, uint64_t now_ns);
   void on_peer_down(const StoreId& peer, bool refused, uint64_t now_ns);
+  // Before on_peer_up(): a peer that was reverted (R19) counts its incarnations and beats from an
+  // earlier point. No frame of an older connection arrives any more, so those counts may fall.
+  void on_new_connection(const StoreId& peer, Incarnation incarnation);
 
   // Groups that have output, in a stable order; nullptr when none. The owner calls take_ready() on
   // each.

@@ -39,6 +39,7 @@ wal::Record& Replica::Batch::add(ReplicaGroup* group, CopysetId id, wal::RecordT
 
 // The last batch that still has room for `bytes` of payload.
 Replica::Batch& Replica::open_batch(uint64_t bytes) {
+  witness_.before_append();
   const uint64_t batch_bytes_max = wal_.append_bytes_max() / 2;
   if (!filled_.empty()) {
     Batch& last = *filled_.back();
@@ -191,6 +192,7 @@ void Replica::batch_durable(Batch* batch) {
   append_latency_.record_ns(now - mine->submitted_ns);
   if (usual_append_.is_late(now - mine->submitted_ns)) late_append_ns_ = now;
   usual_append_.note(now, now - mine->submitted_ns);
+  if (!mine->persists.empty()) witness_.promised(mine->append.sequence);
   for (auto& [group, id] : mine->persists) {
     if (!group->gone()) group->raft().on_durable(id, now);
   }

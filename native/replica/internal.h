@@ -94,6 +94,7 @@ struct Replica::Link {
   io::Address address;
   wire::Connection* connection = nullptr;  // open and authenticated
   bool dialled = false;                    // `connection` was made here
+  bool up = false;                         // Raft may use `connection` (R19)
   wire::Connection* dialing = nullptr;
   bool barred = false;  // R1: taken out of the cluster
   io::Timer retry;

@@ -82,12 +82,32 @@ void Replica::dial(Link& peer) {
   peer.dialing->user = &peer;
 }
 
+// R19: of two processes with one identity, the one that is connected stays. It may have died
+// unnoticed. A frame to it then ends its connection within kUnacknowledgedMaxNs.
+bool Replica::refuses_copy(Link& peer, wire::Connection& connection) {
+  const uint64_t known_run = peer.connection ? peer.connection->peer_run() : 0;
+  if (known_run == 0 || known_run == connection.peer_run() || CURVE_MUTANT("r19_copy_displaces"))
+    return false;
+  witness_.send_marks(*peer.connection);
+  connection.refuse(Code::kExists, "Another process with this identity is connected from " +
+                                       peer.connection->peer_text() + ". Stop one of the two.");
+  return true;
+}
+
+void Replica::link_up(Link& peer) {
+  peer.up = true;
+  peer.backoff_ns = kDialRetryMinNs;
+  host_.on_new_connection(peer.store, peer.connection->peer_incarnation());
+  host_.on_peer_up(peer.store, loop_.now_ns());
+}
+
 bool Replica::peer_accepted(wire::Connection* connection) {
   if (stopped_ || connection->peer_id() == self_.id) return false;
   Link& peer = link(connection->peer_id());
   const bool dialled = peer.dialing == connection;
   if (dialled) peer.dialing = nullptr;
-  if (peer.barred) return false;
+  if (peer.barred || refuses_copy(peer, *connection)) return false;
+  peer.up = false;
   if (peer.connection) {  // the newer one counts: the peer has lost the older
     wire::Connection* old = peer.connection;
     peer.connection = nullptr;
@@ -103,8 +123,7 @@ bool Replica::peer_accepted(wire::Connection* connection) {
   connection->user = &peer;
   peer.connection = connection;
   peer.dialled = dialled;
-  peer.backoff_ns = kDialRetryMinNs;
-  host_.on_peer_up(peer.store, loop_.now_ns());
+  witness_.connected(*connection);
   dial(peer);  // if the access rules have changed during the handshake
   return true;
 }
@@ -113,7 +132,10 @@ void Replica::peer_closed(wire::Connection* connection, Code code, int error) {
   Link* peer = static_cast<Link*>(connection->user);
   if (!peer) return;
   const bool was_open = peer->connection == connection;
-  if (was_open) peer->connection = nullptr;
+  if (was_open) {
+    peer->connection = nullptr;
+    peer->up = false;
+  }
   if (peer->dialing == connection) peer->dialing = nullptr;
   if (stopped_) return;
   if (was_open) forget_catch_ups(peer->store);
@@ -150,6 +172,8 @@ void Replica::peer_frame(wire::Connection* connection, wire::Frame& frame) {
   switch (frame.type) {
     case wire::FrameType::kPeerAppend:
       return on_peer_append(connection, frame);
+    case wire::FrameType::kPeerMarks:
+      return witness_.on_marks(*connection, frame);
     case wire::FrameType::kPeerMessage: {
       if (frame.body.size() % sizeof(PeerMessageBody) != 0)
         return malformed(connection, "peer message size");
@@ -197,7 +221,7 @@ void Replica::on_peer_append(wire::Connection* connection, wire::Frame& frame) {
     return malformed(connection, "append");
   }
   ReplicaGroup* group = find(body.copyset);
-  if (!group) return;  // R1: not formed here (yet)
+  if (!group || group->raft().silent()) return;  // R1: it may not be formed here yet
   group->all_have_ = std::max(group->all_have_, decode_behind(body.commit, body.behind));
   raft::Message message;
   message.type = raft::MessageType::kAppend;
@@ -279,7 +303,7 @@ void Replica::send_beats() {
 
 void Replica::flush_replies(Link& peer) {
   if (peer.messages.empty()) return;
-  if (peer.connection) {
+  if (peer.up) {
     constexpr size_t kPerFrame = (256 << 10) / sizeof(PeerMessageBody);
     for (size_t at = 0; at < peer.messages.size(); at += kPerFrame) {
       const size_t count = std::min(kPerFrame, peer.messages.size() - at);
@@ -293,7 +317,7 @@ void Replica::flush_replies(Link& peer) {
 
 void Replica::send(ReplicaGroup& group, const raft::Message& message) {
   Link& peer = link(message.peer);
-  if (!peer.connection) return;
+  if (!peer.up) return;
   if (message.type != raft::MessageType::kAppend) {
     peer.messages.push_back(to_body(message));
     if (message.type == raft::MessageType::kAppendReply)

@@ -13,13 +13,15 @@ namespace curve::replica {
 
 namespace {
 constexpr uint8_t kBlobVersion = 1;
-}
+constexpr uint8_t kBlobDamaged = 1, kBlobContradicted = 2;  // older programs take both for damage
+}  // namespace
 
 std::vector<std::byte> encode_group_blob(const GroupBlob& blob) {
   std::vector<std::byte> out;
   base::Writer writer(out);
   writer.put(kBlobVersion);
-  writer.put(static_cast<uint8_t>(blob.damaged ? 1 : 0));
+  writer.put(static_cast<uint8_t>((blob.damaged ? kBlobDamaged : 0) |
+                                  (blob.contradicted ? kBlobContradicted : 0)));
   writer.put(static_cast<uint8_t>(blob.syncing ? 1 : 0));
   writer.put(static_cast<uint8_t>(blob.removed ? 1 : 0));
   writer.put(blob.applied);
@@ -41,7 +43,9 @@ Result<GroupBlob> decode_group_blob(std::span<const std::byte> bytes) {
     return Error{Code::kVersion,
                  "the group record has an unknown version; use the software that wrote this store"};
   }
-  blob.damaged = reader.get<uint8_t>() != 0;
+  const auto doubts = reader.get<uint8_t>();
+  blob.damaged = doubts & ~kBlobContradicted;
+  blob.contradicted = doubts & kBlobContradicted;
   blob.syncing = reader.get<uint8_t>() != 0;
   blob.removed = reader.get<uint8_t>() != 0;
   blob.applied = reader.get<uint64_t>();
@@ -140,7 +144,8 @@ Result<wal::RecoveryReport> Replica::recover(const std::map<CopysetId, GroupBlob
         return;
       }
       case wal::RecordType::kLocal:
-        if (!in_checkpoint) machine_.recovered_local(record.group, record);
+        if (!witness_.recover(record) && !in_checkpoint)
+          machine_.recovered_local(record.group, record);
         return;
       default:
         if (it != found.end()) it->second.add(record);
@@ -149,6 +154,7 @@ Result<wal::RecoveryReport> Replica::recover(const std::map<CopysetId, GroupBlob
   });
   if (!report) return report;
   if (error) return *error;
+  witness_.begin_run();
   count_gaps(report->gaps);
   for (auto& [id, group] : found) {
     if (group.blob.removed) {
@@ -164,6 +170,7 @@ Result<wal::RecoveryReport> Replica::recover(const std::map<CopysetId, GroupBlob
     if (group.log->in_doubt() || (report->damaged && !is_alone(there.raft().config())))
       log_kept(there, group.log->counts());
   }
+  if (report->damaged) witness_.found_corruption();
   return report;
 }
 
@@ -203,6 +210,7 @@ void Replica::recover_group(CopysetId id, Recovering& found, const wal::Recovery
   // have made durable.
   init.damaged |= found.log->commit() > last && !torn;
   init.syncing = found.blob.syncing;
+  init.contradicted = found.blob.contradicted && init.hard.term == found.blob.hard.term;
   for (const wal::LoggedEntry& entry : assembled.entries) {
     raft::LogSlot slot;
     slot.term = entry.term;

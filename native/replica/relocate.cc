@@ -30,6 +30,7 @@ GroupBlob Replica::blob(ReplicaGroup& group, Index applied) const {
   blob.config_index = raft.committed_config_index();
   blob.damaged = raft.damaged();
   blob.syncing = raft.syncing();
+  blob.contradicted = raft.contradicted();
   return blob;
 }
 
@@ -98,6 +99,9 @@ void Replica::relocate_before(uint64_t position, std::function<void(Code, uint64
     }
   }
   job->position = movable_before(position, *job);
+  // The release waits for these copies only if they are sure to find space without it.
+  const bool has_space = wal_.free_bytes() > kWalReserveBytes / 4 + waiting_bytes();
+  job->copied = witness_.releasing_before(job->position) && has_space;
   job->read.owner = job.get();
   job->read.done = [](io::Op* op) {
     Relocation* raw = static_cast<Relocation*>(op->owner);

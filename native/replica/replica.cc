@@ -19,7 +19,8 @@ Replica::Replica(io::Loop& loop, base::BufferPool& pool, wal::Wal& wal, StateMac
       wal_(wal),
       machine_(machine),
       self_(self),
-      host_(self.id, self.incarnation, options, loop.now_ns(), loop.random_u64()) {
+      host_(self.id, self.incarnation, options, loop.now_ns(), loop.random_u64()),
+      witness_wait_ns_(options.witness_wait_ns) {
   hook_.owner = this;
   hook_.run = [](io::TurnHook* hook) { static_cast<Replica*>(hook->owner)->turn(); };
   timer_.owner = this;
@@ -39,6 +40,7 @@ Replica::~Replica() {
 void Replica::start() {
   started_ = true;
   loop_.add_turn_hook(&hook_);
+  witness_.start(witness_wait_ns_);
   for (auto& [store, peer] : links_) dial(*peer);
   reset_timer();
 }
@@ -53,6 +55,7 @@ void Replica::stop() {
     if (peer->connection) peer->connection->close();
     if (peer->dialing) peer->dialing->close();
   }
+  witness_.stop();
   wal_.stop();
   end_confirmations();
 }
@@ -280,6 +283,7 @@ void Replica::turn() {
     while (raft::Group* ready = host_.next_ready()) {
       take_ready(*static_cast<ReplicaGroup*>(ready->user));
     }
+    witness_.after_ready();
     accepted_bytes_ = 0;
     submit_batches();
     if (apply_queue_.empty()) break;
@@ -316,6 +320,7 @@ void Replica::take_ready(ReplicaGroup& group) {
   if (ready.truncated && ready.append_first == 0) drop_from(group, ready.truncate_after + 1);
   if (ready.persist_id) persist(group, ready);
   if (ready.damage_found) {
+    drop_from(group, group.raft().last_index() + 1);
     base::log(base::LogLevel::kError, "replica_lost_writes",
               {{"copyset", group.id()},
                {"last_index", group.raft().last_index()},
@@ -348,6 +353,7 @@ void Replica::take_ready(ReplicaGroup& group) {
     group.role_ = ready.role;
     machine_.role_changed(group);
   }
+  if (ready.contradiction_found) machine_.contradicted(group);
   if (ready.sync_offered) machine_.sync_offered(group, ready.sync_from, ready.sync_index);
 }
 

@@ -21,6 +21,7 @@
 #include "native/raft/host.h"
 #include "native/replica/entry.h"
 #include "native/replica/state_machine.h"
+#include "native/replica/witness.h"
 #include "native/wal/group_log.h"
 #include "native/wal/wal.h"
 #include "native/wire/connection.h"
@@ -51,6 +52,7 @@ struct GroupBlob {
   // R1: the replica was taken off this store. What is left is what it promised (hard, damaged): it
   // takes part in nothing, and joins again without configuration and without a vote given twice.
   bool removed = false;
+  bool contradicted = false;  // R19, in the term of `hard`
 };
 std::vector<std::byte> encode_group_blob(const GroupBlob& blob);
 Result<GroupBlob> decode_group_blob(std::span<const std::byte> bytes);
@@ -142,6 +144,8 @@ class Replica {
   ReplicaGroup* find(CopysetId id);
   const std::map<CopysetId, ReplicaGroup*>& groups() const { return by_id_; }
   raft::Host& host() { return host_; }
+  Witness& witness() { return witness_; }
+  const Witness& witness() const { return witness_; }
   uint64_t moved_bytes() const { return moved_bytes_; }  // to the head, ever (R7)
   uint64_t led_bytes() const { return led_bytes_; }  // in the log, of what was proposed here, ever
   // Somewhere is an entry that is not applied.
@@ -176,7 +180,7 @@ class Replica {
   // Local records (sync data and state). `done` in WAL order.
   struct LocalRecord {
     CopysetId group = 0;
-    uint8_t type = 0;
+    uint8_t type = 0;  // below 254; the others are those of Witness
     Index index = 0;
     Term term = 0;
     std::vector<std::byte> head;
@@ -243,6 +247,7 @@ class Replica {
   uint64_t pending_records() const;
 
  private:
+  friend class Witness;
   struct Link;     // to one peer
   struct Batch;    // one WAL append being filled or in flight
   struct CatchUp;  // records read back for a slow follower
@@ -277,6 +282,8 @@ class Replica {
   void send_beats();
   void reset_timer();
   void dial(Link& link);
+  void link_up(Link& link);
+  bool refuses_copy(Link& link, wire::Connection& connection);
   Link& link(const StoreId& store);
   void on_peer_append(wire::Connection* connection, wire::Frame& frame);
   void flush_replies(Link& link);
@@ -309,6 +316,8 @@ class Replica {
   StateMachine& machine_;
   wire::Identity self_;
   raft::Host host_;
+  Witness witness_{*this};
+  const uint64_t witness_wait_ns_;
   EntryPool entries_;
   std::unordered_map<CopysetId, std::unique_ptr<ReplicaGroup>> groups_;
   std::map<CopysetId, ReplicaGroup*> by_id_;

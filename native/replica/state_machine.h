@@ -71,6 +71,8 @@ class StateMachine {
   virtual void moved(ReplicaGroup& group, Entry& entry, uint64_t old_payload_position) = 0;
   // R7: a follower waits until a checkpoint has what is applied. Said again while it does.
   virtual void checkpoint_wanted() {}
+  // R19: the replica has fallen silent. It stays so after a restart once a checkpoint has its blob.
+  virtual void contradicted(ReplicaGroup&) {}
   // Start-up: a kLocal record of the owner, in WAL order, before the group's entries are applied.
   virtual void recovered_local(CopysetId group, const wal::RecoveredRecord& record) = 0;
   // The WAL failed: out of service (never retried).

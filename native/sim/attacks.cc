@@ -220,6 +220,30 @@ bool Nemesis::attack_by_damage(uint32_t leader, const std::vector<uint32_t>& fol
   return true;
 }
 
+// A store goes back to a snapshot of its disk. Another one has missed what happened since, and is
+// the first that it meets. The stores that know better are down or cut off for a while (R19).
+bool Nemesis::attack_by_revert() {
+  Node& node = world_.node(unlucky_);
+  if (!targets_.revert || node.state != NodeState::kUp || std::exchange(reverting_, true))
+    return false;
+  if (random_.chance(0.8)) targets_.take_image(node);  // otherwise an older one is used again
+  const uint32_t ignorant = random_store().id;
+  const uint64_t age = random_.between(600, 2000) * kMillisecond;
+  if (ignorant != unlucky_) isolate_from_stores(ignorant, age);
+  world_.after(age, [this, &node, ignorant] {
+    reverting_ = false;
+    if (!running_ || !targets_.revert(node)) return;
+    ++verdict_.counts["reverts"];
+    revive_later(node, random_.below(100 * kMillisecond));
+    for (uint32_t other : targets_.stores) {
+      if (other == unlucky_ || other == ignorant || random_.chance(0.2)) continue;
+      isolate_from_stores(other, random_.between(200, 2000) * kMillisecond);
+      if (random_.chance(0.5)) crash(world_.node(other), CrashKind::kPower, plan_.down_ns_max);
+    }
+  });
+  return true;
+}
+
 bool Nemesis::attack() {
   if (plan_.parting && random_.chance(0.6)) {
     await_filling(world_.now_ns() + kSecond);

@@ -69,6 +69,26 @@ void Disk::write_back() {
   for (auto& [path, file] : files_) file->stabilize(write_sequence_ - 1);
 }
 
+static Disk::Image::mapped_type copy_extents(const Disk::Image::mapped_type& extents) {
+  Disk::Image::mapped_type copy(extents.size());
+  for (size_t i = 0; i < extents.size(); ++i) {
+    if (extents[i]) copy[i] = std::make_unique<VirtualFile::Extent>(*extents[i]);
+  }
+  return copy;
+}
+
+Disk::Image Disk::take_image() const {
+  Image image;
+  for (const auto& [path, file] : files_) image[path] = copy_extents(file->extents);
+  return image;
+}
+
+void Disk::revert(const Image& image) {
+  write_back();
+  for (const auto& [path, extents] : image) files_.at(path)->extents = copy_extents(extents);
+  reverted_ = true;
+}
+
 uint64_t Disk::used_bytes() const {
   uint64_t bytes = 0;
   for (const auto& [path, file] : files_) bytes += file->size;

@@ -92,6 +92,11 @@ class Disk {
   std::vector<std::string> paths() const;
   void wipe();        // a new, empty disk
   void write_back();  // all that the host still held has reached the device
+  // A disk snapshot, with all writes that have completed. The node is down for revert().
+  using Image = std::map<std::string, std::vector<std::unique_ptr<VirtualFile::Extent>>>;
+  Image take_image() const;
+  void revert(const Image& image);
+  bool was_reverted() const { return reverted_; }
 
   DiskFaults faults;
   // For a time instead of `faults`.
@@ -210,7 +215,7 @@ class Disk {
   uint64_t reads_ = 0, silent_from_ = 0, silent_to_ = 0;
   uint64_t refused_from_ = 0, refused_to_ = 0, refuse_until_ = 0;
   double lost_chance_ = 0, misdirected_chance_ = 0;
-  bool damaged_ = false;
+  bool damaged_ = false, reverted_ = false;
   uint64_t syncs_ = 0, torn_writes_ = 0, writes_ = 0;
 };
 

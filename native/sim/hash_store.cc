@@ -48,6 +48,7 @@ HashStore::HashStore(HashCluster& cluster, size_t number, io::Loop& loop)
   identity_.role = wire::PeerRole::kStore;
   identity_.id = HashCluster::store_id(number);
   identity_.incarnation = cluster.world.node(cluster.stores[number]).boots;
+  identity_.run = loop.random_u64() | 1;
   identity_.secret = cluster.secret;
   timer_.owner = slot_op_.owner = release_op_.owner = this;
   timer_.fire = [](io::Timer* timer) { static_cast<HashStore*>(timer->owner)->tick(); };

@@ -332,6 +332,8 @@ bool Nemesis::act(Fault fault) {
     case Fault::kLostWrite:
       lost_writes();
       break;
+    case Fault::kRevert:
+      return attack_by_revert();
     case Fault::kAttack:
       if (!attack()) return false;
       ++verdict_.counts["attacks"];

@@ -37,6 +37,8 @@ struct NemesisTargets {
   // Damages something at rest on the node, chosen by the random stream; or what it cannot start
   // without.
   std::function<void(Node&node, Random&random)> rot, wreck;
+  std::function<void(Node&)> take_image;  // reverter.h
+  std::function<bool(Node&)> revert;
   std::string log_path;  // the WAL on a node's disk
   // The store runs, and none of its replicas is damaged.
   std::function<bool(Node& node)> whole;
@@ -84,6 +86,7 @@ class Nemesis {
   void await_filling(uint64_t until_ns);
   void attack_by_parting(uint32_t leader, uint32_t follower);
   bool attack_by_damage(uint32_t leader, const std::vector<uint32_t>& followers);
+  bool attack_by_revert();
   void isolate_from_stores(uint32_t node, uint64_t for_ns);
   void cut_pair(uint32_t a, uint32_t b, uint64_t for_ns);
   void io_errors();
@@ -104,6 +107,7 @@ class Nemesis {
   Random random_;
   uint32_t unlucky_ = 0;     // the store whose disk forgets and changes what it holds
   bool unreadable_ = false;  // it gave so many errors that a start may have found damage
+  bool reverting_ = false;
   bool running_ = false;
   std::set<const Node*> buried_;
 };

@@ -6,8 +6,9 @@ namespace curve::sim {
 namespace {
 
 constexpr std::array<std::string_view, kFaults> kNames = {
-    "crash", "crash-all", "pause",      "isolate", "one-way",  "partial", "split",      "reset",
-    "stall", "slow-disk", "slow-disks", "drift",   "io-error", "bit-rot", "lost-write", "attack"};
+    "crash",    "crash-all", "pause",      "isolate",   "one-way",    "partial",
+    "split",    "reset",     "stall",      "slow-disk", "slow-disks", "drift",
+    "io-error", "bit-rot",   "lost-write", "attack",    "revert"};
 
 //                                                 crash all pause iso one part split reset stall
 //                                                 slow slows drift io rot lost
@@ -273,6 +274,25 @@ void clocks(Plan& plan, Random& random) {
   plan.load.zeroes_percent = random.chance(0.5) ? 12 : 40;
 }
 
+// One store returns from disk snapshots (R19). No other disk loses anything in these runs.
+void reverts(Plan& plan, Random& random) {
+  plan.faults.weight = kMembers;
+  plan.faults.weight[static_cast<size_t>(Fault::kRevert)] = 60;
+  plan.faults.interval_ns = random.between(400, 1200) * kMillisecond;
+  plan.faults.down_ns_max = 500 * kMillisecond;
+  plan.copysets = size_t{1} << random.below(3);
+  plan.members.death_chance = 0;
+  plan.server.checkpoint_interval_ns = random.between(50, 1000) * kMillisecond;
+  if (random.chance(0.5)) plan.trim_interval_ns = random.between(20, 200) * kMillisecond;
+  plan.load.heavy = random.chance(0.2);
+  plan.safety_ns = 10 * kSecond;
+  if (random.chance(0.5)) return;
+  // Peers are heard in time, whatever the network does, because a store waits for all of them.
+  plan.metaserver_witnesses = false;
+  plan.stores = 3;
+  plan.server.raft.witness_wait_ns = 3600 * kSecond;
+}
+
 struct Theme {
   std::string_view name;
   uint32_t weight, weight_small;  // in the whole and in the small simulation
@@ -282,7 +302,7 @@ constexpr Theme kThemes[] = {
     {"mixed", 18, 12, mixed},    {"sync", 12, 14, sync},      {"leases", 22, 40, leases},
     {"fencing", 10, 0, fencing}, {"retries", 16, 0, retries}, {"log", 8, 8, log},
     {"space", 10, 0, space},     {"disk", 14, 26, disk},      {"members", 10, 0, members},
-    {"fills", 20, 0, fills},     {"clocks", 12, 0, clocks}};
+    {"fills", 20, 0, fills},     {"clocks", 12, 0, clocks},   {"reverts", 12, 0, reverts}};
 
 const Theme& theme_of(Random& random, bool whole, std::string_view wanted) {
   uint32_t total = 0;
@@ -309,12 +329,13 @@ void choose_replicas(Plan& plan, Random& random) {
   plan.stores = plan.stores + plan.replicas - 3;
   if (plan.replicas < 3) plan.members.death_chance = 0;
   // Of two, one that loses pages while voters change may leave none that can be elected.
-  const bool loses_pages =
-      plan.faults.rots() || plan.faults.weight[static_cast<size_t>(Fault::kIoError)];
+  const bool loses_pages = plan.faults.rots() ||
+                           plan.faults.weight[static_cast<size_t>(Fault::kRevert)] ||
+                           plan.faults.weight[static_cast<size_t>(Fault::kIoError)];
   if (plan.replicas == 2 && loses_pages) plan.members.chance = 0;
   if (plan.replicas == 1) {
     plan.members.loses_majority = plan.members.loses_history = false;
-    for (Fault damage : {Fault::kIoError, Fault::kBitRot, Fault::kLostWrite})
+    for (Fault damage : {Fault::kIoError, Fault::kBitRot, Fault::kLostWrite, Fault::kRevert})
       plan.faults.weight[static_cast<size_t>(damage)] = 0;
     plan.faults.weight[static_cast<size_t>(Fault::kCrash)] += 4;  // some fault that finds a victim
   }
@@ -432,6 +453,8 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
   }
   plan.load.zeroes_percent = random.chance(0.3) ? 0 : 12;
   plan.faults.stops_clocks = whole && seed % 4 == 0;
+  // The wait would hide most of what can go wrong right after a start.
+  if (seed % 5 != 0) plan.server.raft.witness_wait_ns = 0;
   const Theme& theme = theme_of(random, whole, changes.theme);
   plan.theme = theme.name;
   theme.apply(plan, random);

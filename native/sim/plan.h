@@ -36,8 +36,9 @@ enum class Fault : uint8_t {
   kBitRot,     // at rest, of the run's one unlucky store
   kLostWrite,  // lost and misdirected writes, likewise
   kAttack,     // several faults in one order, against a promise of leases or votes (attacks.cc)
+  kRevert,     // the disk of the unlucky store goes back to a snapshot (reverter.h)
 };
-inline constexpr size_t kFaults = 16;
+inline constexpr size_t kFaults = 17;
 std::string_view fault_name(Fault fault);
 std::optional<Fault> find_fault(std::string_view name);
 
@@ -117,6 +118,7 @@ struct Plan {
   // Not 0: about so often a store forgets the entries that its checkpoint has, as it does when it
   // is short of room. Who lags is filled then, without the cost of a log that goes round.
   uint64_t trim_interval_ns = 0;
+  bool metaserver_witnesses = true;  // R19; otherwise only peers remember how far a store has come
   uint64_t data_bytes = 96ull << 20;
   uint64_t data_bytes_more = 0;  // that the first store has beside: full later than the others (R8)
   uint64_t wal_bytes = 64ull << 20, wal_segment_bytes = 0;

@@ -6,6 +6,7 @@
 #include "native/sim/director.h"
 #include "native/sim/nemesis.h"
 #include "native/sim/network.h"
+#include "native/sim/reverter.h"
 #include "native/sim/simulation.h"
 #include "native/sim/trace_output.h"
 
@@ -71,6 +72,9 @@ RunResult run_spine(const RunOptions& options) {
   targets.whole = [&stores](Node& node) { return stores.whole(node); };
   targets.filled = [&stores](uint64_t pick) { return stores.filled(pick); };
   targets.filling = [&stores] { return stores.filling(); };
+  Reverter reverter(world, plan, stores);
+  targets.take_image = [&reverter](Node& node) { reverter.take_image(node); };
+  targets.revert = [&reverter](Node& node) { return reverter.revert(node); };
   Nemesis nemesis(world, verdict, plan.faults, targets, random.split("nemesis"));
   stores.on_ended([&nemesis](Node& node) { nemesis.process_ended(node); });
   std::unique_ptr<Membership> membership;

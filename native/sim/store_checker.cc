@@ -22,10 +22,11 @@ void StoreChecker::recovered(const Node& at, copyset::StoreServer& server) {
   if (Outcome consistent = server.check(); !consistent)
     verdict_.fail("map", at.name + " after its restart: " + consistent.error().message);
   for (const auto& [id, group] : server.replica().groups()) {
-    replicas_.recovered(server.store_id(), group->raft());
-    if (group->raft().damaged() && status.wal_damaged)
+    const bool reverted = at.disk->was_reverted();
+    if (!reverted || !group->raft().silent()) replicas_.recovered(server.store_id(), group->raft());
+    if (group->raft().damaged() && (status.wal_damaged || reverted))
       found_damaged_ns_[{at.id, id}] = world_.now_ns();
-    if (group->raft().damaged() && whole && !lost_.contains({at.id, id}))
+    if (group->raft().damaged() && whole && !reverted && !lost_.contains({at.id, id}))
       verdict_.fail("R3 recovery", at.name + " finds damage of a copyset where there is none: " +
                                        describe(group->raft()));
   }
@@ -33,6 +34,8 @@ void StoreChecker::recovered(const Node& at, copyset::StoreServer& server) {
 
 void StoreChecker::look(const Node& at, const copyset::StoreServer& server,
                         const copyset::ServerStatus& status) {
+  if (status.reverted_at_ns && !at.disk->was_reverted() && !at.disk->ever_harmed())
+    verdict_.fail("R19 revert", at.name + " finds a revert where there was none");
   if (status.counters.corrupt_reads && !may_hold_damage(at))
     verdict_.fail("checksums", at.name + " reads damage where there is none");
   if (status.scrub.damaged_blocks && !may_hold_damage(at))

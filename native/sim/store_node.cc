@@ -139,7 +139,7 @@ std::unique_ptr<Process> StoreNodes::boot(size_t number, io::Loop& loop) {
   store->server_->on_misses([this, number](const std::vector<copyset::Miss>& misses) {
     for (const copyset::Miss& miss : misses) missed_(number, miss);
   });
-  store_checker_.recovered(at, *store->server_);
+  store->server_->replica().witness().check(reported_marks_[number], "the metaserver");
   for (size_t peer = 0; peer < nodes_.size(); ++peer) {
     if (peer != number) store->server_->set_peer(store_id(peer), peer_address(peer));
   }
@@ -153,6 +153,7 @@ std::unique_ptr<Process> StoreNodes::boot(size_t number, io::Loop& loop) {
   auto listening = store->server_->listen(address(number));
   if (!listening) return refuse(listening.error());
   store->server_->start();
+  store_checker_.recovered(at, *store->server_);
   form(number, *store->server_);
   return store;
 }
@@ -375,6 +376,8 @@ void StoreNodes::look_at(size_t number, StoreNode& store) {
   // Now and then, since status() is not cheap; not a number that would always meet the same store.
   if (++looks_ % 31 != 0) return;
   const copyset::ServerStatus status = store.server().status(false);
+  const replica::Mark mark = store.server().replica().witness().mark();
+  if (plan_.metaserver_witnesses && !mark.is_none()) reported_marks_[number] = mark;
   count(number, status.counters);
   store_checker_.look(at, store.server(), status);
 }

@@ -70,6 +70,9 @@ class StoreNodes {
   std::optional<std::pair<uint32_t, uint32_t>> filling();  // NemesisTargets
   static StoreId store_id(size_t number);
   static size_t number_of(const StoreId& store);  // of one that store_id() has made
+  size_t number_of(uint32_t node) const;
+  // What the metaserver remembers of the store, and shows to it at each start (R19).
+  const replica::Mark& reported_mark(size_t number) { return reported_marks_[number]; }
   // Where it listens now; a start may change that, and then `on_moved` runs.
   io::Address address(size_t number) const;
   void on_moved(std::function<void()> moved) { moved_ = std::move(moved); }
@@ -116,7 +119,6 @@ class StoreNodes {
   }
   // Stores of both formats serve side by side, as after an upgrade.
   static bool has_fixed_map(size_t number) { return number % 3 == 2; }
-  size_t number_of(uint32_t node) const;
 
   World& world_;
   Verdict& verdict_;
@@ -131,6 +133,7 @@ class StoreNodes {
   uint64_t looks_ = 0;
   std::vector<copyset::ServerCounters> counted_;  // of the process that runs now
   std::vector<uint32_t> ports_;
+  std::map<size_t, replica::Mark> reported_marks_;
   std::set<size_t> taken_out_;
   std::set<std::pair<size_t, size_t>> formed_;  // copysets, and the stores that have said so
   std::function<void(Node&)> ended_;

@@ -240,6 +240,8 @@ bool Wal::busy() const {
          state_->releasing || !state_->deferred.empty();
 }
 bool Wal::failed() const { return state_->failed; }
+uint64_t Wal::last_sequence() const { return state_->next_sequence - 1; }
+uint64_t Wal::published_sequence() const { return state_->published_sequence; }
 uint64_t Wal::generation() const { return state_->anchor.generation; }
 uint64_t Wal::head_position() const { return state_->head; }
 

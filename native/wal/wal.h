@@ -248,6 +248,9 @@ class Wal {
   void release_before(uint64_t position, std::span<const std::byte> blob, io::Op* op);
   bool failed() const;  // a durable write failed: out of service
   uint64_t generation() const;
+  uint64_t last_sequence() const;  // of the newest append, durable or not
+  // A recovery finds all appends through this one, or else reports corruption (R3).
+  uint64_t published_sequence() const;
   void stop();        // no idle publishing any more; appends in flight still complete
   bool busy() const;  // writes of its own (footer, watermark, anchor) or appends are in flight: it
                       // must not be destroyed yet, unless the loop was abandoned

@@ -95,7 +95,7 @@ struct Connection::State {
   PeerRole peer_role{};
   StoreId peer_id;
   std::string peer_text;
-  uint64_t peer_incarnation = 0;
+  uint64_t peer_incarnation = 0, peer_run = 0;
   uint64_t last_receive_ns = 0;
 
   void start(Phase first);
@@ -172,7 +172,7 @@ Connection* Connection::dial(io::Loop& loop, base::BufferPool& pool, const io::A
   s.hello.role = static_cast<uint8_t>(self.role);
   s.hello.identity = self.id;
   s.hello.wanted = wanted;
-  s.hello.connection = counter;
+  s.hello.connection = self.role == PeerRole::kClient ? counter : self.run;
   s.hello.incarnation = self.incarnation;
   s.connecting = true;
   loop.arm(&s.handshake_timer, loop.now_ns() + kConnectTimeoutNs);
@@ -439,13 +439,17 @@ void Connection::State::on_proof(const Frame& frame) {
   peer_role = role;
   peer_id = hello.identity;
   peer_incarnation = hello.incarnation;
-  push(FrameType::kWelcome, body_bytes(WelcomeBody{self.incarnation}));
+  if (role != PeerRole::kClient && self.run != 0) peer_run = hello.connection;
+  push(FrameType::kWelcome, body_bytes(WelcomeBody{self.incarnation}),
+       peer_run != 0 ? body_bytes(self.run) : std::span<const std::byte>{});
   opened();
 }
 
 void Connection::State::on_welcome(const Frame& frame) {
   WelcomeBody welcome;
-  if (frame.body.size() != sizeof(welcome) || !load_body(frame.body, welcome))
+  const bool has_run = self.run != 0 && frame.body.size() == sizeof(welcome) + sizeof(peer_run) &&
+                       load_body(frame.body.subspan(sizeof(welcome)), peer_run);
+  if ((!has_run && frame.body.size() != sizeof(welcome)) || !load_body(frame.body, welcome))
     return malformed("a welcome of the wrong form");
   peer_role = self.role == PeerRole::kMetaserver ? PeerRole::kMetaserver : PeerRole::kStore;
   peer_id = challenge.identity;
@@ -554,6 +558,7 @@ bool Connection::was_open() const { return state_->was_open; }
 PeerRole Connection::peer_role() const { return state_->peer_role; }
 const StoreId& Connection::peer_id() const { return state_->peer_id; }
 uint64_t Connection::peer_incarnation() const { return state_->peer_incarnation; }
+uint64_t Connection::peer_run() const { return state_->peer_run; }
 uint64_t Connection::peer_counter() const { return state_->hello.connection; }
 std::string Connection::peer_text() const { return state_->peer_text; }
 uint64_t Connection::last_receive_ns() const { return state_->last_receive_ns; }

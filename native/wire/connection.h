@@ -47,6 +47,7 @@ struct Identity {  // what this side says of itself
   // Each of these replaces `secret`, and outlives the connections too.
   Access* access = nullptr;        // of a server
   const Ticket* ticket = nullptr;  // of a client
+  uint64_t run = 0;  // R19: random, names a server's process; 0: it exchanges no marks
 };
 
 class Connection : public base::ListHook {
@@ -87,6 +88,7 @@ class Connection : public base::ListHook {
   PeerRole peer_role() const;
   const StoreId& peer_id() const;
   uint64_t peer_incarnation() const;
+  uint64_t peer_run() const;         // 0 unless both sides have named theirs
   uint64_t peer_counter() const;     // HelloBody::connection
   std::string peer_text() const;     // address, for logs
   uint64_t last_receive_ns() const;  // loop time of the last byte

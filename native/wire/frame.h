@@ -47,6 +47,7 @@ enum class FrameType : uint8_t {
   kPeerBeat = 50,
   kPeerBeatReply = 51,
   kPeerAppendReplies = 52,  // array
+  kPeerMarks = 53,          // how far the two stores have come (R19)
   kChunkDigest = 54,        // what a replica holds of a chunk at a log index
   kSyncRequest = 56,
   kSyncReply = 57,
@@ -126,8 +127,9 @@ struct HelloBody {
   StoreId
       identity;    // of the dialer: store id, or a client's random id (one per open volume client)
   StoreId wanted;  // of the acceptor; none: any
-  uint64_t connection =
-      0;  // a client's counter; a higher one supersedes (R13: the old connection is shut first)
+  // A client's counter; a higher one supersedes (R13: the old connection is shut first). A server
+  // sends Identity::run here, and unless that is 0, kWelcome continues with the acceptor's.
+  uint64_t connection = 0;
   uint64_t incarnation = 0;  // of a store
   uint8_t nonce[32] = {};
 };

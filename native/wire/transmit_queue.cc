@@ -20,7 +20,8 @@ namespace {
 // first because nothing may be there before it; a refusal is the last frame.
 bool goes_first(FrameType type) {
   return type < FrameType::kRefused || type == FrameType::kPeerMessage ||
-         type == FrameType::kPeerBeat || type == FrameType::kPeerBeatReply;
+         type == FrameType::kPeerBeat || type == FrameType::kPeerBeatReply ||
+         type == FrameType::kPeerMarks;
 }
 
 }  // namespace

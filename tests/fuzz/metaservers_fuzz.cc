@@ -12,9 +12,9 @@
 #include <string>
 #include <thread>
 
-#include "contradictions.h"
 #include "native/metanode/metanode_state.h"
 #include "native/sim/standalone.h"
+#include "quiet_log.h"
 #include "raft_peer.h"
 
 namespace {
@@ -29,8 +29,6 @@ StoreId id_of(size_t number) {
   id.bytes.fill(static_cast<uint8_t>(number + 1));
   return id;
 }
-
-struct Contradiction {};
 
 class MetaserverPeer final : public fuzz::RaftPeer {
  public:
@@ -196,19 +194,16 @@ void run(const uint8_t* data, size_t size, const std::string& directory) {
   state.thread->call([&state] { state.start_on_loop(); });
   world.run_for(sim::kMillisecond);
   MetaserverPeer peer(world, state, in);
-  try {
-    peer.connect();
-    while (in.more()) peer.act();
-    world.run_for(300 * sim::kMillisecond);
-  } catch (const Contradiction&) {
-  }
+  peer.connect();
+  while (in.more()) peer.act();
+  world.run_for(300 * sim::kMillisecond);
   state.thread->loop().abandon();
 }
 
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  fuzz::watch_for_contradictions<Contradiction>();
+  fuzz::quieten_log();
   const std::string directory =
       std::filesystem::temp_directory_path() / ("metaserver-" + std::to_string(getpid()));
   std::filesystem::create_directory(directory);

@@ -1,13 +1,12 @@
 // libFuzzer target: what another store, which holds the secret, may send to a chunkserver: entries,
-// votes, beats, chunk sync, repair, digests. Malformed frames end in a closed connection. The store
-// may stop itself where somebody contradicts what is committed (docs/rules.md, "What others may do
-// to a process"): the next start has to go on. A copyset that is none of the peer's keeps what it
-// holds in any case.
+// votes, beats, chunk sync, repair, digests. Malformed frames end in a closed connection. A replica
+// may fall silent, but the store goes on (docs/rules.md, "What others may do to a process"). A
+// copyset that is none of the peer's keeps what it holds in any case.
 #include <algorithm>
 #include <cstdlib>
 
-#include "contradictions.h"
 #include "input.h"
+#include "quiet_log.h"
 #include "small_cluster.h"
 #include "store_peer.h"
 
@@ -28,7 +27,6 @@ void damage_led_block(sim::Node& node) {
 }
 
 void still_holds_all(fuzz::SmallCluster& cluster) {
-  if (!cluster.running()) cluster.world().restart(cluster.store_node());
   if (!cluster.running()) std::abort();
   cluster.connect();
   if (!cluster.run([&] { return cluster.leads(); })) std::abort();
@@ -46,7 +44,7 @@ void still_holds_all(fuzz::SmallCluster& cluster) {
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  fuzz::watch_for_contradictions<sim::Crash>();  // the store's machine goes down
+  fuzz::quieten_log();
   fuzz::Input in(data, std::min<size_t>(size, 1500));
   fuzz::SmallCluster cluster;
   cluster.create();

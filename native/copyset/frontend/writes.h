@@ -14,7 +14,7 @@ class Writes {
   struct Uses {
     RequestRouter& router;
     Sessions& sessions;
-    const Reads& reads;
+    Reads& reads;
     Merges& merges;
     const std::unique_ptr<Trace>& trace;  // null while no trace runs
     WaitQueue& queue;

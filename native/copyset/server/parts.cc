@@ -12,11 +12,13 @@ namespace {
 constexpr uint64_t kStopPollNs = 5'000'000;
 constexpr uint64_t kUnknownLogNs = 10'000'000'000;
 
-wire::Identity identity_of(const chunkstore::ChunkStore& chunks, wire::Access& access) {
+wire::Identity identity_of(io::Loop& loop, const chunkstore::ChunkStore& chunks,
+                           wire::Access& access) {
   wire::Identity identity;
   identity.role = wire::PeerRole::kStore;
   identity.id = chunks.store_id();
   identity.incarnation = chunks.incarnation();
+  identity.run = loop.random_u64() | 1;
   identity.access = &access;
   return identity;
 }
@@ -37,7 +39,7 @@ StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
       access(cluster_secret),
       chunks(std::move(opened_chunks)),
       wal(std::move(opened_wal)),
-      identity(identity_of(*chunks, access)),
+      identity(identity_of(loop, *chunks, access)),
       service([this](Code code, const char* why) { out_of_service(code, why); },
               [this] { check_stopped(); }),
       replica(loop, pool, *wal, *this, identity, options.raft),

@@ -25,6 +25,8 @@ struct StoreServer::Parts final : replica::StateMachine {
   Outcome recover();  // may block
   void start();
   void stop(std::function<void()> done);
+  // The part of the WAL that is lost may have held a replica that nothing here knows of (R3).
+  bool has_lost_log() const { return recovery.damaged || replica.witness().found_revert(); }
 
   ServerOptions options;
   wire::Access access;
@@ -95,6 +97,9 @@ struct StoreServer::Parts final : replica::StateMachine {
   void recovered_local(CopysetId, const wal::RecoveredRecord&) override {}
   replica::Room room() const override { return space.local.grant(); }
   void checkpoint_wanted() override { flusher.hurry(); }
+  void contradicted(replica::ReplicaGroup&) override {
+    flusher.flush_now([](Code) {});
+  }
   void failed(Code code) override { service.fail(code); }
 
   bool met_unknown_entry_ = false;  // nothing is applied behind it

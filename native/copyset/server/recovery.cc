@@ -56,6 +56,13 @@ Outcome StoreServer::Parts::recover() {
                                        "; the data is older than the log"};
     }
   }
+  // R19: the two devices of a store may be reverted separately. The last append before the
+  // checkpoint's cut may have been the last one of its segment.
+  if (!report->damaged && checkpoint->replay_position >
+                              wal->segment_start(wal->head_position()) + wal->segment_bytes()) {
+    return Error{Code::kCorrupt, "the WAL of " + identity.id.text() +
+                                     " ends before its checkpoint; the log is older than the data"};
+  }
   recovery = std::move(*report);
   for (const auto& [id, group] : replica.groups()) {
     Copyset& copyset = copysets.find_or_add(id);

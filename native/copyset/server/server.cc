@@ -121,13 +121,13 @@ void StoreServer::set_peer(const StoreId& store, const io::Address& address) {
 
 void StoreServer::form(const replica::Genesis& genesis, std::function<void(Code)> done) {
   replica::Genesis mine = genesis;
-  mine.damaged |= parts_->recovery.damaged;  // the lost part of the WAL may have formed it (R3)
+  mine.damaged |= parts_->has_lost_log();
   parts_->replica.form_group(mine, std::move(done));
 }
 
 void StoreServer::join(const std::vector<CopysetId>& copysets,
                        std::function<void(std::vector<CopysetId>)> done, bool again) {
-  parts_->membership.join(copysets, std::move(done), again || parts_->recovery.damaged);
+  parts_->membership.join(copysets, std::move(done), again || parts_->has_lost_log());
 }
 
 void StoreServer::change_members(const MemberOrder& order,

@@ -70,6 +70,7 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   out.store = parts.identity.id;
   out.cluster = parts.chunks->cluster_id();
   out.incarnation = parts.identity.incarnation;
+  out.reverted_at_ns = parts.replica.witness().reverted_at_ns();
   const chunkstore::Usage usage = parts.chunks->usage();
   out.direct_io = parts.chunks->direct_io();
   out.io_path = parts.chunks->io_path();
@@ -103,6 +104,7 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   }
   out.wal_start_position = parts.wal->start_position();
   out.wal_head_position = parts.wal->head_position();
+  out.wal_sequence = parts.wal->last_sequence();
   out.wal_torn_tail = parts.recovery.torn_tail;
   out.wal_damaged = parts.recovery.damaged;
   out.sessions = static_cast<uint32_t>(parts.frontend.sessions().size());
@@ -127,6 +129,7 @@ ServerStatus StoreServer::status(bool with_copysets) const {
     status.applied = raft.applied();
     status.damaged = raft.damaged();
     status.syncing = raft.syncing();
+    status.contradicted = raft.contradicted();
     status.learner = !raft::is_voter(raft.config(), parts.identity.id);
     status.config_index = raft.config_index();
     status.config_settled = raft.config_settled();

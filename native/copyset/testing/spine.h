@@ -380,6 +380,7 @@ struct Spine : testing::Test {
     map.placement_id = placement_id != 0 ? placement_id : volume;
     map.size_bytes = volume_bytes;
     map.epoch = epoch;
+    map.exclusive = exclusive;
     map.pool = kPool;
     std::vector<uint16_t> everybody;
     for (int i = 0; i < count; ++i) {
@@ -465,6 +466,7 @@ struct Spine : testing::Test {
   std::unique_ptr<StoreServer> servers[kServersMax];
   io::Address addresses[kServersMax];
   std::unique_ptr<client::VolumeClient> client;
+  bool exclusive = true;
   bool client_closed = false;
   io::Timer timer;
   std::function<void()> begin;

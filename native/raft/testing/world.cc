@@ -272,6 +272,7 @@ void World::take(uint32_t n, Group* group) {
   const Ready ready = group->take_ready();
   Replica& replica = node.replicas[group->id()];
   if (ready.damage_found) fail("store " + std::to_string(n) + " lost nothing, and was told so");
+  if (ready.contradiction_found) fail("store " + std::to_string(n) + " is contradicted");
   if (ready.damage_cleared) node.disk[group->id()].damaged = false;
   if (ready.persist_id != 0 || ready.commit > group->applied()) {
     Pending pending;

@@ -1,0 +1,50 @@
+// R9: which answers a leader gives on its lease alone, and which need a round of beats.
+#include "native/copyset/testing/simulated_spine.h"
+#include "native/sim/network.h"
+
+namespace curve::copyset {
+namespace {
+
+struct Rounds : SimulatedSpine {
+  // The leaders' leases hold for a while after this.
+  void attach_and_part_the_stores() {
+    form();
+    fence(5, 1);
+    open_client(5, 1);
+    ASSERT_EQ(io(client::IoType::kWrite, 0, data), Code::kOk);
+    wait(kSecond);
+    for (uint32_t i = 0; i < 3; ++i)
+      for (uint32_t k = 0; k < 3; ++k) world->network().cut(i, k);
+  }
+  bool reads_alone() {
+    submit(read, client::IoType::kRead, 0, pattern(kSectorBytes, 2));
+    wait(kSecond);
+    const bool answered = read.ended;
+    world->network().heal_all();
+    run_until([] {}, [&] { return read.ended; });
+    EXPECT_EQ(read.content, data);
+    return answered;
+  }
+  std::vector<std::byte> data = pattern(kSectorBytes, 1);
+  Io read;
+};
+
+TEST_F(Rounds, TheSoleWriterNeedsNoFollower) {
+  attach_and_part_the_stores();
+  EXPECT_TRUE(reads_alone());
+}
+
+TEST_F(Rounds, AnyOtherReaderWaitsForAMajority) {
+  exclusive = false;
+  attach_and_part_the_stores();
+  EXPECT_FALSE(reads_alone());
+}
+
+TEST_F(Rounds, AnOrderThatHoldsAlreadyIsConfirmedByAMajority) {
+  attach_and_part_the_stores();
+  const CopysetId id = base::copyset_id(kPool, 0);
+  EXPECT_FALSE(order(leader_of(id), {id, MemberChange::kPromote, servers[1]->store_id()}).applied);
+}
+
+}  // namespace
+}  // namespace curve::copyset
