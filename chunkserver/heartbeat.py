@@ -95,6 +95,7 @@ class Heartbeats:
         self._whole_at = 0.0  # when the next whole one is due; monotonic seconds
         self._hurry_until = 0.0  # monotonic seconds
         self._woken = asyncio.Event()
+        self._seen_mark = b""  # what the metaservers remember of the store (R19)
 
     def hurry(self) -> None:
         """Elections are about to happen: reports go at a short interval for a moment."""
@@ -144,6 +145,26 @@ class Heartbeats:
         instance = self._client.instance
         return instance is not None and instance.standing == STANDING_COPY
 
+    async def check_for_revert(self, stop: asyncio.Event) -> None:
+        """After `enter`. A store that has lost part of its past starts only once the metaservers
+        have said that other replicas can make up for it (R19). Raises FencedError like `enter`.
+        """
+        native = self._store.native
+        self._registration.reverted = native.lacks(self._seen_mark)
+        while self._registration.reverted:
+            try:
+                await self._register(_CALL_SECONDS)
+                self._registration.reverted = False
+            except FencedError:
+                raise
+            except CurveError as error:
+                self._is_registered = False
+                self._complain("the store is in an earlier state, and is not served yet", error)
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(stop.wait(), self._interval_seconds)
+                    return
+        native.exchange_marks(self._seen_mark)
+
     async def run(self) -> FencedError | ExistsError:
         """Until the metaservers say that the store was removed from the cluster, or is served
         elsewhere (R1).
@@ -192,7 +213,8 @@ class Heartbeats:
         self._registration.features.CopyFrom(store_features(status.summary()))
         named = status.copysets(None)[:_NAMED_REPLICAS_MAX]
         self._registration.copyset_ids[:] = [int(each["id"]) for each in named]
-        await self._client.call("RegisterChunkserver", self._registration, seconds)
+        answer = await self._client.call("RegisterChunkserver", self._registration, seconds)
+        self._seen_mark = answer.mark or self._seen_mark
         self._registration.header.Clear()
         self._is_registered, self._obstacle = True, ""
 
@@ -249,11 +271,16 @@ class Heartbeats:
                 disk_class=self._registration.disk_class,
                 scrub_findings=self._findings.sample(summary),
                 refusals=refusals if refusals.count else None,
+                mark=native.exchange_marks(self._seen_mark),
+                checked_mark=self._seen_mark,
             ),
             _CALL_SECONDS,
         )
         self._reported_refusals += refusals.count
         self._is_crowded = answer.crowded
+        self._seen_mark = answer.mark
+        # A reverted store repeats an incarnation, whose reports had higher numbers.
+        self._number = max(self._number, answer.report_known)
         if answer.hand_overs:
             orders = [self._store.transfer(o.copyset_id, o.to_store_id) for o in answer.hand_overs]
             await asyncio.gather(*orders, return_exceptions=True)  # tried again with the next one

@@ -169,6 +169,7 @@ async def serve(
         )
         servicer.on_formed = heartbeats.hurry
         await heartbeats.enter(stop)
+        await heartbeats.check_for_revert(stop)
         if stop.is_set():
             return
         store.start()

@@ -206,6 +206,14 @@ class NativeStore(Protocol):
         """Which peers the store admits from now on (R18, native/wire/access.h)."""
         ...
 
+    def lacks(self, seen: bytes) -> bool:
+        """Before `start`: whether the store has lost what it had at this mark (R19)."""
+        ...
+
+    def exchange_marks(self, seen: bytes) -> bytes:
+        """Distrusts all replicas if the store lacks `seen`. Returns a newer mark, if any."""
+        ...
+
     def refusals(self) -> dict[str, Any]:
         """The fields of curve.v1.DataRefusals, counted since the start."""
         ...

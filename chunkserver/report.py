@@ -5,11 +5,12 @@ A NativeStatus has these keys, `copysets` apart from the rest (ids are UUIDs: 16
   wal_capacity_bytes, wal_used_bytes,
   copysets: [{id, role (follower, candidate, leader, learner, syncing), term, leader (id or None),
               commit_index, applied_index, last_index, config_index, config_settled, damaged,
-              used_bytes, sync_bytes_done, sync_bytes_total,
+              contradicted, used_bytes, sync_bytes_done, sync_bytes_total,
               peers: [{store_id, lag_entries, role (voter, learner), active, syncing}]}],
   io_path: how the data reaches the disk (file, block, nvme-passthrough),
   features_supported, features_enabled: masks (curve_py/features.py),
   failure: a sentence when the store is out of service, else "",
+  reverted_at_ms: when the store was last found in an earlier state (R19), else 0,
   counters: {name: number that only rises}, gauges: {name: number},
   latency: {operation: {"buckets_us": [upper bounds], "counts": [one more than bounds],
             "sum_us": number}}, for read and write (from frame to answer, where this store leads),
@@ -59,6 +60,7 @@ def store_report(status: dict[str, Any]) -> pb.StoreReport:
         failure=str(status.get("failure", "")),
         io_path=str(status.get("io_path", "")),
         features=store_features(status),
+        reverted_at_ms=int(status.get("reverted_at_ms", 0)),
     )
 
 
@@ -95,6 +97,7 @@ def _replica(copyset: dict[str, Any]) -> pb.ReplicaReport:
         config_index=int(copyset.get("config_index", 0)),
         config_committed=bool(copyset.get("config_settled", False)),
         damaged=bool(copyset.get("damaged", False)),
+        contradicted=bool(copyset.get("contradicted", False)),
         used_bytes=int(copyset.get("used_bytes", 0)),
         sync_bytes_done=int(copyset.get("sync_bytes_done", 0)),
         sync_bytes_total=int(copyset.get("sync_bytes_total", 0)),

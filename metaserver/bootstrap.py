@@ -152,6 +152,7 @@ def assemble(
         metaserver.instances.listen,
         *Duties(replicator, gateway, health).all(),
         *Silences(replicator, health).all(),
+        metaserver.marks.commit,
         *recovery.all(),
         *write_offs.all(),
         pools.keep_growing,

@@ -2,6 +2,7 @@
 
 import json
 import os
+import struct
 from pathlib import Path
 
 from libc.stdint cimport uint32_t, uint64_t
@@ -22,6 +23,10 @@ from curve_py.native_errors import native_error
 cdef extern from "native/base/latency.h" namespace "curve::base" nogil:
     cdef cppclass Latency:
         uint64_t sum_us
+
+cdef extern from "native/replica/history.h" namespace "curve::replica" nogil:
+    cdef cppclass Mark:
+        uint64_t era, run, sequence
 
 cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
     struct VolumeIo:
@@ -128,7 +133,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t last
         uint64_t commit
         uint64_t applied
-        cbool damaged
+        cbool damaged, contradicted
         cbool syncing
         cbool learner
         uint64_t config_index
@@ -152,7 +157,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
     cdef cppclass ServerStatus:
         StoreId store
         StoreId cluster
-        uint64_t incarnation
+        uint64_t incarnation, reverted_at_ns
         uint64_t blocks_total, blocks_free, blocks_reserved, blocks_pending_free, pages_total, pages_free
         uint64_t blocks_used, blocks_headroom
         cbool full
@@ -180,6 +185,8 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         cbool direct_io()
         void set_access(const AccessRules& rules)
         Refusals refusals()
+        cbool lacks(const Mark&)
+        Mark exchange_marks(const Mark&)
         void set_peer(const StoreId& store, const string& address)
         uint64_t form(vector[Genesis] copysets)
         uint64_t fence(uint64_t volume, uint64_t floor, uint64_t ceiling, vector[uint64_t] revoked, vector[uint64_t] copysets)
@@ -335,6 +342,16 @@ cdef dict _latency(const Latency& latency):
     return {"buckets_us": latency_bounds(), "counts": latency_counts(latency), "sum_us": latency.sum_us}
 
 
+_MARK = struct.Struct("<3Q")
+
+
+cdef Mark _to_mark(bytes encoded) except *:
+    cdef Mark mark
+    if len(encoded) == _MARK.size:
+        mark.era, mark.run, mark.sequence = _MARK.unpack(encoded)
+    return mark
+
+
 cdef dict _copyset(const CopysetStatus& c):
     cdef size_t k
     leader = _from_id(c.leader)
@@ -343,7 +360,8 @@ cdef dict _copyset(const CopysetStatus& c):
         "role": "syncing" if c.syncing else "learner" if c.learner else _ROLES[role_number(c)],
         "term": c.term, "leader": leader if any(leader) else None,
         "commit_index": c.commit, "applied_index": c.applied, "first_index": c.first, "last_index": c.last,
-        "damaged": bool(c.damaged), "alone": c.members.size() == 1,
+        "damaged": c.damaged or c.contradicted, "contradicted": bool(c.contradicted),
+        "alone": c.members.size() == 1,
         "config_index": c.config_index, "config_settled": bool(c.config_settled),
         "used_bytes": c.used_blocks * _BLOCK_BYTES,
         "sync_bytes_done": c.sync_bytes_done, "sync_bytes_total": c.sync_bytes_total,
@@ -386,7 +404,7 @@ cdef class StoreStatus:
             "reserved_bytes": status.blocks_reserved * _BLOCK_BYTES,
             "wal_capacity_bytes": status.wal_capacity_bytes, "wal_used_bytes": status.wal_used_bytes,
             "direct_io": bool(status.direct_io), "io_path": _IO_PATHS[io_path_number(self._status)],
-            "failure": status.failure.decode(),
+            "failure": status.failure.decode(), "reverted_at_ms": status.reverted_at_ns // 1000000,
             "features_supported": kFeaturesSupported, "features_enabled": status.features,
             "scrub": {
                 "running": bool(status.scrub.running), "bytes_per_second": status.scrub.bytes_per_second,
@@ -520,6 +538,16 @@ cdef class StoreServer:
         if oldest >= secrets.size():
             raise InvalidError("The oldest secret is not among the secrets.")
         self._open().set_access(access_rules(secrets, oldest, tickets, tls))
+
+    def lacks(self, bytes seen):
+        return self._open().lacks(_to_mark(seen))
+
+    def exchange_marks(self, bytes seen):
+        cdef StoreNode* node = self._open()
+        cdef Mark mark = _to_mark(seen)
+        with nogil:
+            mark = node.exchange_marks(mark)
+        return _MARK.pack(mark.era, mark.run, mark.sequence) if mark.run else b""
 
     def refusals(self):
         cdef StoreNode* node = self._open()

@@ -13,7 +13,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from curve_py.client.feature_states import feature_findings
-from curve_py.client.findings import NEARLY_FULL_PERCENT, Finding, HealthReport, finding, report_of
+from curve_py.client.findings import (
+    NEARLY_FULL_PERCENT,
+    REVERT_NOTICE_HOURS,
+    Finding,
+    HealthReport,
+    finding,
+    report_of,
+)
 from curve_py.client.gateway_diagnosis import gateway_findings
 from curve_py.client.gateway_records import GatewayList
 from curve_py.client.placement_warning import placement_cause, placement_remedy
@@ -37,6 +44,7 @@ _STALLED_SECONDS = 300
 _NAMES_MAX = 5
 _SILENT = (UnavailableError, CurveTimeoutError)
 _WITHOUT_METASERVERS = "I/O does not need them, but nothing can be attached, changed or rebuilt."
+_REVERTED = "came back in an earlier state, as from an old disk snapshot"
 _ADD_SPACE = "Add a chunkserver, delete volumes, or run fstrim where files were deleted."
 
 
@@ -60,6 +68,9 @@ def diagnose(survey: Survey) -> HealthReport:
     for chunkserver in status.chunkservers:
         if chunkserver.life == pb.CHUNKSERVER_LIFE_REMOVED:
             continue
+        if chunkserver.endangered_count:
+            found.append(_majority_reverted(chunkserver))
+            continue
         if chunkserver.maintenance_until_ms:
             found.append(_in_maintenance(chunkserver))
             if chunkserver.state == pb.CHUNKSERVER_STATE_DOWN:
@@ -67,6 +78,7 @@ def diagnose(survey: Survey) -> HealthReport:
         if chunkserver.state != pb.CHUNKSERVER_STATE_UP:
             found.append(_not_up(chunkserver))
             continue
+        found += _lost_writes(chunkserver)
         found += _store(chunkserver)
         found += _corruption(chunkserver, survey.scrubs.get(chunkserver.store_id))
     for pool in status.pools:
@@ -193,6 +205,53 @@ def _short_id(chunkserver: pb.Chunkserver) -> str:
     return uuid_text(chunkserver.store_id)[:8]
 
 
+def _majority_reverted(chunkserver: pb.Chunkserver) -> Finding:
+    return _about(
+        chunkserver,
+        "majority_reverted",
+        f"{_REVERTED}. It does not start, because {chunkserver.endangered_count} of its copysets "
+        "may have no other replica with all acknowledged writes",
+        "Start it with its current disk. If that is gone, run `curve copyset recover "
+        "--accept-loss`, which continues with the newest replica that is left.",
+    )
+
+
+def _lost_writes(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
+    if chunkserver.contradicted_count:
+        yield _about(
+            chunkserver,
+            "replicas_contradicted",
+            f"has stopped {chunkserver.contradicted_count} replicas, which hold acknowledged "
+            "writes that their peers lack. Their data is kept",
+            "Choose one of the two histories, as in 'A replica is contradicted' in "
+            "docs/guides/recovery.md.",
+        )
+    damaged = chunkserver.damaged_count - chunkserver.contradicted_count
+    if damaged:
+        yield _about(
+            chunkserver,
+            "chunkserver_damaged",
+            f"has {_count(damaged, 'damaged replica')}",
+            "Keep the other chunkservers up, so that they can restore the data. Check its disk.",
+        )
+    is_recent = time.time() - chunkserver.reverted_at_ms / 1000 < REVERT_NOTICE_HOURS * 3600
+    if is_recent and damaged:
+        yield _about(
+            chunkserver,
+            "store_reverted",
+            f"{_REVERTED}. Its replicas have no vote until they are rebuilt",
+            "Keep the other chunkservers running, and start those that are down.",
+        )
+    elif is_recent:
+        yield _about(
+            chunkserver,
+            "store_was_reverted",
+            f"{_REVERTED}, and its replicas were rebuilt",
+            "If its disk was not restored from a snapshot or a copy, the disk loses writes that it "
+            "has reported as durable. Replace it then.",
+        )
+
+
 def _in_maintenance(chunkserver: pb.Chunkserver) -> Finding:
     until = time.strftime("%F %T %Z", time.localtime(chunkserver.maintenance_until_ms / 1000))
     down = "down and " if chunkserver.state == pb.CHUNKSERVER_STATE_DOWN else ""
@@ -248,13 +307,6 @@ def _store(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
         yield _about(chunkserver, "store_full", "is full", _ADD_SPACE)
     elif percent >= NEARLY_FULL_PERCENT:
         yield _about(chunkserver, "store_nearly_full", f"is {percent} % full", _ADD_SPACE)
-    if chunkserver.damaged_count:
-        yield _about(
-            chunkserver,
-            "chunkserver_damaged",
-            f"has {_count(chunkserver.damaged_count, 'damaged replica')}",
-            "Keep the other chunkservers up, so that they can restore the data. Check its disk.",
-        )
 
 
 def _corruption(

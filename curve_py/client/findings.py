@@ -11,6 +11,7 @@ from enum import StrEnum
 
 NEARLY_FULL_PERCENT = 85
 AUTHORITY_WARNING_DAYS = 30
+REVERT_NOTICE_HOURS = 24
 
 
 class Severity(StrEnum):
@@ -30,6 +31,14 @@ CODES: dict[str, tuple[Severity, str]] = {
     "metaservers_refuse": (
         _ERROR,
         "The metaservers refuse the request, usually because of the secret or the clock.",
+    ),
+    "majority_reverted": (
+        _ERROR,
+        "A store is in an earlier state and does not start, because writes could be lost.",
+    ),
+    "replicas_contradicted": (
+        _ERROR,
+        "Replicas have stopped, because their peers contradict what they have committed.",
     ),
     "copysets_without_leader": (_ERROR, "Copysets have no leader, so their I/O waits."),
     "pool_full": (_ERROR, "Copysets of the pool refuse writes that need new space."),
@@ -61,6 +70,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         "A new leader of the metaservers has not heard a chunkserver yet. For these few seconds, "
         "copysets are not judged.",
     ),
+    "store_reverted": (_WARN, "A store came back in an earlier state, and is being rebuilt."),
     "chunkserver_damaged": (
         _WARN,
         "Replicas on a chunkserver may have lost writes, and wait for their peers to restore them.",
@@ -121,6 +131,11 @@ CODES: dict[str, tuple[Severity, str]] = {
         f"The cluster's CA expires within {AUTHORITY_WARNING_DAYS} days.",
     ),
     "security_change_waiting": (_WARN, "A server or a client holds up a change of the keyring."),
+    "store_was_reverted": (
+        Severity.OK,
+        f"A store came back in an earlier state within {REVERT_NOTICE_HOURS} hours, and was "
+        "rebuilt. This is a notice.",
+    ),
     "not_strict": (Severity.OK, "The cluster is open. This is a notice, and not a finding."),
     "feature_off": (Severity.OK, "An upgraded cluster can enable the feature `guards`. A notice."),
 }

@@ -164,7 +164,7 @@ class PeerLag(_message.Message):
     def __init__(self, store_id: _Optional[bytes] = ..., lag_entries: _Optional[int] = ..., role: _Optional[_Union[MemberRole, str]] = ..., active: _Optional[bool] = ..., syncing: _Optional[bool] = ...) -> None: ...
 
 class ReplicaReport(_message.Message):
-    __slots__ = ("copyset_id", "role", "term", "leader_store_id", "commit_index", "applied_index", "last_index", "peers", "config_index", "config_committed", "damaged", "used_bytes", "sync_bytes_done", "sync_bytes_total")
+    __slots__ = ("copyset_id", "role", "term", "leader_store_id", "commit_index", "applied_index", "last_index", "peers", "config_index", "config_committed", "damaged", "used_bytes", "sync_bytes_done", "sync_bytes_total", "contradicted")
     COPYSET_ID_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
@@ -179,6 +179,7 @@ class ReplicaReport(_message.Message):
     USED_BYTES_FIELD_NUMBER: _ClassVar[int]
     SYNC_BYTES_DONE_FIELD_NUMBER: _ClassVar[int]
     SYNC_BYTES_TOTAL_FIELD_NUMBER: _ClassVar[int]
+    CONTRADICTED_FIELD_NUMBER: _ClassVar[int]
     copyset_id: int
     role: ReplicaRole
     term: int
@@ -193,7 +194,8 @@ class ReplicaReport(_message.Message):
     used_bytes: int
     sync_bytes_done: int
     sync_bytes_total: int
-    def __init__(self, copyset_id: _Optional[int] = ..., role: _Optional[_Union[ReplicaRole, str]] = ..., term: _Optional[int] = ..., leader_store_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., last_index: _Optional[int] = ..., peers: _Optional[_Iterable[_Union[PeerLag, _Mapping]]] = ..., config_index: _Optional[int] = ..., config_committed: _Optional[bool] = ..., damaged: _Optional[bool] = ..., used_bytes: _Optional[int] = ..., sync_bytes_done: _Optional[int] = ..., sync_bytes_total: _Optional[int] = ...) -> None: ...
+    contradicted: bool
+    def __init__(self, copyset_id: _Optional[int] = ..., role: _Optional[_Union[ReplicaRole, str]] = ..., term: _Optional[int] = ..., leader_store_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., last_index: _Optional[int] = ..., peers: _Optional[_Iterable[_Union[PeerLag, _Mapping]]] = ..., config_index: _Optional[int] = ..., config_committed: _Optional[bool] = ..., damaged: _Optional[bool] = ..., used_bytes: _Optional[int] = ..., sync_bytes_done: _Optional[int] = ..., sync_bytes_total: _Optional[int] = ..., contradicted: _Optional[bool] = ...) -> None: ...
 
 class StoreFeatures(_message.Message):
     __slots__ = ("supported", "enabled")
@@ -204,20 +206,22 @@ class StoreFeatures(_message.Message):
     def __init__(self, supported: _Optional[int] = ..., enabled: _Optional[int] = ...) -> None: ...
 
 class StoreReport(_message.Message):
-    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path", "features")
+    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path", "features", "reverted_at_ms")
     USAGE_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     STATUS_JSON_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     IO_PATH_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
+    REVERTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     usage: StoreUsage
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaReport]
     status_json: str
     failure: str
     io_path: str
     features: StoreFeatures
-    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[StoreFeatures, _Mapping]] = ...) -> None: ...
+    reverted_at_ms: int
+    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[StoreFeatures, _Mapping]] = ..., reverted_at_ms: _Optional[int] = ...) -> None: ...
 
 class TraceStage(_message.Message):
     __slots__ = ("name", "count", "sum_ns", "max_ns", "bucket_ns", "bucket_counts")

@@ -337,7 +337,7 @@ class PoolCondition(_message.Message):
     def __init__(self, pool_id: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., copysets_without_leader: _Optional[int] = ...) -> None: ...
 
 class Chunkserver(_message.Message):
-    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings", "io_path", "features", "disk_class", "maintenance_until_ms")
+    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings", "io_path", "features", "disk_class", "maintenance_until_ms", "reverted_at_ms", "contradicted_count", "endangered_count")
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ADMIN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -364,6 +364,9 @@ class Chunkserver(_message.Message):
     FEATURES_FIELD_NUMBER: _ClassVar[int]
     DISK_CLASS_FIELD_NUMBER: _ClassVar[int]
     MAINTENANCE_UNTIL_MS_FIELD_NUMBER: _ClassVar[int]
+    REVERTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    CONTRADICTED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    ENDANGERED_COUNT_FIELD_NUMBER: _ClassVar[int]
     store_id: bytes
     data_address: str
     admin_address: str
@@ -390,7 +393,10 @@ class Chunkserver(_message.Message):
     features: _common_pb2.StoreFeatures
     disk_class: str
     maintenance_until_ms: int
-    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ...) -> None: ...
+    reverted_at_ms: int
+    contradicted_count: int
+    endangered_count: int
+    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ..., reverted_at_ms: _Optional[int] = ..., contradicted_count: _Optional[int] = ..., endangered_count: _Optional[int] = ...) -> None: ...
 
 class SetMaintenanceRequest(_message.Message):
     __slots__ = ("header", "store_ids", "off", "seconds")
@@ -437,7 +443,7 @@ class RemoveChunkserverRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., lost: _Optional[bool] = ...) -> None: ...
 
 class RegisterChunkserverRequest(_message.Message):
-    __slots__ = ("header", "cluster_id", "store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "version", "features", "disk_class", "copyset_ids")
+    __slots__ = ("header", "cluster_id", "store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "version", "features", "disk_class", "copyset_ids", "reverted")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -451,6 +457,7 @@ class RegisterChunkserverRequest(_message.Message):
     FEATURES_FIELD_NUMBER: _ClassVar[int]
     DISK_CLASS_FIELD_NUMBER: _ClassVar[int]
     COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
+    REVERTED_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     cluster_id: bytes
     store_id: bytes
@@ -464,16 +471,19 @@ class RegisterChunkserverRequest(_message.Message):
     features: _common_pb2.StoreFeatures
     disk_class: str
     copyset_ids: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., version: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+    reverted: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., version: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., reverted: _Optional[bool] = ...) -> None: ...
 
 class RegisterChunkserverResponse(_message.Message):
-    __slots__ = ("chunkserver",)
+    __slots__ = ("chunkserver", "mark")
     CHUNKSERVER_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     chunkserver: Chunkserver
-    def __init__(self, chunkserver: _Optional[_Union[Chunkserver, _Mapping]] = ...) -> None: ...
+    mark: bytes
+    def __init__(self, chunkserver: _Optional[_Union[Chunkserver, _Mapping]] = ..., mark: _Optional[bytes] = ...) -> None: ...
 
 class HeartbeatRequest(_message.Message):
-    __slots__ = ("header", "cluster_id", "store_id", "incarnation", "topology_version", "report", "pid", "hostname", "report_number", "report_since", "gone_copyset_ids", "version", "scrub_findings", "disk_class", "refusals")
+    __slots__ = ("header", "cluster_id", "store_id", "incarnation", "topology_version", "report", "pid", "hostname", "report_number", "report_since", "gone_copyset_ids", "version", "scrub_findings", "disk_class", "refusals", "mark", "checked_mark")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -489,6 +499,8 @@ class HeartbeatRequest(_message.Message):
     SCRUB_FINDINGS_FIELD_NUMBER: _ClassVar[int]
     DISK_CLASS_FIELD_NUMBER: _ClassVar[int]
     REFUSALS_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
+    CHECKED_MARK_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     cluster_id: bytes
     store_id: bytes
@@ -504,7 +516,9 @@ class HeartbeatRequest(_message.Message):
     scrub_findings: ScrubFindings
     disk_class: str
     refusals: DataRefusals
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., incarnation: _Optional[int] = ..., topology_version: _Optional[int] = ..., report: _Optional[_Union[_common_pb2.StoreReport, _Mapping]] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., report_number: _Optional[int] = ..., report_since: _Optional[int] = ..., gone_copyset_ids: _Optional[_Iterable[int]] = ..., version: _Optional[str] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., disk_class: _Optional[str] = ..., refusals: _Optional[_Union[DataRefusals, _Mapping]] = ...) -> None: ...
+    mark: bytes
+    checked_mark: bytes
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., incarnation: _Optional[int] = ..., topology_version: _Optional[int] = ..., report: _Optional[_Union[_common_pb2.StoreReport, _Mapping]] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., report_number: _Optional[int] = ..., report_since: _Optional[int] = ..., gone_copyset_ids: _Optional[_Iterable[int]] = ..., version: _Optional[str] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., disk_class: _Optional[str] = ..., refusals: _Optional[_Union[DataRefusals, _Mapping]] = ..., mark: _Optional[bytes] = ..., checked_mark: _Optional[bytes] = ...) -> None: ...
 
 class DataRefusals(_message.Message):
     __slots__ = ("count", "peer", "reason", "volume_id", "epoch")
@@ -521,16 +535,18 @@ class DataRefusals(_message.Message):
     def __init__(self, count: _Optional[int] = ..., peer: _Optional[str] = ..., reason: _Optional[str] = ..., volume_id: _Optional[int] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
-    __slots__ = ("topology_version", "report_known", "hand_overs", "crowded")
+    __slots__ = ("topology_version", "report_known", "hand_overs", "crowded", "mark")
     TOPOLOGY_VERSION_FIELD_NUMBER: _ClassVar[int]
     REPORT_KNOWN_FIELD_NUMBER: _ClassVar[int]
     HAND_OVERS_FIELD_NUMBER: _ClassVar[int]
     CROWDED_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     topology_version: int
     report_known: int
     hand_overs: _containers.RepeatedCompositeFieldContainer[HandOver]
     crowded: bool
-    def __init__(self, topology_version: _Optional[int] = ..., report_known: _Optional[int] = ..., hand_overs: _Optional[_Iterable[_Union[HandOver, _Mapping]]] = ..., crowded: _Optional[bool] = ...) -> None: ...
+    mark: bytes
+    def __init__(self, topology_version: _Optional[int] = ..., report_known: _Optional[int] = ..., hand_overs: _Optional[_Iterable[_Union[HandOver, _Mapping]]] = ..., crowded: _Optional[bool] = ..., mark: _Optional[bytes] = ...) -> None: ...
 
 class HandOver(_message.Message):
     __slots__ = ("copyset_id", "to_store_id")

@@ -204,6 +204,7 @@ class Board:
             view.leader is not None
             and source.view.state is StoreState.UP
             and self.member_in_maintenance(copyset_id) is None
+            and not (view.contradicted and source.is_usable)  # only a drain gives its data up
             and view.healthy.issuperset(self._rest(copyset_id, source.store_id))
         )
 

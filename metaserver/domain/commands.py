@@ -23,6 +23,7 @@ from metaserver.domain.entities import (
     PoolSettings,
     Schedule,
     Silence,
+    StoreMark,
     VolumeContent,
 )
 from metaserver.domain.fencing import REVOKED_MAX_FORMERLY
@@ -88,6 +89,14 @@ class NoteSilences:
     """So that the next leader goes on counting. With 0 ms the chunkserver was heard again."""
 
     silences: tuple[Silence, ...]
+    request_id: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class NoteMarks:
+    """Replaces the marks of these stores, so that later leaders can show them (R19)."""
+
+    marks: tuple[StoreMark, ...]
     request_id: bytes = b""
 
 
@@ -303,6 +312,7 @@ class WriteOffMembers:
 
     copyset_id: int
     request_id: bytes = b""
+    reverted: bool = False  # it needs no removed member: a majority is in an earlier state (R19)
 
 
 @dataclass(frozen=True, slots=True)
@@ -591,6 +601,7 @@ Command = (
     | RequireFeatures
     | ConfirmFeatures
     | NoteSilences
+    | NoteMarks
     | RaiseVersions
     | CreatePool
     | GrowPool

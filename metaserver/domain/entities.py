@@ -94,6 +94,14 @@ class Silence:
 
 
 @dataclass(frozen=True, slots=True)
+class StoreMark:
+    """How far a store has come (R19). Only the store itself interprets the mark."""
+
+    store_id: bytes
+    mark: bytes
+
+
+@dataclass(frozen=True, slots=True)
 class PoolSettings:
     """What an operator can change about a pool. Zero or empty means none."""
 

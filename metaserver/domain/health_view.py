@@ -48,6 +48,7 @@ class CopysetView:
     unheard_leader: bytes | None = None
     # Members that are up, and that neither hear the leader nor are heard by it.
     apart: frozenset[bytes] = frozenset()
+    contradicted: bool = False  # R19: a replica has stopped, and may be the only one with some data
 
 
 NO_STORE = StoreView(StoreState.UNKNOWN)

@@ -115,6 +115,7 @@ _HANDLERS: dict[type[Any], Callable[[MetaState, Any], Result]] = {
     cmd.RequireFeatures: features.require_features,
     cmd.ConfirmFeatures: features.confirm_features,
     cmd.NoteSilences: moves.note_silences,
+    cmd.NoteMarks: moves.note_marks,
     cmd.RaiseVersions: topology.raise_versions,
     cmd.CreatePool: topology.create_pool,
     cmd.GrowPool: growth.grow_pool,

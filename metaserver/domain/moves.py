@@ -79,6 +79,7 @@ def remove_chunkserver(state: MetaState, command: cmd.RemoveChunkserver) -> Resu
     chunkserver = replace(chunkserver, maintenance_until_ms=0)
     removed = _set_life(state, chunkserver, ChunkserverLife.REMOVED)
     state.silences.pop(command.store_id, None)
+    state.marks.pop(command.store_id, None)
     state.counters.topology_version = state.counters.version  # it leaves the tables of peers
     return removed
 
@@ -97,12 +98,20 @@ def note_silences(state: MetaState, command: cmd.NoteSilences) -> Result:
     return Done(changed=True)
 
 
+def note_marks(state: MetaState, command: cmd.NoteMarks) -> Result:
+    for mark in command.marks:
+        chunkserver = state.chunkservers.get(mark.store_id)
+        if chunkserver is not None and not chunkserver.is_removed:
+            state.marks[mark.store_id] = mark
+    return Done(changed=True)
+
+
 def write_off_members(state: MetaState, command: cmd.WriteOffMembers) -> Result:
     copyset = _need_copyset(state, command.copyset_id)
     if copyset.copyset_id in state.write_offs:
         return Done(changed=False)
     members = state.members_of(copyset)
-    if all(not state.chunkservers[store].is_removed for store in members):
+    if not command.reverted and all(not state.chunkservers[s].is_removed for s in members):
         # Whether those that are left are a majority, they know (write_offs.py).
         raise RefusedError(
             Reason.CONFLICT,

@@ -32,6 +32,7 @@ from metaserver.domain.entities import (
     Schedule,
     Share,
     Silence,
+    StoreMark,
     Volume,
     VolumeIds,
     WriteOff,
@@ -75,6 +76,7 @@ class Capture:
             dict(state.write_offs),
             dict(state.volume_ids),
             dict(state.silences),
+            dict(state.marks),
             dict(state.shares),
             dict(state.gateways),
             dict(state.exports),
@@ -221,6 +223,8 @@ class Restorer:
                 state.write_offs[record.copyset_id] = record
             case VolumeIds():
                 state.volume_ids[record.pool_id] = record
+            case StoreMark():
+                state.marks[record.store_id] = record
             case Silence():
                 state.silences[record.store_id] = record
             case Share():

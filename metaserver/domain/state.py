@@ -36,6 +36,7 @@ from metaserver.domain.entities import (
     Schedule,
     Share,
     Silence,
+    StoreMark,
     Trashed,
     Volume,
     VolumeIds,
@@ -122,6 +123,7 @@ class MetaState:
         self.counters = Counters()
         self.chunkservers: dict[bytes, Chunkserver] = {}
         self.silences: dict[bytes, Silence] = {}  # by chunkserver, of those that are silent
+        self.marks: dict[bytes, StoreMark] = {}  # by chunkserver
         self.deleted_pools: dict[int, DeletedPool] = {}
         self.pools: dict[int, Pool] = _PoolTable(self.deleted_pools, index_bits=0)
         self.volume_ids: dict[int, VolumeIds] = {}  # by pool, of those that have their own

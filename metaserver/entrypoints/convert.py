@@ -256,6 +256,7 @@ def chunkserver_message(
         assigned_count=assigned,
         disk_class=health.disk_classes.get(chunkserver.store_id, chunkserver.disk_class),
         maintenance_until_ms=chunkserver.maintenance_until_ms,
+        endangered_count=len(health.reverted.get(chunkserver.store_id, ())),
     )
     heartbeat = health.heartbeat(chunkserver.store_id)
     if heartbeat is not None:
@@ -273,6 +274,8 @@ def chunkserver_message(
         message.io_path = heartbeat.report.io_path
         message.features.CopyFrom(heartbeat.report.features)
         message.damaged_count = sum(replica.damaged for replica in replicas)
+        message.contradicted_count = sum(replica.contradicted for replica in replicas)
+        message.reverted_at_ms = heartbeat.report.reverted_at_ms
         if heartbeat.scrub_findings is not None:
             message.scrub_findings.CopyFrom(heartbeat.scrub_findings)
     return message

@@ -36,7 +36,7 @@ from metaserver.domain.entities import (
     Detached,
     Volume,
 )
-from metaserver.domain.features import automatic_features
+from metaserver.domain.features import automatic_features, has_guards
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import NodeView, RaftNode
 from metaserver.domain.publications import is_first_long_name
@@ -311,8 +311,11 @@ class MetaServicer(
         )
         chunkserver = await self._meta.register_chunkserver(offered)
         await self._hear_disk_class(request.store_id, request.disk_class)
+        if request.reverted:
+            self._meta.marks.admit_reverted(request.store_id)
         return pb.RegisterChunkserverResponse(
-            chunkserver=convert.chunkserver_message(self._health, chunkserver, 0)
+            chunkserver=convert.chunkserver_message(self._health, chunkserver, 0),
+            mark=self._meta.marks.mark_of(request.store_id),
         )
 
     async def Heartbeat(self, request: pb.HeartbeatRequest, _: Any) -> pb.HeartbeatResponse:
@@ -334,6 +337,7 @@ class MetaServicer(
         if request.incarnation == 0:
             self._health.check_silent(request.store_id)
         await self._hear_disk_class(request.store_id, request.disk_class)
+        self._meta.marks.hear(request)
         known_number = self._health.record(
             request.store_id,
             request.incarnation,
@@ -350,6 +354,7 @@ class MetaServicer(
         return pb.HeartbeatResponse(
             topology_version=state.counters.topology_version,
             report_known=known_number,
+            mark=self._meta.marks.mark_of(request.store_id),
             crowded=len(state.chunkservers) > _CROWDED_ABOVE,
             hand_overs=[
                 pb.HandOver(copyset_id=copyset_id, to_store_id=heir)
@@ -427,8 +432,15 @@ class MetaServicer(
             if not request.copyset_ids or copyset_id in request.copyset_ids
         ]
         if request.accept_loss:
+            reverted = self._write_offs.reverted()
+            if reverted and not has_guards(state):  # the feature would need the store that waits
+                await self._require_log_version(log_version.GUARDS, "A reverted majority")
             # A retry continues where the last try timed out.
-            commands = [cmd.WriteOffMembers(c) for c in needed if c not in state.write_offs]
+            commands = [
+                cmd.WriteOffMembers(c, reverted=c in reverted)
+                for c in needed
+                if c not in state.write_offs
+            ]
             for first in range(0, len(commands), _WRITE_OFFS_AT_ONCE):
                 part = commands[first : first + _WRITE_OFFS_AT_ONCE]
                 await asyncio.gather(*(self._meta.change(command) for command in part))
@@ -441,7 +453,11 @@ class MetaServicer(
         members = state.members_of(state.copysets[copyset_id])
         return pb.LostMajority(
             copyset_id=copyset_id,
-            lost_store_ids=[store for store in members if store not in left],
+            lost_store_ids=[
+                s
+                for s in members
+                if s not in left or copyset_id in self._health.reverted.get(s, ())
+            ],
             left_store_ids=left,
             under_way=copyset_id in state.write_offs,
             waits_for=self._write_offs.waits.get(copyset_id, ""),

@@ -140,18 +140,19 @@ def _copyset_view(heard: Heard, copyset: Copyset, up: frozenset[bytes]) -> Copys
     known = heard.leader_of(copyset.copyset_id)
     leader = known[1] if known else None
     healthy, apart = [], []
-    size = 0
+    size, contradicted = 0, False
     for store_id in copyset.replicas:
         report = heard.report_of(store_id, copyset.copyset_id) if store_id in up else None
         if report is None:
             continue
         size = max(size, report.used_bytes)
+        contradicted |= report.contradicted
         if leader is not None and store_id != leader and _is_apart(heard, store_id, report, leader):
             apart.append(store_id)
         elif report.role != pb.REPLICA_ROLE_SYNCING and not report.damaged:
             healthy.append(store_id)
     unheard = None if known else heard.unheard_leader_of(copyset)
-    return CopysetView(leader, frozenset(healthy), size, unheard, frozenset(apart))
+    return CopysetView(leader, frozenset(healthy), size, unheard, frozenset(apart), contradicted)
 
 
 def _is_apart(heard: Heard, store_id: bytes, report: pb.ReplicaReport, leader: bytes) -> bool:

@@ -48,6 +48,7 @@ QUIET: frozenset[type[Any]] = frozenset(
         cmd.ConfirmServing,
         cmd.EndWriteOff,
         cmd.InitCluster,
+        cmd.NoteMarks,
         cmd.NoteSilences,
         cmd.RaiseVersions,
         cmd.RequireFeatures,

@@ -185,6 +185,9 @@ class Health:
         self.fence_refused: dict[int, NoSpaceError] = {}  # by volume: its last fence did not fit
         # Volumes whose deletion the copysets that they reached have applied, and others not yet.
         self.deleted_in_reach: set[int] = set()
+        # Stores that have registered in an earlier state and sent no heartbeat since, each with the
+        # copysets for whose sake it may not start (store_marks.py).
+        self.reverted: dict[bytes, frozenset[int]] = {}
         self.disk_classes: dict[bytes, str] = {}  # as reported, which the state may not have yet
         self.in_maintenance: frozenset[bytes] = frozenset()  # follows the state (expiry.py)
 
@@ -198,6 +201,7 @@ class Health:
         self.fence_refused.clear()
         self.deleted_in_reach.clear()
         self.disk_classes.clear()
+        self.reverted.clear()
         self._since = self._now()
 
     def record(
@@ -227,6 +231,7 @@ class Health:
         was_heard = self.state_of(store_id) in (StoreState.UP, StoreState.FAILED)
         if not was_heard:
             self._unanswered.pop(store_id, None)
+        self.reverted.pop(store_id, None)
         self._heartbeats[store_id] = Heartbeat(
             self._now(),
             order.number,
@@ -314,6 +319,7 @@ class Health:
         """It was taken out of the cluster."""
         self._removed |= {store_id}
         self._heartbeats.pop(store_id, None)
+        self.reverted.pop(store_id, None)
 
     def heartbeat(self, store_id: bytes) -> Heartbeat | None:
         return self._heartbeats.get(store_id)

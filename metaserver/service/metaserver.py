@@ -80,6 +80,7 @@ from metaserver.service.maps import EncodedMap, Maps, needed_version
 from metaserver.service.passes import until
 from metaserver.service.replicator import Replicator
 from metaserver.service.resize import Resizer
+from metaserver.service.store_marks import StoreMarks
 
 _log = logging.getLogger(__name__)
 
@@ -148,6 +149,7 @@ class Metaserver:
         self.features = features
         self.foreign_stores = ForeignStores(health)
         self.instances = Instances(gateway_failover_seconds, lambda: len(replicator.state.nodes))
+        self.marks = StoreMarks(replicator, health)
         self._gateway = gateway
         self._cluster_id = cluster_id
         self._cluster_name = cluster_name

@@ -61,14 +61,19 @@ class WriteOffs:
         Raises UnavailableError as long as a new leader cannot know that.
         """
         state = self._state
-        if all(not c.is_removed for c in state.chunkservers.values()):
+        certain = self.reverted() | state.write_offs.keys()
+        if not certain and all(not c.is_removed for c in state.chunkservers.values()):
             return []
         return [
             copyset.copyset_id
             for copyset in state.copysets.values()
-            if copyset.copyset_id in state.write_offs
+            if copyset.copyset_id in certain
             or (self._has_lost_majority(copyset) and not self._is_led(copyset.copyset_id))
         ]
+
+    def reverted(self) -> set[int]:
+        """Copysets whose majority is in an earlier state (R19)."""
+        return set().union(*self._health.reverted.values())
 
     def _has_lost_majority(self, copyset: Copyset) -> bool:
         """Of its members, or of its replicas. (Of a move that has just begun or ended the target

@@ -252,6 +252,12 @@ class FakeStore:
 
     def set_access(self, *rules: Any) -> None: ...
 
+    def lacks(self, seen: bytes) -> bool:
+        return False
+
+    def exchange_marks(self, seen: bytes) -> bytes:
+        return b""
+
     def refusals(self) -> dict[str, Any]:
         return {"count": 0}
 

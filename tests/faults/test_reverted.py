@@ -1,0 +1,144 @@
+"""Servers that come back from an old copy of their disk (R19)."""
+
+import contextlib
+import shutil
+import subprocess
+import time
+from dataclasses import replace
+
+import pytest
+from faults_harness import MIB, Servers, curve, eventually
+
+from curve_py.client import AttachMode
+from curve_py.errors import FencedError
+from curve_py.proto import meta_pb2 as pb
+
+OLD, NEW = b"o" * 4096, b"n" * 4096
+
+
+class Machines(Servers):
+    def stop(self, *names):
+        self.local.processes.stop(list(names))
+
+    def start(self, *names):
+        """Does not wait, since a server may have to wait for others."""
+        description = self.local.directory.load()
+        some = {
+            kind: [each for each in getattr(description, kind) if each.name in names]
+            for kind in ("metaservers", "chunkservers")
+        }
+        self.local.start_missing(replace(description, **some))
+
+    def snapshot(self, *names):
+        self.stop(*names)
+        for name in names:
+            disk = self.local.directory.data_dir(name)
+            subprocess.run(["cp", "-a", "--sparse=always", disk, f"{disk}.old"], check=True)
+        self.restart()
+        self.caught_up()
+
+    def revert(self, *names):
+        self.stop(*names)
+        for name in names:
+            disk = self.local.directory.data_dir(name)
+            shutil.rmtree(disk)
+            shutil.move(f"{disk}.old", disk)
+
+
+@pytest.fixture(scope="module")
+def machines(tmp_path_factory):
+    made = Machines(tmp_path_factory.mktemp("cluster"), 128 * MIB)
+    try:
+        made.up()
+        yield made
+    finally:
+        made.remove()
+
+
+@pytest.fixture
+def cluster(machines):
+    machines.up()
+    with machines.connect() as connected:
+        yield connected
+
+
+def codes(cluster):
+    report = cluster.health()
+    return {each.code for each in report.findings + report.notices}
+
+
+def write(cluster, name, data):
+    with cluster.volumes().open(name) as volume:
+        volume.write(0, data)
+
+
+def read(cluster, name):
+    with cluster.volumes().open(name, AttachMode.READ_ONLY) as volume:
+        return volume.read(0, 4096)
+
+
+def wait_for_committed_marks(cluster):
+    """Nothing else is committed in an idle cluster."""
+
+    def commit_index():
+        return cluster.client.call(
+            "GetClusterStatus", pb.GetClusterStatusRequest()
+        ).leader.commit_index
+
+    before = commit_index()
+    with contextlib.suppress(AssertionError):  # they may have been committed already
+        eventually(lambda: commit_index() > before, "marks are committed", 10)
+
+
+def test_a_reverted_store_has_no_vote_until_it_is_rebuilt(machines, cluster):
+    reverted, ignorant, whole = (each.name for each in machines.chunkservers)
+    cluster.volumes().create("one", 64 * MIB)
+    write(cluster, "one", OLD)
+    machines.snapshot(reverted)
+    machines.stop(ignorant)
+    write(cluster, "one", NEW)
+    wait_for_committed_marks(cluster)
+    machines.down()
+    machines.revert(reverted)
+    machines.start(*(each.name for each in machines.metaservers))
+    eventually(lambda: "chunkserver_down" in codes(cluster), "the metaservers serve")
+    machines.start(reverted, ignorant)
+    eventually(lambda: {"store_reverted", "copysets_without_leader"} <= codes(cluster), "it waits")
+    machines.start(whole)
+    assert read(cluster, "one") == NEW
+    eventually(lambda: "store_was_reverted" in codes(cluster), "it is rebuilt")
+    machines.all_run()
+
+
+def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
+    names = [each.name for each in machines.chunkservers]
+    cluster.volumes().create("all", 64 * MIB)
+    with cluster.volumes().open("all") as fenced:
+        fenced.write(0, OLD)
+        machines.snapshot(*names)
+        write(cluster, "all", NEW)
+        cluster.snapshots().create("all", "lost")
+        machines.caught_up()
+        machines.revert(*names)
+        machines.start(*names)
+        eventually(lambda: "majority_reverted" in codes(cluster), "the stores wait")
+        curve(machines, "copyset", "recover", "--accept-loss")
+        assert read(cluster, "all") == OLD
+        with pytest.raises(FencedError):
+            fenced.write(0, NEW)
+    assert "snapshot_damaged" in codes(cluster)
+    assert "majority_reverted" not in codes(cluster)
+
+
+def test_a_reverted_metaserver_is_rebuilt(machines, cluster):
+    reverted, ignorant, whole = (each.name for each in machines.metaservers)
+    machines.snapshot(reverted)
+    machines.stop(ignorant)
+    cluster.volumes().create("newer", 64 * MIB)
+    time.sleep(1)  # marks travel four times a second
+    machines.revert(reverted)
+    machines.start(reverted)
+    log = machines.local.directory.log_file(reverted)
+    eventually(lambda: "store_reverted" in log.read_text(), f"{whole} shows it its mark")
+    machines.restart()
+    assert cluster.volumes().get("newer").size_bytes == 64 * MIB
