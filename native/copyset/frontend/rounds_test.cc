@@ -17,16 +17,16 @@ struct Rounds : SimulatedSpine {
       for (uint32_t k = 0; k < 3; ++k) world->network().cut(i, k);
   }
   bool reads_alone() {
-    submit(read, client::IoType::kRead, 0, pattern(kSectorBytes, 2));
+    submit(pending, client::IoType::kRead, 0, pattern(kSectorBytes, 2));
     wait(kSecond);
-    const bool answered = read.ended;
+    const bool answered = pending.ended;
     world->network().heal_all();
-    run_until([] {}, [&] { return read.ended; });
-    EXPECT_EQ(read.content, data);
+    run_until([] {}, [&] { return pending.ended; });
+    EXPECT_EQ(pending.content, data);
     return answered;
   }
   std::vector<std::byte> data = pattern(kSectorBytes, 1);
-  Io read;
+  Io pending;
 };
 
 TEST_F(Rounds, TheSoleWriterNeedsNoFollower) {
@@ -38,6 +38,15 @@ TEST_F(Rounds, AnyOtherReaderWaitsForAMajority) {
   exclusive = false;
   attach_and_part_the_stores();
   EXPECT_FALSE(reads_alone());
+}
+
+TEST_F(Rounds, ADiscardOfNothingWaitsForAMajority) {
+  attach_and_part_the_stores();
+  prepare(pending, client::IoType::kDiscard, kBlockBytes, data);
+  pending.iov = {};
+  run_until([&] { client->submit(&pending); }, [] { return true; });
+  wait(kSecond);
+  EXPECT_FALSE(pending.ended);
 }
 
 TEST_F(Rounds, AnOrderThatHoldsAlreadyIsConfirmedByAMajority) {
