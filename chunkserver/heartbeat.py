@@ -22,6 +22,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from chunkserver.metadata_witness import MetadataWitness
 from chunkserver.ports import NativeStatus
 from chunkserver.report import store_features, store_report
 from chunkserver.scrub_findings import ScrubFindings
@@ -75,6 +76,7 @@ class Heartbeats:
         topology_version: Callable[[], int],
         interval_seconds: float,
         metaservers: int = 1,
+        witness: MetadataWitness | None = None,
     ) -> None:
         self._store = store
         self._client = client
@@ -82,6 +84,7 @@ class Heartbeats:
         self._topology_version = topology_version
         self._interval_seconds = interval_seconds
         self._metaservers = metaservers
+        self._witness = witness
         self._hostname = socket.gethostname()
         self._complaint = ""
         self._reported_refusals = 0
@@ -213,6 +216,7 @@ class Heartbeats:
         self._registration.features.CopyFrom(store_features(status.summary()))
         named = status.copysets(None)[:_NAMED_REPLICAS_MAX]
         self._registration.copyset_ids[:] = [int(each["id"]) for each in named]
+        self._registration.metadata_progress = self._witness.progress if self._witness else b""
         answer = await self._client.call("RegisterChunkserver", self._registration, seconds)
         self._seen_mark = answer.mark or self._seen_mark
         self._registration.header.Clear()
@@ -286,6 +290,8 @@ class Heartbeats:
             await asyncio.gather(*orders, return_exceptions=True)  # tried again with the next one
         if answer.report_known != held.number:  # 0: of a metaserver that knows no differences
             return False
+        if self._witness:  # a leader that holds the report has also seen a registration
+            self._witness.hear(answer.metadata_progress)
         if since is None:
             self._whole_at = time.monotonic() + _WHOLE_SECONDS
         self._held = held

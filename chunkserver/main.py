@@ -19,6 +19,7 @@ from chunkserver.admin_servicer import AdminServicer
 from chunkserver.disk_class import detect_disk_class
 from chunkserver.heartbeat import Heartbeats
 from chunkserver.lost import remember, report_lost
+from chunkserver.metadata_witness import MetadataWitness
 from chunkserver.metrics import make_registry
 from chunkserver.misses import MissReports
 from chunkserver.ports import NativeStore
@@ -166,6 +167,7 @@ async def serve(
             lambda: servicer.topology_version,
             settings.heartbeat_interval_ms / 1000,
             len(settings.metaservers),
+            MetadataWitness(settings.store_path),
         )
         servicer.on_formed = heartbeats.hurry
         await heartbeats.enter(stop)

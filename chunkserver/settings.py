@@ -37,7 +37,7 @@ class ChunkserverSettings(ServiceSettings):
 
     store_path: UserPath = Field(
         description="Directory of the store. It holds the files wal and data, the table of "
-        "peers, identity.json and instance.json."
+        "peers, identity.json, instance.json and metadata-progress."
     )
     wal_device: UserPath | None = Field(
         None,

@@ -95,6 +95,8 @@ def diagnose(survey: Survey) -> HealthReport:
     found += feature_findings(survey)
     found += (finding("service_copy", c.name, c.refusal, c.remedy) for c in status.copies)
     found += map(_foreign, status.foreign_chunkservers)
+    if status.metadata_reverted:
+        found.append(_metadata_reverted())
     if not (status.pools or status.foreign_chunkservers):
         remedy = "Start all chunkservers, then run `curve pool create`."
         found.append(finding("no_pool", "", "The cluster has no pool.", remedy))
@@ -261,6 +263,17 @@ def _in_maintenance(chunkserver: pb.Chunkserver) -> Finding:
         f"is {down}in maintenance until {until}",
         "When the work is done and it is up, run "
         f"`curve chunkserver maintenance off {_short_id(chunkserver)}`.",
+    )
+
+
+def _metadata_reverted() -> Finding:
+    return finding(
+        "metadata_reverted",
+        "",
+        "The metaservers have lost changes, as after a return to a disk snapshot. They refuse new "
+        "ones. Attached volumes keep working.",
+        "Start them with their current disks. If those are gone, run `curve metadata backup`, and "
+        "restore that backup (docs/guides/recovery.md, Reverted metadata).",
     )
 
 

@@ -47,6 +47,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "export_not_served": (_ERROR, "No gateway serves an NVMe/TCP export, so its hosts wait."),
     "load_failed": (_ERROR, "A volume's source has changed or is corrupt, so some reads fail."),
     "load_waiting": (_ERROR, "A volume cannot be loaded at present, so some reads wait."),
+    "metadata_reverted": (_ERROR, "The metaservers are in an earlier state, and refuse changes."),
     "chunkserver_foreign": (
         _ERROR,
         "A chunkserver is refused, because other metaservers with this cluster id gave it data.",

@@ -269,7 +269,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "features_automatic", "copies")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -294,6 +294,7 @@ class ClusterStatus(_message.Message):
     SNAPSHOTS_FIELD_NUMBER: _ClassVar[int]
     TRANSFERS_FIELD_NUMBER: _ClassVar[int]
     FOREIGN_CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
+    METADATA_REVERTED_FIELD_NUMBER: _ClassVar[int]
     FEATURES_AUTOMATIC_FIELD_NUMBER: _ClassVar[int]
     COPIES_FIELD_NUMBER: _ClassVar[int]
     cluster: ClusterInfo
@@ -320,9 +321,10 @@ class ClusterStatus(_message.Message):
     snapshots: _snapshot_pb2.SnapshotSummary
     transfers: _transfer_pb2.TransferSummary
     foreign_chunkservers: _containers.RepeatedScalarFieldContainer[str]
+    metadata_reverted: bool
     features_automatic: int
     copies: _containers.RepeatedCompositeFieldContainer[ServiceCopy]
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ...) -> None: ...
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ...) -> None: ...
 
 class PoolCondition(_message.Message):
     __slots__ = ("pool_id", "copysets_degraded", "copysets_at_risk", "copysets_without_leader")
@@ -443,7 +445,7 @@ class RemoveChunkserverRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., lost: _Optional[bool] = ...) -> None: ...
 
 class RegisterChunkserverRequest(_message.Message):
-    __slots__ = ("header", "cluster_id", "store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "version", "features", "disk_class", "copyset_ids", "reverted")
+    __slots__ = ("header", "cluster_id", "store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "version", "features", "disk_class", "copyset_ids", "reverted", "metadata_progress")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -458,6 +460,7 @@ class RegisterChunkserverRequest(_message.Message):
     DISK_CLASS_FIELD_NUMBER: _ClassVar[int]
     COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
     REVERTED_FIELD_NUMBER: _ClassVar[int]
+    METADATA_PROGRESS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     cluster_id: bytes
     store_id: bytes
@@ -472,7 +475,8 @@ class RegisterChunkserverRequest(_message.Message):
     disk_class: str
     copyset_ids: _containers.RepeatedScalarFieldContainer[int]
     reverted: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., version: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., reverted: _Optional[bool] = ...) -> None: ...
+    metadata_progress: bytes
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., version: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., reverted: _Optional[bool] = ..., metadata_progress: _Optional[bytes] = ...) -> None: ...
 
 class RegisterChunkserverResponse(_message.Message):
     __slots__ = ("chunkserver", "mark")
@@ -535,18 +539,20 @@ class DataRefusals(_message.Message):
     def __init__(self, count: _Optional[int] = ..., peer: _Optional[str] = ..., reason: _Optional[str] = ..., volume_id: _Optional[int] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class HeartbeatResponse(_message.Message):
-    __slots__ = ("topology_version", "report_known", "hand_overs", "crowded", "mark")
+    __slots__ = ("topology_version", "report_known", "hand_overs", "crowded", "mark", "metadata_progress")
     TOPOLOGY_VERSION_FIELD_NUMBER: _ClassVar[int]
     REPORT_KNOWN_FIELD_NUMBER: _ClassVar[int]
     HAND_OVERS_FIELD_NUMBER: _ClassVar[int]
     CROWDED_FIELD_NUMBER: _ClassVar[int]
     MARK_FIELD_NUMBER: _ClassVar[int]
+    METADATA_PROGRESS_FIELD_NUMBER: _ClassVar[int]
     topology_version: int
     report_known: int
     hand_overs: _containers.RepeatedCompositeFieldContainer[HandOver]
     crowded: bool
     mark: bytes
-    def __init__(self, topology_version: _Optional[int] = ..., report_known: _Optional[int] = ..., hand_overs: _Optional[_Iterable[_Union[HandOver, _Mapping]]] = ..., crowded: _Optional[bool] = ..., mark: _Optional[bytes] = ...) -> None: ...
+    metadata_progress: bytes
+    def __init__(self, topology_version: _Optional[int] = ..., report_known: _Optional[int] = ..., hand_overs: _Optional[_Iterable[_Union[HandOver, _Mapping]]] = ..., crowded: _Optional[bool] = ..., mark: _Optional[bytes] = ..., metadata_progress: _Optional[bytes] = ...) -> None: ...
 
 class HandOver(_message.Message):
     __slots__ = ("copyset_id", "to_store_id")

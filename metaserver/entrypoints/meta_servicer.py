@@ -39,6 +39,7 @@ from metaserver.domain.entities import (
 from metaserver.domain.features import automatic_features, has_guards
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import NodeView, RaftNode
+from metaserver.domain.progress import progress_of
 from metaserver.domain.publications import is_first_long_name
 from metaserver.domain.reach import fenced_copysets
 from metaserver.domain.scheduler import Tables
@@ -200,6 +201,7 @@ class MetaServicer(
             share_count=len(state.shares),
             gateway_count=len(state.gateways),
             export_count=len(state.exports),
+            metadata_reverted=self._replicator.is_reverted,
             foreign_chunkservers=self._meta.foreign_stores.addresses(),
             features_required=state.agreement.required,
             features_enabled=state.agreement.enabled,
@@ -305,6 +307,7 @@ class MetaServicer(
             self._restore.surveyor.hear(request.cluster_id, offered)
         self._replicator.require_leader()
         self._meta.require_cluster(request.cluster_id)
+        await self._replicator.hear_witness(request.metadata_progress)
         self._meta.foreign_stores.check(self._replicator.state, offered, request.copyset_ids)
         self._meta.features.check_program(
             request.data_address, request.version, request.features.supported
@@ -355,6 +358,7 @@ class MetaServicer(
             topology_version=state.counters.topology_version,
             report_known=known_number,
             mark=self._meta.marks.mark_of(request.store_id),
+            metadata_progress=b"" if self._replicator.is_reverted else progress_of(state),
             crowded=len(state.chunkservers) > _CROWDED_ABOVE,
             hand_overs=[
                 pb.HandOver(copyset_id=copyset_id, to_store_id=heir)

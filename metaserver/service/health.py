@@ -66,6 +66,11 @@ class Heartbeat:
     version: str = ""  # of the program; version 0.1.0 sends neither this nor the findings
     scrub_findings: ScrubFindings | None = None
 
+    @property
+    def process(self) -> tuple[int, int]:
+        """Differs for each start of the store, although a reverted one repeats an incarnation."""
+        return self.incarnation, self.report.reverted_at_ms
+
 
 @dataclass(frozen=True, slots=True)
 class Heard:

@@ -536,25 +536,25 @@ class Recovery:
         """Every chunkserver that is up knows how much it may do in the background. Those that an
         order did not reach are told again, until one does.
         """
-        told: dict[bytes, int] = {}  # store -> incarnation
+        told: dict[bytes, tuple[int, int]] = {}  # store -> process
         with self._replicator.watches.servers() as changed:
             while True:
                 changed.clear()
                 untold = [
-                    (chunkserver, heartbeat.incarnation)
+                    (chunkserver, heartbeat.process)
                     for chunkserver in self._state.chunkservers.values()
                     if (heartbeat := self._health.heartbeat(chunkserver.store_id)) is not None
                     and (
-                        told.get(chunkserver.store_id) != heartbeat.incarnation
+                        told.get(chunkserver.store_id) != heartbeat.process
                         or self._health.is_unanswered(chunkserver.store_id)
                     )
                     and self._health.state_of(chunkserver.store_id) is StoreState.UP
                 ]
                 answers = await asyncio.gather(*(self._set_limits(c) for c, _ in untold))
-                for (chunkserver, incarnation), answered in zip(untold, answers, strict=True):
+                for (chunkserver, process), answered in zip(untold, answers, strict=True):
                     self._health.note_order(chunkserver.store_id, answered=answered)
                     if answered:
-                        told[chunkserver.store_id] = incarnation
+                        told[chunkserver.store_id] = process
                 if not all(answers):
                     await asyncio.sleep(_POLL_SECONDS_MAX)
                 await wait_for(changed, unfinished=bool(untold))

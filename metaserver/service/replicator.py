@@ -18,6 +18,7 @@ from dataclasses import asdict
 
 from curve_py.errors import (
     BusyError,
+    ConflictError,
     CorruptError,
     CurveError,
     CurveTimeoutError,
@@ -50,6 +51,7 @@ from metaserver.domain.ports import (
     SnapshotWanted,
     Stopped,
 )
+from metaserver.domain.progress import is_behind
 from metaserver.domain.snapshot import Capture, Restorer
 from metaserver.domain.state import MetaState
 from metaserver.service.acting_key import with_key
@@ -102,6 +104,7 @@ class Replicator:
         self._closing = asyncio.Event()
         self._handing_over_until = self._hand_over_after = 0.0
         self._handed_over = 0
+        self._witnessed = b""  # progress that a chunkserver has seen, and that the state lacked
 
     # --- Asking ---------------------------------------------------------------------------------
 
@@ -114,6 +117,18 @@ class Replicator:
     def awaits_restore(self) -> bool:
         """This node leads, and serves nothing until `seed` has given it a state."""
         return self._awaits_restore and self.state.cluster is None
+
+    @property
+    def is_reverted(self) -> bool:
+        """The state lacks committed changes, so a new one could repeat an id or an epoch (R19)."""
+        return is_behind(self.state, self._witnessed)
+
+    async def hear_witness(self, progress: bytes) -> None:
+        """Raises CurveError if this node is behind only because another one leads."""
+        if is_behind(self.state, progress) and is_behind(await self.read_barrier(), progress):
+            if not self.is_reverted:
+                _log.error("the metadata is in an earlier state, so changes are refused")
+            self._witnessed = max(self._witnessed, progress)
 
     @property
     def leader_id(self) -> bytes | None:
@@ -157,6 +172,12 @@ class Replicator:
         decision of the leader in that event. Raises CurveError.
         """
         self.require_leader()
+        if self.is_reverted:
+            raise ConflictError(
+                "The metaservers are in an earlier state, so they refuse all changes.",
+                "Start them with their current disks, or restore the metadata "
+                "(docs/guides/recovery.md, Reverted metadata).",
+            )
         if command.request_id and command.request_id in self.state.remembered:
             # This changes nothing: the command is answered from memory.
             result = machine.execute(self.state, command)

@@ -62,7 +62,7 @@ class Security:
         self._changing = asyncio.Lock()
         self._planned_requests: deque[bytes] = deque(maxlen=_REMEMBERED_REQUESTS_MAX)
         self._progress = Progress(credential.keyring())
-        self._confirmed: set[tuple[str, int]] = set()  # chunkservers, by address and incarnation
+        self._confirmed: set[tuple[str, tuple[int, int]]] = set()  # by address and process
         self._everywhere_since: float | None = None
 
     def progress(self) -> Progress:
@@ -189,7 +189,7 @@ class Security:
     async def _ask_chunkservers(self, keyring: Keyring) -> list[str]:
         confirmed = self._confirmed
         processes = {
-            (store.admin_address, self._incarnation(store.store_id))
+            (store.admin_address, self._process(store.store_id))
             for store in self._replicator.state.chunkservers.values()
             if not store.is_removed
         }
@@ -198,9 +198,9 @@ class Security:
         confirmed.update(p for p, a in zip(asked, answers, strict=True) if not isinstance(a, str))
         return [each for each in answers if isinstance(each, str)]
 
-    def _incarnation(self, store_id: bytes) -> int:
+    def _process(self, store_id: bytes) -> tuple[int, int]:
         heartbeat = self._health.heartbeat(store_id)
-        return heartbeat.incarnation if heartbeat else 0
+        return heartbeat.process if heartbeat else (0, 0)
 
     async def _ask(self, keyring: Keyring, kind: str, address: str) -> KeyringState | str:
         """Returns the state of a server that has the keyring, or else a sentence about it."""

@@ -10,7 +10,7 @@ import pytest
 from faults_harness import MIB, Servers, curve, eventually
 
 from curve_py.client import AttachMode
-from curve_py.errors import FencedError
+from curve_py.errors import ConflictError, FencedError
 from curve_py.proto import meta_pb2 as pb
 
 OLD, NEW = b"o" * 4096, b"n" * 4096
@@ -142,3 +142,29 @@ def test_a_reverted_metaserver_is_rebuilt(machines, cluster):
     eventually(lambda: "store_reverted" in log.read_text(), f"{whole} shows it its mark")
     machines.restart()
     assert cluster.volumes().get("newer").size_bytes == 64 * MIB
+
+
+def test_reverted_metadata_refuses_changes_until_it_is_restored(machines, cluster, tmp_path):
+    names = [each.name for each in machines.metaservers]
+    machines.snapshot(*names)
+    witness = machines.local.directory.data_dir(machines.chunkservers[0].name) / "metadata-progress"
+    before = witness.read_text()
+    forgotten = cluster.volumes().create("forgotten", 64 * MIB)
+    write(cluster, "forgotten", NEW)
+    eventually(lambda: witness.read_text() != before, "a chunkserver has heard of it")
+    machines.down()
+    machines.revert(*names)
+    machines.restart()
+    eventually(lambda: "metadata_reverted" in codes(cluster), "the metaservers are told")
+    with pytest.raises(ConflictError, match="earlier state"):
+        cluster.volumes().create("next", 64 * MIB)
+
+    curve(machines, "metadata", "backup", "--to", f"file://{tmp_path}")
+    machines.stop(*names)
+    for name in names:
+        shutil.rmtree(machines.local.directory.data_dir(name))
+    curve(machines, "metadata", "restore", "--from", f"file://{tmp_path}")
+    (found,) = (each for each in cluster.volumes().list() if each.volume_id == forgotten.volume_id)
+    assert read(cluster, found.name) == NEW
+    cluster.volumes().create("next", 64 * MIB)
+    assert read(cluster, "next") == bytes(4096)

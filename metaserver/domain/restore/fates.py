@@ -42,7 +42,9 @@ FATES: dict[str, Recovered | Undone] = {
     "InitCluster": Recovered("It precedes every backup."),
     "RestorePart RaiseVersions": Recovered("numbers.py goes on above all earlier numbers."),
     "RequireFeatures ConfirmFeatures": Recovered("The stores report their features."),
-    "RegisterChunkserver SetDiskClass NoteSilences": Recovered("Heartbeats bring them again."),
+    "RegisterChunkserver SetDiskClass NoteSilences NoteMarks": Recovered(
+        "Heartbeats bring them again."
+    ),
     "ConfirmFormed StartMove AdvanceMove CancelMove EndMove PreferLeader ConfirmPreferred "
     "WriteOffMembers EndWriteOff": Recovered("copysets.py reads the members, or reports the gap."),
     "ConfirmDeleted ExpireVolume DiscardHidden AbortSnapshots": Recovered(
