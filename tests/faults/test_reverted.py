@@ -117,7 +117,7 @@ def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
         fenced.write(0, OLD)
         machines.snapshot(*names)
         write(cluster, "all", NEW)
-        cluster.snapshots().create("all", "lost")
+        cluster.snapshots().create("all@lost")
         machines.caught_up()
         machines.revert(*names)
         machines.start(*names)

@@ -42,7 +42,7 @@ class Wire:
     async def call(self, method: str, request: Any, timeout: float) -> Any:  # noqa: ASYNC109
         """AsyncMetaClient's."""
         if method != "Heartbeat":
-            return None
+            return pb.RegisterChunkserverResponse()
         self.sent.append(request)
         match self.fate():
             case "lost":
