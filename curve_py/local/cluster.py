@@ -63,6 +63,7 @@ _DATA_FILES = re.compile(
     r"(wal|data|snapshot|state-[0-9]+|(identity|instance|peers|members)\.json)(\.new)?"
     r"|(identity|members)\.new"
     r"|protection\.(json|new)"
+    r"|metadata-progress(\.new)?"
     f"|{RESTORE_MARK}"
 )  # of all services
 _CALL_SECONDS = 5.0
