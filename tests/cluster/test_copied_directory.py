@@ -70,7 +70,7 @@ def test_a_copy_of_a_running_cluster_runs_beside_it(original):
     assert stopped["stopped"] == stopped["exports_stopped"] == []
 
     started = copy.curve("up")
-    assert "was not stopped with `curve down`" in started["relocation_notes"][1]
+    assert "was not stopped with `curve down`" in started["relocation_notes"][-1]
     assert [e["address"] for e in started["exports_ended"]] == [f"unix:{copy.directory}/e.sock"]
     assert read(copy) == b"original"
     write(copy, b"copy")
@@ -92,7 +92,7 @@ def test_a_directory_of_version_0_1_is_copied_and_then_moved_while_it_runs(origi
         f'store_path = "{original.directory}/data/chunkserver-1"\n'
     )
     copy = copy_of(original, "b")
-    assert len(copy.curve("up")["relocation_notes"]) == 1
+    assert ["counts as a copy" in n for n in copy.curve("up")["relocation_notes"]] == [False, True]
     write(copy, b"copy")
 
     moved = RunningCluster(copy.directory.rename(copy.directory.with_name("c")))
