@@ -112,12 +112,10 @@ class World:
         """Takes a group of snapshots, and returns the last of them."""
         names = [self.unique_name(f"{volume.name}@s") for volume in volumes]
         for volume, info in zip(volumes, self.client.snapshots().create(names), strict=True):
-            self.add_snapshot(info, volume, volume.size, volume.content)
-        return self.snapshots[-1]
-
-    def add_snapshot(self, info, volume, size, content):
-        self.note(f"{info.name} is id {info.snapshot_id}")
-        self._add(self.snapshots, Snapshot(info.snapshot_id, info.name, volume, size, content))
+            self.note(f"{info.name} is id {info.snapshot_id}")
+            snapshot = Snapshot(info.snapshot_id, info.name, volume, volume.size, volume.content)
+            self._add(self.snapshots, snapshot)
+        return snapshot
 
     def _add(self, records, record):
         assert record.id not in self.ever, "an id was given out twice"
@@ -233,7 +231,9 @@ class World:
             before = self.client.tasks().transfers
             try:
                 return call(*arguments, **options)
-            except ConflictError:
-                if not self.open_transfers() and self.client.tasks().transfers == before:
+            except ConflictError as error:
+                # A worker may attach once more before it learns that its task was cancelled.
+                is_busy = self.open_transfers() or "attached by task" in error.message
+                if not is_busy and self.client.tasks().transfers == before:
                     raise
             time.sleep(0.2)

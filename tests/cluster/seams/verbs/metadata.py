@@ -58,6 +58,7 @@ def lose_and_restore_metadata(world):
         repair(world)
     find_snapshots(world)
     for check in registry.CHECKS:
+        world.note(check.__name__)
         check(world)
     for volume in trashed:
         set_trash_time(world, volume.pool, DAY)

@@ -4,10 +4,12 @@ import contextlib
 
 from curve_py.backup.repository import Repository
 from curve_py.client import Cluster
-from curve_py.errors import NotFoundError
+from curve_py.errors import CurveError, NotFoundError
 from curve_py.types import EVERY_SECONDS_MIN
+from seams.model import Snapshot
 from seams.registry import after_restore, check, verb
 from seams.verbs.backups import restore, restored_content
+from seams.verbs.snapshots import clone
 from seams.world import until
 
 
@@ -37,6 +39,7 @@ def schedule(world, client=None):
 
 @verb("backup adopt")
 def revoke_owner_and_adopt(world):
+    world.heal()
     client, name = world.client, world.unique_name("key")
     client.keys().create(name, "admin", world.directory / name)
     with Cluster.connect(world.servers.directory, secret=world.directory / name) as owner:
@@ -47,29 +50,46 @@ def revoke_owner_and_adopt(world):
     assert not client.snapshots().schedules(volume.name)[0].backup.paused
 
 
-@verb("snapshot unschedule")
-def unschedule_and_use_results(world):
-    """The other verbs get a snapshot of the schedule, and a volume from its newest backup."""
-    schedules, snapshots = world.part(Schedules), world.client.snapshots()
+def oldest_schedule(world):
+    """Returns its volume and its name. The oldest one is the most likely to have run."""
+    schedules = world.part(Schedules)
     volume = next((each for each in schedules if each in world.volumes), None) or schedule(world)
-    name = schedules.pop(volume)["name"]
-    world.note(f"{name} of {volume.name}")
+    world.note(f"{schedules[volume]['name']} of {volume.name}")
+    return volume, schedules[volume]["name"]
+
+
+@verb("backup restore")
+def restore_scheduled_backup(world):
+    """Retention may delete the backup before the restore has begun, but not afterwards."""
+    (volume, name), repository = oldest_schedule(world), Repository(world.url)
+
+    def backups():
+        complete = (each for each in repository.backups() if each.is_complete)
+        return {b.unique_name: b for b in complete if b.snapshot.startswith(f"{name}-")}
+
+    while True:
+        unique_name, stored = min(until(backups).items())
+        try:
+            if content := restored_content(world, stored):
+                return restore(world, unique_name, volume.size, content)
+        except CurveError as error:
+            if unique_name in backups() and "being deleted" not in error.message:
+                raise
+
+
+@verb("snapshot unschedule")
+def unschedule_and_clone(world):
+    volume, name = oldest_schedule(world)
 
     def taken():
         return [each for each in world.unlisted_snapshots() if each.schedule == name]
 
-    def backups():
-        stored = Repository(world.url).backups()
-        return [b for b in stored if b.is_complete and b.snapshot.startswith(f"{name}-")]
-
-    until(lambda: taken() and backups())
-    assert snapshots.unschedule(volume.name, name) == ()
+    until(taken)
+    assert world.client.snapshots().unschedule(volume.name, name) == ()
+    del world.part(Schedules)[volume]
     info = taken()[-1]
-    world.add_snapshot(info, volume, info.size_bytes, checked_content(world, info))
-    world.snapshots[-1].was_backed_up = True
-    newest = max(backups(), key=lambda each: each.snapshot)
-    size = max(volume.size, Repository(world.url).manifest(newest).snapshot.size_bytes)
-    restore(world, newest.unique_name, size, restored_content(world, newest))
+    content = checked_content(world, info)
+    clone(world, Snapshot(info.snapshot_id, info.name, volume, volume.size, content), volume.pool)
 
 
 def checked_content(world, info):
