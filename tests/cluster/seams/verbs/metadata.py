@@ -2,11 +2,15 @@
 
 from dataclasses import dataclass
 
+import pytest
+
 from curve_py.backup import metadata
 from curve_py.backup.repository import Repository
+from curve_py.errors import CurveIoError
 from seams import registry
 from seams.content import BLOCK
 from seams.registry import verb
+from seams.verbs.loads import import_image
 from seams.verbs.pools import DAY, set_trash_time
 from seams.world import until
 
@@ -47,10 +51,12 @@ def lose_and_restore_metadata(world):
     saved = world.random.choice(world.part(SavedMetadata)[-2:])
     world.note(f"from backup {world.part(SavedMetadata).index(saved) + 1}, {saved.name}")
     settle(world, saved)
+    import_image(world, world.web.url, BLOCK)  # too slow to finish
     if doubts := restore(world, saved).get("placement_assumed"):
         restore(world, saved, *(f"--placement={i}={placement_of(world, int(i))}" for i in doubts))
     for volume in world.volumes:
         world.detach(volume, is_fenced=True)
+    give_up_load(world, world.volumes[-1])
     trashed = world.trash[:]
     find_pools(world)
     find_volumes(world)
@@ -95,6 +101,16 @@ def settle(world, saved):
     until(lambda: not client.status().deletions_pending)
     copyset_count = sum(pool.copyset_count for pool in world.pools)
     until(lambda: all(each.replica_count == copyset_count for each in client.chunkservers()))
+
+
+def give_up_load(world, volume):
+    """A load that is newer than the backup has lost its source, and must not read as zeros."""
+    info = next(each for each in world.client.volumes().list() if each.volume_id == volume.id)
+    volume.name = info.name
+    with pytest.raises(CurveIoError):
+        world.read(volume.name)
+    world.delete(volume)
+    until(lambda: world.client.transfers().get(info.load_id).state == "cancelled")
 
 
 def find_pools(world):
