@@ -6,6 +6,7 @@ from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
 from seams.content import BLOCK
 from seams.registry import after_restore, check, verb
+from seams.world import until
 
 VOLUMES_KEPT = 6
 
@@ -90,7 +91,14 @@ def publish(world):
 def compare_replicas(world):
     volume = world.some_volume()
     world.heal()
-    assert not [each for each in world.client.volumes().check(volume.name) if each.differences]
+
+    def is_compared():
+        """Not while a restarted replica still catches up."""
+        checks = world.client.volumes().check(volume.name)
+        assert not [each for each in checks if each.differences]
+        return not any(each.error for each in checks)
+
+    until(is_compared)
 
 
 @check
