@@ -61,7 +61,7 @@ _WITHOUT_SECONDS = 20.0  # for copysets to find leaders without a chunkserver th
 _STORE_FILES = ("wal", "data", "identity.json")
 _DATA_FILES = re.compile(
     r"(wal|data|snapshot|state-[0-9]+|(identity|instance|peers|members)\.json)(\.new)?"
-    r"|(identity|members)\.new"
+    r"|(identity|instance|members)\.new"
     r"|protection\.(json|new)"
     r"|metadata-progress(\.new)?"
     f"|{RESTORE_MARK}"

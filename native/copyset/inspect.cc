@@ -145,14 +145,46 @@ const char* type_name(wal::RecordType type) {
   return number < std::size(kNames) ? kNames[number] : "?";
 }
 
+// Without a default, so that the compiler asks for the name of a new command.
+std::string command_name(CommandType type) {
+  switch (type) {
+    case CommandType::kWrite:
+    case CommandType::kLayerWrite:
+      return "write";
+    case CommandType::kZero:
+    case CommandType::kLayerZero:
+      return "zero";
+    case CommandType::kHole:
+      return "hole";
+    case CommandType::kFence:
+      return "fence";
+    case CommandType::kDeleteVolume:
+      return "delete_volume";
+    case CommandType::kDigest:
+      return "digest";
+    case CommandType::kCut:
+      return "cut";
+    case CommandType::kBranch:
+      return "branch";
+    case CommandType::kJoinDown:
+      return "join_down";
+    case CommandType::kJoinUp:
+      return "join_up";
+    case CommandType::kDetach:
+      return "detach";
+    case CommandType::kLoad:
+      return "load";
+  }
+  return "?";
+}
+
 void put_entry(Object& out, const wal::RecoveredRecord& record) {
   static const char* const kEntries[] = {"noop", "config", "data"};
   out.put("entry", std::string(record.entry_type < 3 ? kEntries[record.entry_type] : "?"));
   if (record.entry_type != 2) return;
   const auto type = command_type(record.head);
   if (const auto range = decode_range(record.head)) {
-    const char* zero = range->type == CommandType::kHole ? "hole" : "zero";
-    out.put("command", std::string(range->type == CommandType::kWrite ? "write" : zero))
+    out.put("command", command_name(range->type))
         .put("volume", range->volume)
         .put("epoch", range->epoch)
         .put("chunk", range->chunk)
@@ -162,15 +194,10 @@ void put_entry(Object& out, const wal::RecoveredRecord& record) {
   } else if (type == CommandType::kFence || type == CommandType::kDeleteVolume) {
     const auto fence = decode_command<FenceCommand>(record.head);
     if (!fence) return;
-    out.put("command", std::string(type == CommandType::kFence ? "fence" : "delete_volume"))
-        .put("volume", fence->volume);
+    out.put("command", command_name(*type)).put("volume", fence->volume);
     if (type == CommandType::kFence) out.put("floor", fence->floor).put("ceiling", fence->ceiling);
-  } else if (type == CommandType::kDigest) {
-    out.put("command", std::string("digest"));
-  } else if (type >= CommandType::kCut) {
-    static const char* const kChanges[] = {"cut", "branch", "join_down", "join_up", "detach"};
-    out.put("command",
-            std::string(kChanges[static_cast<int>(*type) - static_cast<int>(CommandType::kCut)]));
+  } else if (type) {
+    out.put("command", command_name(*type));
   }
 }
 
