@@ -1,17 +1,18 @@
 """Servers that come back from an old copy of their disk (R19)."""
 
-import contextlib
 import shutil
 import subprocess
 import time
 from dataclasses import replace
 
 import pytest
+import zstandard
 from faults_harness import MIB, Servers, curve, eventually
 
 from curve_py.client import AttachMode
 from curve_py.errors import ConflictError, FencedError
-from curve_py.proto import meta_pb2 as pb
+from curve_py.proto import transfer_pb2
+from metaserver.domain.snapshot import restore
 
 OLD, NEW = b"o" * 4096, b"n" * 4096
 
@@ -77,27 +78,26 @@ def read(cluster, name):
         return volume.read(0, 4096)
 
 
-def wait_for_committed_marks(cluster):
-    """Nothing else is committed in an idle cluster."""
-
-    def commit_index():
-        return cluster.client.call(
-            "GetClusterStatus", pb.GetClusterStatusRequest()
-        ).leader.commit_index
-
-    before = commit_index()
-    with contextlib.suppress(AssertionError):  # they may have been committed already
-        eventually(lambda: commit_index() > before, "marks are committed", 10)
+def committed_run(cluster, address):
+    """Which start of a chunkserver the mark in the metaservers' log is from; empty without one."""
+    piece = cluster.client.call("ReadMetadata", transfer_pb2.ReadMetadataRequest())
+    state = restore([zstandard.ZstdDecompressor().decompressobj().decompress(piece.data)])
+    (store,) = (each for each in state.chunkservers.values() if each.data_address == address)
+    held = state.marks.get(store.store_id)
+    return held.mark[8:16] if held else b""
 
 
 def test_a_reverted_store_has_no_vote_until_it_is_rebuilt(machines, cluster):
     reverted, ignorant, whole = (each.name for each in machines.chunkservers)
     cluster.volumes().create("one", 64 * MIB)
     write(cluster, "one", OLD)
+    address = machines.chunkservers[0].data_address
+    eventually(lambda: committed_run(cluster, address), "a mark is committed")
+    old_run = committed_run(cluster, address)
     machines.snapshot(reverted)
     machines.stop(ignorant)
     write(cluster, "one", NEW)
-    wait_for_committed_marks(cluster)
+    eventually(lambda: committed_run(cluster, address) != old_run, "a newer mark is committed")
     machines.down()
     machines.revert(reverted)
     machines.start(*(each.name for each in machines.metaservers))
