@@ -9,9 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import socket
 from collections.abc import Sequence
-from pathlib import Path
 
 import grpc
 from prometheus_client import CollectorRegistry
@@ -46,11 +44,11 @@ from curve_py.client.agent import AsyncAgentClient
 from curve_py.client.async_cluster import AsyncCluster
 from curve_py.client.enrolment import keep_refreshed
 from curve_py.config import load_settings
-from curve_py.errors import ConflictError, CurveError, InternalError
+from curve_py.errors import CurveError, InternalError
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.instance import Instance, Service
 from curve_py.service.lifecycle import fail, run_service
-from curve_py.service.server import GRACE_SECONDS
+from curve_py.service.server import GRACE_SECONDS, check_socket_is_free
 from curve_py.service.structured_log import set_up_logging
 
 PROGRAM = "curve-csi"
@@ -65,21 +63,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
         credential = Credential.load(
             settings.secret_file, f"csi-{settings.mode}-{settings.node_id}"
         )
-        _check_socket_is_free(settings.socket)
+        check_socket_is_free(settings.socket)
     except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
     set_up_logging("csi", settings.log_level)
     return run_service(PROGRAM, lambda stop: serve(settings, credential, stop))
-
-
-def _check_socket_is_free(path: Path) -> None:
-    """Listening replaces the socket, which would cut a running driver off from its callers."""
-    with socket.socket(socket.AF_UNIX) as probe, contextlib.suppress(OSError):
-        probe.setblocking(False)
-        probe.connect(str(path))
-        raise ConflictError(
-            f"Another process serves the socket {path}.", "Stop it, or choose another endpoint."
-        )
 
 
 async def serve(settings: CsiSettings, credential: Credential, stop: asyncio.Event) -> None:

@@ -32,7 +32,7 @@ from curve_py.proto.agent_pb2_grpc import add_NodeAgentServicer_to_server
 from curve_py.service import memory
 from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.lifecycle import fail, run_service
-from curve_py.service.server import GRACE_SECONDS, listen_unix, make_server
+from curve_py.service.server import GRACE_SECONDS, check_socket_is_free, listen_unix, make_server
 from curve_py.service.structured_log import set_up_logging
 from node_agent import metrics
 from node_agent.devices import Devices
@@ -60,6 +60,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             _log.warning("short of memory the devices may stand still", extra={"why": sentence})
         holder = Holder.inherited()
         _claim_directory(settings, holder)
+        if settings.socket:  # the lock of the directory protects only the default socket
+            check_socket_is_free(settings.control_socket)
         identity = load_identity(settings.directory, settings.node_id)
     except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)

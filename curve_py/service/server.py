@@ -4,6 +4,7 @@ whoever may open it. Thread: the asyncio loop.
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import os
 import socket as sockets
@@ -15,7 +16,7 @@ import grpc.aio
 from prometheus_client import CollectorRegistry
 
 from curve_py.access.credential import Credential
-from curve_py.errors import ConfigError, CurveError
+from curve_py.errors import ConfigError, ConflictError, CurveError
 from curve_py.host_errors import quoted_host_error
 from curve_py.service.acceptor import Acceptor, OwnCertificates, bound_socket
 from curve_py.service.auth import Gatekeeper
@@ -132,6 +133,16 @@ def _bind_all(host: str, port: int) -> list[sockets.socket]:
     if not listeners:
         raise failures[0]
     return listeners
+
+
+def check_socket_is_free(path: Path) -> None:
+    """`listen_unix` replaces the socket, which would cut a running service off from its callers."""
+    with sockets.socket(sockets.AF_UNIX) as probe, contextlib.suppress(OSError):
+        probe.setblocking(False)
+        probe.connect(str(path))
+        raise ConflictError(
+            f"Another process serves the socket {path}.", "Stop it, or choose another path."
+        )
 
 
 def listen_unix(server: Server | grpc.aio.Server, socket: Path) -> None:

@@ -107,6 +107,14 @@ def test_a_rebooted_agent_ends_the_attachments_of_its_last_boot(client, node):
         until(lambda: not attachment_ids(client), "the attachment stays")
 
 
+def test_an_agent_leaves_a_served_socket_alone(client, node):
+    flags = f"--config={node.directory}/agent.toml", f"--socket={node.directory}/agent.sock"
+    with copy_of(node.directory, "curve-agent", "--directory", *flags) as copy:
+        until(lambda: "Another process serves" in (copy / "log").read_text(), "no refusal")
+    assert (node.directory / "agent.sock").exists()
+    check_unharmed(client, node)
+
+
 def test_a_copy_of_a_metaserver_does_not_start(cluster, client):
     directory = ClusterDirectory(cluster.directory)
     source = directory.data_dir("metaserver-2")
