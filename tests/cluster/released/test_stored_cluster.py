@@ -21,6 +21,11 @@ from curve_py.local.cluster import LocalCluster
 from metaserver.domain.snapshot import restore
 
 KIB, MIB = 1 << 10, 1 << 20
+# The volume that gets the discards has a snapshot in 0.2.0, so each of them is a hole.
+UNFLUSHED = {
+    "0.1.0": {"write", "zero", "fence", "delete_volume"},
+    "0.2.0": {"write", "hole", "fence", "delete_volume", "cut", "branch"},
+}
 
 
 @pytest.fixture
@@ -44,7 +49,7 @@ def as_released(today, released):
     return today
 
 
-def check_writes_are_only_in_the_log(old, name, released):
+def check_writes_are_only_in_the_log(old, name, released, commands):
     store = old.directory / "data" / name
     inspected = old.curve("store", "inspect", str(store))
     assert as_released(inspected, released) == released
@@ -53,7 +58,7 @@ def check_writes_are_only_in_the_log(old, name, released):
     assert dumped.returncode == 0, dumped.stderr
     records = map(json.loads, dumped.stdout.splitlines())
     pending = [x for x in records if "command" in x and x["index"] > flushed.get(x["copyset"], 0)]
-    assert {record["command"] for record in pending} >= {"write", "zero", "fence", "delete_volume"}
+    assert {record["command"] for record in pending} >= commands
     assert any(record.get("blocks") for record in pending)  # a large write
     # The same again, without trusting today's readers.
     wal, data = (store / "wal").read_bytes(), (store / "data").read_bytes()
@@ -87,11 +92,11 @@ def freeze(cluster, expected):
     return frozen | {("clone", 0): frozen["striped@released", 0]}
 
 
-@pytest.mark.parametrize("old", ["0.1.0", "0.2.0"], indirect=True)
-def test_the_stores_can_be_inspected_and_have_unflushed_writes(old, tmp_path):
+@pytest.mark.parametrize(("old", "commands"), UNFLUSHED.items(), indirect=["old"], ids=UNFLUSHED)
+def test_the_stores_can_be_inspected_and_have_unflushed_writes(old, commands, tmp_path):
     said = json.loads((tmp_path / "expected/said.json").read_text())
     for name, released in said["stores"].items():
-        check_writes_are_only_in_the_log(old, name, released)
+        check_writes_are_only_in_the_log(old, name, released, commands)
 
 
 def prepare(old, tmp_path):
