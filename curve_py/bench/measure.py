@@ -72,8 +72,10 @@ class Side:
     size_bytes: int  # of each volume or file
 
     @staticmethod
-    def of_volumes(system: System, names: list[str], export: str, size_bytes: int) -> Side:
-        return Side(system, lambda: system.reach(names, export), size_bytes)
+    def of_volumes(
+        system: System, names: list[str], export: str, size_bytes: int, *, shared: bool = False
+    ) -> Side:
+        return Side(system, lambda: system.reach(names, export, shared=shared), size_bytes)
 
     def drain(self, settings: Settings) -> None:
         if self.system and settings.drain:
@@ -179,8 +181,9 @@ class Bench:
         """A file system stays mounted for all runs of its job."""
         names = groups[job.volumes]
         if job.export != EXT4:
-            return Side.of_volumes(system, names, job.export, share(size, job.volumes))
-        device = stack.enter_context(system.reach(names, IoPath.DEVICE))
+            size = share(size, job.volumes)
+            return Side.of_volumes(system, names, job.export, size, shared=job.shared)
+        device = stack.enter_context(system.reach(names, IoPath.DEVICE, shared=job.shared))
         mount = stack.enter_context(mounted_ext4(device.devices[0], self.work))
         file_bytes = share(size, _FILE_SHARE)
         file = filled_file(mount, file_bytes, self.work, device.servers, device.device_type)

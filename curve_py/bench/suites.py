@@ -78,6 +78,7 @@ class Job:
     seconds: float | None = None
     runs: int | None = None
     volumes: int = 1
+    shared: bool = False  # the mode of its attachments; a baseline is always exclusive
     export: str = ""  # how the volume is reached: "" the path of the whole run, an IoPath, EXT4
     # engine: the same job on one volume, through the path of the whole run; local: on a local file
     beside: str = ""
@@ -229,6 +230,8 @@ def _direct(suite: Suite, job: Job | None, word: str, value: str) -> None:
             EXT4,
         ):
             job.export = value
+        case "attachment" if job is not None and value in ("exclusive", "shared"):
+            job.shared = value == "shared"
         case "beside" if job is not None and value in (ENGINE, LOCAL):
             job.beside = value
         case "floor" if job is not None and value.partition("/")[0] in _FLOOR_OPERATIONS:

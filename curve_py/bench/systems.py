@@ -50,7 +50,7 @@ class System(Protocol):
         """Makes them, removes them afterwards."""
 
     @contextlib.contextmanager
-    def reach(self, volumes: Sequence[str], export: str) -> Iterator[Fio]:
+    def reach(self, volumes: Sequence[str], export: str, *, shared: bool = False) -> Iterator[Fio]:
         """How fio gets to them; export: "" the path of the whole run, or an IoPath."""
 
     def undrained_bytes(self) -> float | None:
@@ -194,9 +194,11 @@ class OtherSystem:
         output_of(filled, _COMMAND_SECONDS, env=os.environ | self._environment)
 
     @contextlib.contextmanager
-    def reach(self, volumes: Sequence[str], export: str) -> Iterator[Fio]:
+    def reach(self, volumes: Sequence[str], export: str, *, shared: bool = False) -> Iterator[Fio]:
         if export:
             raise UnsupportedError(f"{self.name} is not measured through {export}.")
+        if shared:
+            raise UnsupportedError(f"{self.name} is not measured with shared attachments.")
         options = [[o.replace("{volume}", name) for o in self._options] for name in volumes]
         yield Fio(self._fio, options, self._environment)
 

@@ -77,7 +77,7 @@ class Nothing:
     def volumes(self, count, size_bytes):
         return contextlib.nullcontext(["v"])
 
-    def reach(self, volumes, export):
+    def reach(self, volumes, export, shared=False):
         return contextlib.nullcontext()
 
 

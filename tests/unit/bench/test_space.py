@@ -31,7 +31,7 @@ class Counting:
         yield [str(number) for number in range(count)]
 
     @contextlib.contextmanager
-    def reach(self, volumes: list[str], export: str) -> Iterator[None]:
+    def reach(self, volumes: list[str], export: str, shared: bool = False) -> Iterator[None]:
         yield
 
 

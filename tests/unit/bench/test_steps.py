@@ -104,7 +104,7 @@ class Other:
         yield ["v"]
 
     @contextlib.contextmanager
-    def reach(self, volumes: list[str], export: str) -> Iterator[None]:
+    def reach(self, volumes: list[str], export: str, shared: bool = False) -> Iterator[None]:
         if export:
             raise UnsupportedError("Not through nbd.")
         yield

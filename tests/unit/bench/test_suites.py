@@ -45,6 +45,7 @@ iodepth=4
 rw=randread
 # fio's own comment
 [three]
+#: attachment shared
 #: beside engine
 rw=read
 """
@@ -65,6 +66,7 @@ def test_a_suite_says_beside_each_job_what_is_kept() -> None:
     assert two.floor_share == pytest.approx(1 / 3)
     assert (two.title, two.depth, two.writes) == ("two", 1, False)
     assert (three.beside, three.floor) == ("engine", "")  # one baseline is enough
+    assert [job.shared for job in suite.jobs] == [False, False, True]
 
 
 @pytest.mark.parametrize(
