@@ -86,6 +86,7 @@ class CsiClient:
 
 class Bed:
     suite: str  # names the directory of the tests, their initramfs and the directory of logs
+    guest_processors = 1  # on a busy host, two would wait for each other
 
     def __init__(self, directory: Path) -> None:
         self._vm = Path(os.environ["CURVE_VM"])
@@ -156,9 +157,10 @@ class Bed:
         kernel, initramfs = self._vm / "vmlinuz", self._vm / f"{self.suite}-initramfs.cpio"
         command = agent_run.command(kernel, initramfs, HERE / "guest.py", disk, GUEST_MEMORY_MIB)
         parameters = f" {_FASTER_EMULATION} curve.address={GUEST} curve.logs={self.logs}"
+        parameters += " damon_stat.enabled=0"  # it samples all memory, which emulation makes costly
         parameters += " log_buf_len=16M"  # tests count the lines of the kernel's log
         command[command.index("-cpu") + 1] = "Westmere"  # QEMU is slow at emulating later ones
-        command[command.index("-smp") + 1] = "1"  # on a busy host, two would wait for each other
+        command[command.index("-smp") + 1] = str(self.guest_processors)
         command[command.index("-append") + 1] += parameters
         # fmt: off
         command += [

@@ -6,6 +6,8 @@ import itertools
 import os
 from pathlib import Path
 
+import grpc
+from remote import until
 from share_bed import Bed, Node, Pod
 
 from csi_driver.proto import csi_pb2 as csi
@@ -22,7 +24,7 @@ class Claim:
 
     def __init__(self, bed: Bed, name: str, size_bytes: int, **parameters: str) -> None:
         self._controller = bed.controller
-        volume = self._controller.call(
+        volume = self._until_available(
             "CreateVolume",
             name=name,
             capacity_range=csi.CapacityRange(required_bytes=size_bytes),
@@ -35,6 +37,19 @@ class Claim:
         self._staged: dict[Node, Path] = {}
         self._targets: dict[Pod, Path] = {}
         self._numbers = itertools.count()
+
+    def _until_available(self, method: str, **fields):
+        """Repeats the call like a sidecar, because a share's server may still be starting."""
+
+        def answers():
+            try:
+                return [self._controller.call(method, **fields)]
+            except grpc.RpcError as error:
+                if error.code() is not grpc.StatusCode.UNAVAILABLE:
+                    raise
+            return []
+
+        return until(answers, method)[0]
 
     def publish(self, node: Node, read_only: bool = False) -> dict[str, str]:
         """Returns the publish context."""
@@ -96,7 +111,7 @@ class Claim:
         return {usage.unit: usage for usage in answer.usage}
 
     def expand(self, size_bytes: int) -> None:
-        answer = self._controller.call(
+        answer = self._until_available(
             "ControllerExpandVolume",
             volume_id=self.id,
             capacity_range=csi.CapacityRange(required_bytes=size_bytes),

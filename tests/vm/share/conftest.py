@@ -23,7 +23,7 @@ if "CURVE_VM" not in os.environ:
     collect_ignore_glob = ["test_*.py"]
 
 # The emulated guest can stall for longer than the defaults allow. No test depends on these times.
-METASERVER_SETTINGS = {"share_failover_seconds": 20}
+METASERVER_SETTINGS = {"share_failover_seconds": 60}
 SERVER_SETTINGS = {"lease_seconds": 60, "grace_seconds": 120, "stop_seconds": 120}
 TEST_SECONDS_MAX = 1800
 

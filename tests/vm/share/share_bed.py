@@ -22,6 +22,7 @@ HERE = Path(__file__).resolve().parent
 
 class Bed(guest_bed.Bed):
     suite = "share"
+    guest_processors = 2  # the heartbeats of six emulated services can saturate one
 
     def add_node(self, name: str, *, in_guest: bool, server_settings: Settings) -> Node:
         """The node is not started yet."""
