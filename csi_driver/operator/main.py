@@ -143,7 +143,8 @@ def _await_founding(given: argparse.Namespace) -> int:
         return 0
     print(
         "The cluster was formed without this volume. A metaserver with an empty volume joins it by "
-        "the value metaserver.joined: see docs/guides/kubernetes.md, Replacing a metaserver."
+        "the value metaserver.joined: see docs/guides/kubernetes-recovering.md, "
+        "Replacing a metaserver."
     )
     return NOT_A_FOUNDER
 

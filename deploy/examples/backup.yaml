@@ -1,5 +1,5 @@
 # A snapshot of the claim "data" that is also backed up. It is ready when the backup is complete.
-# The chart creates the class if backups.url is set (docs/guides/kubernetes.md, Backups).
+# The chart creates the class if backups.url is set (docs/guides/kubernetes-using.md, Backups).
 apiVersion: snapshot.storage.k8s.io/v1
 kind: VolumeSnapshot
 metadata:

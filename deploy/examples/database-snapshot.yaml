@@ -1,6 +1,6 @@
 # A snapshot of the running database of database.yaml, and a second database that starts from it on a
 # larger volume. The copy recovers as after a power cut, and changes to it do not reach the original.
-# The cluster needs the snapshot CRDs and the snapshot controller (docs/guides/kubernetes.md).
+# The cluster needs the snapshot CRDs and the snapshot controller (docs/guides/kubernetes-using.md).
 apiVersion: snapshot.storage.k8s.io/v1
 kind: VolumeSnapshot
 metadata:

@@ -65,7 +65,7 @@ metaserver:
   # Accepted for compatibility and ignored: the cluster forms by itself, once.
   bootstrap: false
   # For a metaserver that has lost its disk or is added later: its ordinal, and how many times it
-  # has joined, such as `{"1": 1}`. See docs/guides/kubernetes.md#replacing-a-metaserver.
+  # has joined, such as `{"1": 1}`. See docs/guides/kubernetes-recovering.md#replacing-a-metaserver.
   joined: {}
   # Set it only while most metaservers have lost their disks and are restored from one that has
   # not. It stops the CSI controller.
@@ -159,7 +159,7 @@ csi:
   # The node agent's directory on the nodes.
   agentDir: /var/lib/curve-agent
   # Run the node agent as a DaemonSet. Set `false` if the nodes run it under systemd;
-  # docs/guides/kubernetes.md says how a cluster in use changes over.
+  # docs/guides/kubernetes-operating.md says how a cluster in use changes over.
   agentInPod: true
   # Volumes that one node may have at once. 0: no limit.
   volumesMax: 128

@@ -68,7 +68,7 @@ initContainers:
 {{- end -}}
 
 {{- define "curve.addCapacity" -}}
-Nothing was changed. To add capacity, add chunkservers: raise chunkserver.replicas, or a zone's replicas. For larger disks see docs/guides/kubernetes.md, Adding capacity.
+Nothing was changed. To add capacity, add chunkservers: raise chunkserver.replicas, or a zone's replicas. For larger disks see docs/guides/kubernetes-operating.md, Adding capacity.
 {{- end -}}
 
 {{/* A store must not land on a Curve volume. Also takes `existing`, the StatefulSet if there is one. */}}
