@@ -85,7 +85,7 @@ groups:
         annotations:
           summary: >-
             Copysets of pool {{ $labels.pool }} without a leader: {{ $value }}. Their I/O waits, and
-            no volume of the pool can be attached.
+            the volumes that use them cannot be attached.
           remedy: >-
             Start the chunkservers that `curve health` names. If their disks are lost, see "When a
             copyset has lost its majority" in docs/guides/recovery.md.
