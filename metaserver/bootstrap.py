@@ -120,22 +120,19 @@ def assemble(
     start_worker: bool,
 ) -> Parts:
     """Everything above the node, not yet running."""
-    replicator = Replicator(node, listed.address_of)
+    ask_log_versions = partial(log_version.ask_members, listed.members, credential)
+    replicator = Replicator(node, listed.address_of, ask_log_versions)
     membership = Membership(replicator, node, listed, partial(ask_members, credential))
     health = Health(gone_after_seconds=gone_after_seconds, on_news=replicator.watches.notify_news)
     gateway = GrpcSurveyGateway(credential, lambda: replicator.state.agreement.required)
-    ask_log_versions = partial(log_version.ask_members, listed.members, credential)
-    features = Features(replicator, health, gateway, ask_log_versions)
+    features = Features(replicator, health, gateway)
     metaserver = Metaserver(
         replicator, health, gateway, features, cluster_id, cluster_name, gateway_failover_seconds
     )
     recovery = Recovery(replicator, gateway, health, recovery_settings)
     write_offs = WriteOffs(replicator, gateway, health, LostLayers(replicator, gateway, gateway))
     staying = listed.staying_addresses
-    require_log_version = partial(
-        log_version.require_of_all, staying, credential, log_version.SNAPSHOTS
-    )
-    pools = Pools(metaserver, require_log_version, grow_pools_after_seconds)
+    pools = Pools(metaserver, grow_pools_after_seconds)
     shares = Shares(metaserver, share_failover_seconds)
     nvme_gateways = Gateways(metaserver, gateway_failover_seconds)
     orders = LayerOrders(replicator, gateway, health)
@@ -164,11 +161,7 @@ def assemble(
         ImageCopies(metaserver, taker, copier).run,
         workers.supervise,
         security.lead,
-        Observer(
-            replicator,
-            health,
-            partial(log_version.require_of_all, staying, credential, log_version.ADMINISTRATION),
-        ).run,
+        Observer(replicator, health).run,
     ]
     inspections = Inspections(replicator, gateway, health)
     headroom = Headroom(replicator, gateway, health)

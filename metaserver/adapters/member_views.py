@@ -9,7 +9,6 @@ from curve_py.access.credential import Credential
 from curve_py.errors import CurveError, UnsupportedError
 from curve_py.proto import membership_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
-from metaserver.adapters import log_version
 from metaserver.domain.roster import Member, MemberView
 
 
@@ -21,12 +20,11 @@ async def ask_members(credential: Credential, members: Sequence[Member]) -> dict
         try:
             view = await client.ask(member.grpc_address, "GetMemberView", pb.GetMemberViewRequest())
         except UnsupportedError:
-            views[member.node_id] = MemberView(reads_roster=False)
+            views[member.node_id] = MemberView()
         except CurveError:
             pass
         else:  # by the id in the answer, because a replacement may have taken the address
-            reads_roster = view.log_version >= log_version.ADMINISTRATION
-            views[view.node_id] = MemberView(reads_roster, tuple(view.configured_ids))
+            views[view.node_id] = MemberView(tuple(view.configured_ids))
 
     async with AsyncMetaClient([member.grpc_address for member in members], credential) as client:
         await asyncio.gather(*map(ask, members))

@@ -1,6 +1,6 @@
 """The commands about names, the trash, the settings of pools, disk classes and maintenance.
 
-They follow the rules of commands.py, and belong to version 8 of the log. Any thread.
+They follow the rules of commands.py. Any thread.
 """
 
 from __future__ import annotations
@@ -8,8 +8,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from metaserver.domain.entities import PoolSettings
+from metaserver.domain.log_version import LOG_0_2, since
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class RenameVolume:
     request_id: bytes
@@ -18,6 +20,7 @@ class RenameVolume:
     new_name: str
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class RestoreVolume:
     request_id: bytes
@@ -27,6 +30,7 @@ class RestoreVolume:
     at_ms: int = 0  # its schedules run next one interval after this
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class PurgeVolume:
     request_id: bytes
@@ -34,6 +38,7 @@ class PurgeVolume:
     volume_id: int
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ExpireVolume:
     """Purges the volume only if it is in the trash, and its retention has ended by `at_ms`."""
@@ -43,6 +48,7 @@ class ExpireVolume:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class UpdatePool:
     request_id: bytes
@@ -51,6 +57,7 @@ class UpdatePool:
     changed: tuple[str, ...]  # the fields of `settings` to set
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class DeletePool:
     request_id: bytes
@@ -58,6 +65,7 @@ class DeletePool:
     name: str
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class SetDiskClass:
     store_ids: tuple[bytes, ...]
@@ -65,6 +73,7 @@ class SetDiskClass:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class SetMaintenance:
     request_id: bytes
@@ -72,6 +81,7 @@ class SetMaintenance:
     until_ms: int  # 0 ends it
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ExpireMaintenance:
     """Ends the maintenance only if its time is over at `at_ms`."""

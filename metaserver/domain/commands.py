@@ -28,6 +28,7 @@ from metaserver.domain.entities import (
 )
 from metaserver.domain.fencing import REVOKED_MAX_FORMERLY
 from metaserver.domain.key_records import AdoptBackups, CreateKey, RevokeKey
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
 from metaserver.domain.roster import SetRoster
 from metaserver.domain.snapshot_commands import SnapshotCommand
 from metaserver.domain.transfer_commands import TransferCommand
@@ -67,15 +68,21 @@ class RegisterChunkserver:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
+@since(LOG_0_3, "log_version")
 @dataclass(frozen=True, slots=True)
 class RequireFeatures:
-    """Begins an agreement. Older programs are shut out from here on."""
+    """Begins an agreement. Older programs are shut out from here on.
+
+    Without any feature, it only raises the log version, or records its request id.
+    """
 
     features: int
     request_id: bytes = b""
     log_version: int = 0  # shuts out metaservers of version 0.2.0
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ConfirmFeatures:
     """Ends an agreement: every store has durably enabled these required features."""
@@ -92,6 +99,7 @@ class NoteSilences:
     request_id: bytes = b""
 
 
+@since(LOG_0_3)
 @dataclass(frozen=True, slots=True)
 class NoteMarks:
     """Replaces the marks of these stores, so that later leaders can show them (R19)."""
@@ -110,6 +118,7 @@ class RaiseVersions:
     request_id: bytes = b""
 
 
+@since(LOG_0_2, "growth", "settings")
 @dataclass(frozen=True, slots=True)
 class CreatePool:
     """With its placement: `placements[i]` is copyset i, positions in `stores`, the preferred leader
@@ -128,6 +137,7 @@ class CreatePool:
     settings: PoolSettings = NO_SETTINGS
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class GrowPool:
     """Appends `placements`, which are as in CreatePool, and sets `growth` unless it is UNSTATED."""
@@ -149,6 +159,7 @@ class ConfirmFormed:
     request_id: bytes = b""
 
 
+@since(LOG_0_2, "schedules")
 @dataclass(frozen=True, slots=True)
 class CreateVolume:
     request_id: bytes
@@ -164,6 +175,7 @@ class CreateVolume:
     schedules: tuple[Schedule, ...] = ()
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class LoadVolume:
     request_id: bytes
@@ -173,6 +185,7 @@ class LoadVolume:
     share: bool = False
 
 
+@since(LOG_0_2, "fence_seq")
 @dataclass(frozen=True, slots=True)
 class ResizeVolume:
     request_id: bytes
@@ -182,6 +195,7 @@ class ResizeVolume:
     fence_seq: int = 0  # the copysets that the new size adds have applied this fence (R12)
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class SetVolumeQos:
     request_id: bytes
@@ -191,6 +205,7 @@ class SetVolumeQos:
     changed: tuple[str, ...]  # the fields of `limits` to set; the volume keeps its other limits
 
 
+@since(LOG_0_2, "trash_at_ms")
 @dataclass(frozen=True, slots=True)
 class DeleteVolume:
     request_id: bytes
@@ -208,6 +223,7 @@ class ConfirmDeleted:
     request_id: bytes = b""
 
 
+@since(LOG_0_2, "gateway", "gateway_generation", "key")
 @dataclass(frozen=True, slots=True)
 class AttachVolume:
     request_id: bytes
@@ -228,6 +244,7 @@ class AttachVolume:
     key: str = ""  # machine.py takes it from the log entry
 
 
+@since(LOG_0_2, "characters_max")
 @dataclass(frozen=True, slots=True)
 class RegisterNode:
     """New, or another than before."""
@@ -306,6 +323,7 @@ class RemoveChunkserver:
     lost: bool = False
 
 
+@since(LOG_0_3, "reverted")
 @dataclass(frozen=True, slots=True)
 class WriteOffMembers:
     """The copyset is to go on without its members on removed chunkservers."""
@@ -397,6 +415,7 @@ class ConfirmPreferred:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class CreateShare:
     """Creates the volume and the share together."""
@@ -408,6 +427,7 @@ class CreateShare:
     for_directories: bool
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class UpdateShare:
     request_id: bytes
@@ -418,6 +438,7 @@ class UpdateShare:
     floating_address: str
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class PublishShare:
     request_id: bytes
@@ -428,6 +449,7 @@ class PublishShare:
     single_node: bool
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class UnpublishShare:
     request_id: bytes
@@ -436,6 +458,7 @@ class UnpublishShare:
     node_id: str  # empty: all nodes
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class SetShareClientAddress:
     """Records the address from which a node mounts, in every share that is published to it."""
@@ -445,6 +468,7 @@ class SetShareClientAddress:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class CreateShareDirectory:
     request_id: bytes
@@ -456,6 +480,7 @@ class CreateShareDirectory:
     labels: tuple[tuple[str, str], ...]  # sorted
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ResizeShareDirectory:
     request_id: bytes
@@ -464,6 +489,7 @@ class ResizeShareDirectory:
     size_bytes: int
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class DeleteShareDirectory:
     request_id: bytes
@@ -471,6 +497,7 @@ class DeleteShareDirectory:
     directory_id: int
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ConfirmDirectoriesRemoved:
     """The share's server has removed the files of these deleted directories."""
@@ -480,6 +507,7 @@ class ConfirmDirectoriesRemoved:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class AssignShare:
     """Changes nothing unless the share still has this generation."""
@@ -491,6 +519,7 @@ class AssignShare:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class TakeShare:
     """Publishes the volume to the assigned server alone, and fences all others (R12)."""
@@ -501,6 +530,7 @@ class TakeShare:
     node_id: str
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ConfirmServing:
     """Ganesha answers in this generation, so the agents may forward clients to it."""
@@ -510,6 +540,7 @@ class ConfirmServing:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class RegisterGateway:
     """Gives the name to a new process, and fences the attachments of the previous one (R12)."""
@@ -521,12 +552,14 @@ class RegisterGateway:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class RemoveGateway:
     request_id: bytes
     name: str
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class CreateExport:
     request_id: bytes
@@ -538,6 +571,7 @@ class CreateExport:
     up: tuple[str, ...]  # the gateways that the leader hears
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class UpdateExport:
     request_id: bytes
@@ -549,12 +583,14 @@ class UpdateExport:
     gateways: tuple[str, ...] = ()  # empty: they stay
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class DeleteExport:
     request_id: bytes
     volume_id: int
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class PublishExport:
     """Creates the publication and, if need be, the export, and admits the node's NVMe host."""
@@ -565,6 +601,7 @@ class PublishExport:
     up: tuple[str, ...]
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class AddExportPaths:
     """Gives an export that has too few gateways the least loaded of `up`."""
@@ -574,6 +611,7 @@ class AddExportPaths:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ActivateGateway:
     """Fences the active gateway (R12). Changes nothing unless the export has this generation."""
@@ -584,6 +622,7 @@ class ActivateGateway:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class RestorePart:
     """Adds records to a state that has no cluster yet (restore/seed.py)."""

@@ -58,10 +58,11 @@ class Agreement:
 
     required: int = 0  # of every server; the stores are enabling them, or have done so
     enabled: int = 0  # by every store that has replicas, so they may be used
-    log_version: int = 0  # follows from `required`, and shuts out metaservers of version 0.2.0
+    log_version: int = 0  # of the log, if above that of release 0.2.0, which stops at this field
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "log_version", stated_log_version(self.required))
+        version = max(self.log_version, stated_log_version(self.required))
+        object.__setattr__(self, "log_version", version)
 
 
 @dataclass(frozen=True, slots=True)

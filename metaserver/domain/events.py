@@ -21,20 +21,23 @@ from metaserver.domain.entities import (
     Unpublished,
 )
 from metaserver.domain.event_records import TEXT_CHARACTERS_MAX, Event
+from metaserver.domain.log_version import LOG_0_2, since
 from metaserver.domain.state import MetaState
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class Recorded:
-    """A command with its event, or an event alone. It belongs to version 8 of the log."""
+    """A command with its event, or an event alone."""
 
     event: Event
     command: Command | None = None
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class Signed:
-    """An entry that a key has asked for (key_scope.py). It belongs to version 9 of the log."""
+    """An entry that a key has asked for (key_scope.py)."""
 
     key: str
     key_created_at_ms: int

@@ -7,6 +7,8 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from curve_py.features import GUARDS, LAYERS, LOADING
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import Agreement, Done, Result
@@ -41,13 +43,13 @@ def has_guards(state: MetaState) -> bool:
 
 def require_features(state: MetaState, command: cmd.RequireFeatures) -> Result:
     known = state.agreement
-    return _put(state, Agreement(known.required | command.features, known.enabled))
+    return _put(state, replace(known, required=known.required | command.features))
 
 
 def confirm_features(state: MetaState, command: cmd.ConfirmFeatures) -> Result:
     known = state.agreement
     enabled = known.enabled | command.features & known.required
-    return _put(state, Agreement(known.required, enabled))
+    return _put(state, replace(known, enabled=enabled))
 
 
 def _put(state: MetaState, agreement: Agreement) -> Result:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from curve_py.access.key import Role
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
 from metaserver.domain.transfer_records import Owner
 
 
@@ -36,6 +37,7 @@ class KeyRevoked:
     fenced_volume_ids: tuple[int, ...]
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class CreateKey:
     request_id: bytes
@@ -43,6 +45,8 @@ class CreateKey:
     enrol: bool = False  # adds the public key to an equal record, and never revives a revoked one
 
 
+@since(LOG_0_2)
+@since(LOG_0_3, "heir")
 @dataclass(frozen=True, slots=True)
 class RevokeKey:
     request_id: bytes
@@ -52,6 +56,7 @@ class RevokeKey:
     heir: Owner | None = None  # takes over the key's backups, which are otherwise paused
 
 
+@since(LOG_0_3)
 @dataclass(frozen=True, slots=True)
 class AdoptBackups:
     """Gives `owner` the paused or unowned backups that any of the other fields selects."""

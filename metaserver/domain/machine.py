@@ -51,6 +51,7 @@ from metaserver.domain import snapshot_commands as layers
 from metaserver.domain.codec import decode_command
 from metaserver.domain.entities import Done, PostponedError, Reason, Refusal, RefusedError, Result
 from metaserver.domain.key_records import AdoptBackups, CreateKey, RevokeKey
+from metaserver.domain.log_version import NEWEST, version_of
 from metaserver.domain.restore.seed import restore_part
 from metaserver.domain.roster import SetRoster
 from metaserver.domain.state import MetaState, Remembered
@@ -59,6 +60,13 @@ from metaserver.domain.state import MetaState, Remembered
 def apply(state: MetaState, data: bytes) -> Result:
     """Raises CodecError for bytes that are no command: the caller must stop, not skip."""
     entry = decode_command(data)
+    result = _apply(state, entry)
+    if state.log_version < NEWEST:  # afterwards, because a restore replaces the state
+        state.raise_log_version(version_of(entry))
+    return result
+
+
+def _apply(state: MetaState, entry: cmd.Command | events.Recorded | events.Signed) -> Result:
     if isinstance(entry, events.Signed):
         try:
             entry = _permitted(state, entry)

@@ -83,14 +83,6 @@ def node_characters_max(command: cmd.RegisterNode) -> int:
     return cmd.NODE_CHARACTERS_MAX_FORMERLY
 
 
-def is_first_long_name(state: MetaState, command: cmd.RegisterNode) -> bool:
-    """Whether the command would name the higher limit, in a log that may not have it yet."""
-    limit = cmd.NODE_CHARACTERS_MAX_FORMERLY
-    return node_characters_max(command) > limit and all(
-        max(len(node.node_id), len(node.zone)) <= limit for node in state.nodes.values()
-    )
-
-
 def node_to_forget(state: MetaState) -> str:
     """For a new one, when there are very many: nobody says when a machine is no more.
 

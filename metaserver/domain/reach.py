@@ -55,10 +55,11 @@ def reached_copysets(state: MetaState, volume: Volume) -> list[Copyset]:
 
 
 def is_fenced_by_reach(state: MetaState) -> bool:
-    """Whether the log has forms of version 5, so that no older metaserver can lead any more.
+    """Whether only the copysets that a volume reaches get its fences.
 
-    An older leader resizes a volume without sending its fence. Until none can lead, every copyset
-    of the pool therefore gets every fence.
+    A leader of release 0.1.0 resizes a volume without sending its fence. Until none can lead, every
+    copyset of the pool therefore gets every fence. Commands depend on this rule, so it stays as
+    release 0.2.0 applies it, and does not use the log version (R16).
     """
     return bool(state.agreement.required or state.deleted_pools) or any(
         pool.original_count or pool.growth is not Growth.UNSTATED for pool in state.pools.values()

@@ -8,6 +8,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from metaserver.domain.log_version import LOG_0_2, since
+
 
 @dataclass(frozen=True, slots=True)
 class Member:
@@ -26,6 +28,7 @@ class Roster:
     list_digests: tuple[bytes, ...] = ()  # of this list and earlier ones, to recognise stale files
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class SetRoster:
     """Changes nothing unless the present roster has `known_version` (0: there is none)."""
@@ -38,5 +41,4 @@ class SetRoster:
 class MemberView(NamedTuple):
     """What a running metaserver says about itself."""
 
-    reads_roster: bool
     configured_ids: tuple[bytes, ...] = ()  # its settings' members, without those that leave

@@ -14,8 +14,11 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from curve_py.incarnation import Incarnation
+from curve_py.qos import NO_LIMITS
 from metaserver.domain.codec import CodecError, dump_json, from_tagged, to_tagged
+from metaserver.domain.commands import NODE_CHARACTERS_MAX_FORMERLY
 from metaserver.domain.entities import (
+    NO_SETTINGS,
     Agreement,
     Chunkserver,
     Cluster,
@@ -25,6 +28,7 @@ from metaserver.domain.entities import (
     Export,
     FinishedMove,
     Gateway,
+    Growth,
     Layer,
     Move,
     Node,
@@ -39,6 +43,7 @@ from metaserver.domain.entities import (
 )
 from metaserver.domain.event_records import Event
 from metaserver.domain.key_records import KeyRecord
+from metaserver.domain.log_version import LOG_0_2
 from metaserver.domain.restoration import Restoration
 from metaserver.domain.roster import Roster
 from metaserver.domain.state import Counters, MetaState, Remembered
@@ -57,8 +62,8 @@ class Capture:
     def __init__(self, state: MetaState) -> None:
         self._counters = dataclasses.asdict(state.counters)
         self._cluster = [state.cluster] if state.cluster else []
-        # Without any feature there is no record, so that older metaservers can read the snapshot.
-        self._agreement = [state.agreement] if state.agreement.required else []
+        # An empty agreement has no record, so that older metaservers can read the snapshot.
+        self._agreement = [state.agreement] if state.agreement != Agreement() else []
         self._schedule = [state.metadata_schedule] if state.metadata_schedule else []
         self._incarnation = [state.incarnation] if state.incarnation != Incarnation() else []
         self._roster = [state.roster] if state.roster else []
@@ -154,6 +159,7 @@ class Restorer:
     def finish(self) -> MetaState:
         if not self._ended or self._rest:
             raise CodecError("The snapshot is cut off.")
+        self._state.raise_log_version(self._state.agreement.log_version)
         return self._state
 
     def _line(self, line: bytes) -> None:
@@ -175,7 +181,10 @@ class Restorer:
         elif "request" in value:
             self._request(value)
         else:
-            self._put(from_tagged(value))
+            record = from_tagged(value)
+            self._put(record)
+            if self._state.log_version < LOG_0_2 and _is_newer_than_0_1(record):
+                self._state.raise_log_version(LOG_0_2)
         self._count += 1
 
     def _header(self, value: dict[str, Any]) -> None:
@@ -255,6 +264,22 @@ class Restorer:
                 state.restoration = record
             case _:
                 raise CodecError(f"A {type(record).__name__} does not belong into a snapshot.")
+
+
+def _is_newer_than_0_1(record: Any) -> bool:
+    """Release 0.2.0 wrote snapshots that show their log version only through such records."""
+    match record:
+        case Volume():
+            return record.qos != NO_LIMITS or record.trashed is not None
+        case Pool():
+            is_grown = bool(record.original_count) or record.growth is not Growth.UNSTATED
+            return is_grown or record.settings != NO_SETTINGS
+        case Chunkserver():
+            return bool(record.disk_class or record.maintenance_until_ms)
+        case Node():
+            return max(len(record.node_id), len(record.zone)) > NODE_CHARACTERS_MAX_FORMERLY
+    new = (Event, Agreement, Share, Gateway, Export, DeletedPool, Roster, Restoration, KeyRecord)
+    return isinstance(record, new)
 
 
 def restore(pieces: Iterable[bytes], into: MetaState | None = None) -> MetaState:

@@ -1,6 +1,6 @@
 """The commands about snapshots, clones and schedules: a part of commands.py, under its rules.
 
-All of them belong to version 5 of the log (docs/formats/metaserver-log.md). Any thread.
+Any thread.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from metaserver.domain.entities import Schedule
+from metaserver.domain.log_version import LOG_0_2, since
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,6 +18,7 @@ class NewSnapshot:
     name: str  # the part after "@"; a hidden snapshot needs none
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class BeginSnapshots:
     """Gives ids and serials to snapshots that are to show one point in time (R15)."""
@@ -31,6 +33,7 @@ class BeginSnapshots:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class FinishSnapshots:
     """Every copyset has applied the cuts of the attempt. Only this command has the client's request
@@ -41,6 +44,7 @@ class FinishSnapshots:
     attempt: int
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class AbortSnapshots:
     """Deletes the snapshots of an attempt, unless it has finished."""
@@ -49,6 +53,7 @@ class AbortSnapshots:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class DeleteSnapshot:
     request_id: bytes
@@ -57,6 +62,7 @@ class DeleteSnapshot:
     force: bool
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class MarkSnapshotDamaged:
     """A forced reconfiguration has lost its cut in some copyset."""
@@ -65,6 +71,7 @@ class MarkSnapshotDamaged:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class DiscardHidden:
     """Deletes a hidden snapshot or volume, unless a branch from it is under way."""
@@ -73,6 +80,7 @@ class DiscardHidden:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class CloneVolume:
     request_id: bytes
@@ -84,9 +92,10 @@ class CloneVolume:
     labels: tuple[tuple[str, str], ...] = ()  # sorted
     schedules: tuple[Schedule, ...] = ()
     base_id: int = 0  # if the source is a volume: the hidden snapshot that was taken for this clone
-    pool_name: str = ""  # another pool than the source's; log version 6
+    pool_name: str = ""  # another pool than the source's
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class RollbackVolume:
     request_id: bytes
@@ -94,6 +103,7 @@ class RollbackVolume:
     snapshot_id: int  # or
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ConfirmBranched:
     """Every copyset has answered the volume's branch with this serial."""
@@ -104,6 +114,7 @@ class ConfirmBranched:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class FlattenVolume:
     request_id: bytes
@@ -111,12 +122,14 @@ class FlattenVolume:
     volume_id: int  # or
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ConfirmFlattened:
     volume_id: int
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class UpdateSchedules:
     request_id: bytes
@@ -127,6 +140,7 @@ class UpdateSchedules:
     remove: tuple[str, ...] = ()
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class NoteScheduleFailure:
     volume_id: int
@@ -135,6 +149,7 @@ class NoteScheduleFailure:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class BeginImageCopy:
     """Creates the hidden volume into which the leader copies a snapshot that has many clones."""

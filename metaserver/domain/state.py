@@ -10,7 +10,7 @@ from __future__ import annotations
 from bisect import bisect_right, insort
 from collections import Counter, deque
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NoReturn, TypeVar
 
 from curve_py.errors import NotFoundError
@@ -46,6 +46,7 @@ from metaserver.domain.entities import (
 from metaserver.domain.event_records import EventTable
 from metaserver.domain.key_records import KeyRecord
 from metaserver.domain.lineage import Lineage
+from metaserver.domain.log_version import LOG_0_1, LOG_0_2
 from metaserver.domain.restoration import Restoration
 from metaserver.domain.roster import Roster
 from metaserver.domain.snapshot_index import By, SnapshotIndex
@@ -150,6 +151,7 @@ class MetaState:
         self.remembered: dict[bytes, Remembered] = {}
         self.remembered_order: deque[bytes] = deque()
         # Derived, never in a snapshot:
+        self.log_version = LOG_0_1  # every metaserver reads it; it only rises
         self.changes = Changes()
         self.snapshots = SnapshotIndex()
         self.volume_bytes = 0
@@ -178,6 +180,13 @@ class MetaState:
     def next_version(self) -> int:
         self.counters.version += 1
         return self.counters.version
+
+    def raise_log_version(self, version: int) -> None:
+        """A snapshot keeps version 9 through its events, and a later one in the agreement."""
+        if version > self.log_version:
+            self.log_version, self.changes.topology = version, True
+        if version > max(LOG_0_2, self.agreement.log_version):
+            self.agreement = replace(self.agreement, log_version=version)
 
     # --- Reading ------------------------------------------------------------------------------
 

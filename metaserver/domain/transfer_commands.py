@@ -1,7 +1,6 @@
 """The commands about backups and loads: a part of commands.py, under its rules.
 
-Most belong to version 6 of the log (docs/formats/metaserver-log.md), as does LoadVolume in
-commands.py. Any thread.
+Any thread.
 """
 
 from __future__ import annotations
@@ -10,9 +9,11 @@ from dataclasses import dataclass, field
 
 from curve_py.incarnation import Incarnation
 from metaserver.domain.entities import Schedule
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
 from metaserver.domain.transfer_records import DamagedBackup, Progress, Remote
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class CreateBackup:
     request_id: bytes
@@ -23,6 +24,7 @@ class CreateBackup:
     full: bool = False
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ReportTransfer:
     """Saves how far a run has come. With `ended`, it is done, or has failed if it has an error."""
@@ -35,6 +37,7 @@ class ReportTransfer:
     request_id: bytes = b""
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class CancelTransfer:
     request_id: bytes
@@ -43,6 +46,7 @@ class CancelTransfer:
     readers_fenced: bool = False  # of a load: the deletions above its base are applied (R17)
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class RetryTransfer:
     request_id: bytes
@@ -50,6 +54,7 @@ class RetryTransfer:
     secrets: str = field(repr=False)
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class ScheduleMetadata:
     request_id: bytes
@@ -57,25 +62,24 @@ class ScheduleMetadata:
     schedule: Schedule | None = None
 
 
+@since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class RunMetadataSchedule:
     at_ms: int
     request_id: bytes = b""
 
 
+@since(LOG_0_3)
 @dataclass(frozen=True, slots=True)
 class NoteBackupDamage:
-    """Version 10."""
-
     damaged: tuple[DamagedBackup, ...]
     intact: tuple[str, ...]
     request_id: bytes = b""
 
 
+@since(LOG_0_3)
 @dataclass(frozen=True, slots=True)
 class RenewBackupClaim:
-    """Version 10."""
-
     volume_id: int
     token: str
     dropped: tuple[str, ...]

@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from metaserver.domain.log_version import LOG_0_3, since
+
 ENDED_MAX = 200
 
 
@@ -33,6 +35,7 @@ class Owner:
     created_at_ms: int = 0  # tells the key from a later one with its name
 
 
+@since(LOG_0_3, "owner")
 @dataclass(frozen=True, slots=True)
 class Remote:
     """The other end of a transfer."""

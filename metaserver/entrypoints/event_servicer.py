@@ -14,7 +14,10 @@ from curve_py.proto import event_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.service.callers import caller
 from curve_py.types import EVENTS_PAGE_MAX, EventKind
-from metaserver.adapters import log_version
+from metaserver.domain.events import Recorded
+from metaserver.domain.log_version import (
+    declared_version,
+)
 from metaserver.entrypoints import convert
 from metaserver.entrypoints.servicer_base import ServicerBase
 from metaserver.service.event_origin import event_of
@@ -47,7 +50,7 @@ class EventServicer(ServicerBase):
     async def StartEvents(self, request: pb.StartEventsRequest, _: Any) -> Empty:
         convert.check_header(request.header)
         if not (await self._replicator.read_barrier()).events.is_recording:
-            await self._require_log_version(log_version.ADMINISTRATION, "Recording events")
+            await self._replicator.check_readers(declared_version(Recorded))
             await self._replicator.record(event_of(Text("events.start"), caller.get()))
         return Empty()
 

@@ -1,8 +1,8 @@
 """The calls of curve.v1.MetaService that concern gateways; meta_servicer.py adds the others.
 
-Each parses its request, calls the service and converts the result. Invariant: a command about an
-export enters the log only after a gateway has registered. Until then, a metaserver of an earlier
-version may be a member, and would stop at the command. Thread: the asyncio loop.
+Each parses its request, calls the service and converts the result. A command about an export
+enters the log only after a gateway has registered, so that a mistyped request does not rule out a
+downgrade. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ from curve_py.errors import NotFoundError
 from curve_py.nvme import parse_host_nqn
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
-from metaserver.adapters import log_version
 from metaserver.bootstrap import Member
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import Done, Export, Volume
@@ -156,7 +155,6 @@ class GatewayServicer(ServicerBase):
     ) -> pb.GatewayHeartbeatResponse:
         convert.check_header(request.header)
         convert_gateways.check_heartbeat(request)
-        if not (await self._replicator.read_barrier()).gateways:
-            await self._require_log_version(log_version.GATEWAYS, "The first gateway")
+        await self._replicator.read_barrier()
         exports = await self._gateways.poll(request)
         return convert_gateways.heartbeat_answer(self._replicator.state, exports, request.reports)

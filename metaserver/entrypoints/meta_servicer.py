@@ -21,7 +21,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.activity_pb2 import Activity, GetActivityRequest
 from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
-from curve_py.qos import NO_LIMITS, QosLimits, check_limits
+from curve_py.qos import QosLimits, check_limits
 from curve_py.service.callers import caller
 from curve_py.types import ACTIVITY_VOLUMES_MAX, TRACE_MS_MAX
 from curve_py.version import VERSION
@@ -36,11 +36,10 @@ from metaserver.domain.entities import (
     Detached,
     Volume,
 )
-from metaserver.domain.features import automatic_features, has_guards
+from metaserver.domain.features import automatic_features
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import NodeView, RaftNode
 from metaserver.domain.progress import progress_of
-from metaserver.domain.publications import is_first_long_name
 from metaserver.domain.reach import fenced_copysets
 from metaserver.domain.scheduler import Tables
 from metaserver.domain.state import MetaState
@@ -58,6 +57,7 @@ from metaserver.service.activity import ActivityMeter
 from metaserver.service.audit import record_change
 from metaserver.service.backup_notes import BackupNotes
 from metaserver.service.copyset_condition import CopysetCounts, count_by_pool
+from metaserver.service.disk_classes import hear_disk_class
 from metaserver.service.event_texts import Text
 from metaserver.service.gateways import Gateways
 from metaserver.service.headroom import Headroom
@@ -313,7 +313,7 @@ class MetaServicer(
             request.data_address, request.version, request.features.supported
         )
         chunkserver = await self._meta.register_chunkserver(offered)
-        await self._hear_disk_class(request.store_id, request.disk_class)
+        await hear_disk_class(self._meta, request.store_id, request.disk_class)
         if request.reverted:
             self._meta.marks.admit_reverted(request.store_id)
         return pb.RegisterChunkserverResponse(
@@ -339,7 +339,7 @@ class MetaServicer(
             )
         if request.incarnation == 0:
             self._health.check_silent(request.store_id)
-        await self._hear_disk_class(request.store_id, request.disk_class)
+        await hear_disk_class(self._meta, request.store_id, request.disk_class)
         self._meta.marks.hear(request)
         known_number = self._health.record(
             request.store_id,
@@ -417,7 +417,6 @@ class MetaServicer(
                 f"A maintenance lasts at most {limits.MAINTENANCE_SECONDS_MAX // 3600} hours.",
                 "Extend it before it ends, or drain the chunkserver.",
             )
-        await self._require_administration("Maintenance")
         store_ids = tuple(dict.fromkeys(request.store_ids))
         seconds = request.seconds or limits.MAINTENANCE_SECONDS_DEFAULT
         until_ms = 0 if request.off else now_ms() + 1000 * seconds
@@ -437,8 +436,6 @@ class MetaServicer(
         ]
         if request.accept_loss:
             reverted = self._write_offs.reverted()
-            if reverted and not has_guards(state):  # the feature would need the store that waits
-                await self._require_log_version(log_version.GUARDS, "A reverted majority")
             # A retry continues where the last try timed out.
             commands = [
                 cmd.WriteOffMembers(c, reverted=c in reverted)
@@ -578,9 +575,6 @@ class MetaServicer(
         convert.check_reference(request.name, request.volume_id)
         changes = {field.name: value for field, value in request.limits.ListFields()}
         check_limits(changes)
-        state = await self._replicator.read_barrier()
-        if all(volume.qos == NO_LIMITS for volume in state.volumes.values()):
-            await self._require_log_version(log_version.QOS, "The first I/O limit")
         result = await self._meta.change(
             cmd.SetVolumeQos(
                 request_id, request.name, request.volume_id, QosLimits(**changes), tuple(changes)
@@ -592,7 +586,6 @@ class MetaServicer(
     async def RenameVolume(self, request: pb.RenameVolumeRequest, _: Any) -> pb.Volume:
         request_id = convert.request_id_of(request.header)
         convert.check_reference(request.name, request.volume_id)
-        await self._require_administration("Renaming a volume")
         remedy = "Unmount it there first, because its path changes with its name."
         await self._shares.check_unmounted(request.name, request.volume_id, remedy)
         result = await self._meta.change(
@@ -707,11 +700,6 @@ class MetaServicer(
             zone=request.zone,
             volumes_max=request.volumes_max,
         )
-        if is_first_long_name(self._replicator.state, command):
-            await self._require_log_version(
-                log_version.LONG_NODE_NAMES,
-                f"A node name of more than {cmd.NODE_CHARACTERS_MAX_FORMERLY} characters",
-            )
         return convert.node_message(await self._meta.register_node(command))
 
     async def ListNodes(self, request: pb.ListNodesRequest, _: Any) -> pb.ListNodesResponse:

@@ -12,7 +12,6 @@ from metaserver.bootstrap import Member
 from metaserver.domain import admin_commands
 from metaserver.domain.commands import CreatePool
 from metaserver.domain.entities import (
-    NO_SETTINGS,
     DeletedPool,
     FailureDomain,
     Growth,
@@ -21,8 +20,8 @@ from metaserver.domain.entities import (
 )
 from metaserver.domain.limits import check_pool_settings
 from metaserver.entrypoints import convert
-from metaserver.entrypoints.admin_base import AdminBase
 from metaserver.entrypoints.servicer_base import ServicerBase
+from metaserver.service.disk_classes import record_disk_classes
 from metaserver.service.metaserver import DEFAULT_POOL, Metaserver, now_ms
 from metaserver.service.passes import until
 from metaserver.service.pools import Pools
@@ -43,7 +42,7 @@ def _settings_of(message: pb.PoolSettings) -> PoolSettings:
     return settings
 
 
-class PoolServicer(AdminBase):
+class PoolServicer(ServicerBase):
     def __init__(
         self,
         metaserver: Metaserver,
@@ -67,8 +66,7 @@ class PoolServicer(AdminBase):
             settings=_settings_of(request.settings),
         )
         domain = convert.failure_domain_of(request.failure_domain)
-        if unplaced.settings != NO_SETTINGS:
-            await self._prepare(unplaced.settings)
+        await self._prepare(unplaced.settings)
         pool = await self._pools.create(unplaced, request.copyset_count, domain)
         return self._pool_message(pool.pool_id)
 
@@ -100,14 +98,14 @@ class PoolServicer(AdminBase):
 
     async def _prepare(self, settings: PoolSettings) -> None:
         if settings.disk_class:  # a new leader must first hear the classes that are not recorded
-            self._meta.health.check_heard((await self._replicator.read_barrier()).chunkservers)
-        await self._require_administration("A pool's disk class, limit or trash")
+            stores = (await self._replicator.read_barrier()).chunkservers
+            self._meta.health.check_heard(stores)
+            await record_disk_classes(self._meta, stores)
 
     async def DeletePool(self, request: pb.DeletePoolRequest, _: Any) -> pb.DeletePoolResponse:
         request_id = convert.request_id_of(request.header)
         if not request.name:
             raise InvalidError("The request names no pool.", "See: curve pool list")
-        await self._require_administration("Deleting a pool")
         command = admin_commands.DeletePool(request_id, now_ms(), request.name)
         deleted = await self._meta.change(command)
         assert isinstance(deleted, DeletedPool)

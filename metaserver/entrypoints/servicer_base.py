@@ -8,7 +8,6 @@ from curve_py.access.credential import Credential
 from curve_py.proto.meta_pb2_grpc import MetaServiceServicer
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule
 from curve_py.proto.transfer_pb2 import BackupTarget
-from metaserver.adapters import log_version
 from metaserver.bootstrap import Member
 from metaserver.domain.entities import Schedule
 from metaserver.domain.transfer_records import Remote
@@ -26,10 +25,6 @@ class ServicerBase(MetaServiceServicer):
         self._replicator = metaserver.replicator
         self._members = members
         self._credential = credential
-
-    async def _require_log_version(self, version: int, what: str) -> None:
-        addresses = [member.grpc_address for member in self._members if not member.leaving]
-        await log_version.require_of_all(addresses, self._credential, version, what)
 
     def _remote_of(self, target: BackupTarget) -> Remote:
         return remote_of(target, self._credential, acting_owner(self._replicator.state))

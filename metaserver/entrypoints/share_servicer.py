@@ -12,7 +12,6 @@ from curve_py.access.credential import Credential
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.proto import share_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
-from metaserver.adapters import log_version
 from metaserver.bootstrap import Member
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import Share, ShareDirectory, Volume
@@ -46,8 +45,6 @@ class ShareServicer(ServicerBase):
             allowed_networks=convert_shares.networks_of(request.allowed_networks),
             for_directories=request.for_directories,
         )
-        if not (await self._replicator.read_barrier()).shares:
-            await self._require_log_version(log_version.SHARES, "The first share")
         result = await self._meta.change(command)
         assert isinstance(result, Volume)
         return self._detailed(_find(self._replicator.state, "", result.volume_id))
@@ -126,9 +123,7 @@ class ShareServicer(ServicerBase):
         return self._detailed(_find(self._replicator.state, "", request.volume_id))
 
     async def _need_share(self, volume_id: int) -> None:
-        """A command about a share enters the log only if that share exists. Until the first one
-        does, a metaserver of an earlier version may be a member, and would stop at the command.
-        """
+        """A wrong id must not raise the version of the log, which rules out a downgrade."""
         _find(await self._replicator.read_barrier(), "", volume_id)
 
     async def _is_share(self, volume_id: int) -> bool:

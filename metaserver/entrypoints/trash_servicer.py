@@ -10,13 +10,13 @@ from curve_py.proto import meta_pb2 as pb
 from metaserver.domain import admin_commands as cmd
 from metaserver.domain.entities import Deleted, Volume
 from metaserver.entrypoints import convert
-from metaserver.entrypoints.admin_base import AdminBase
+from metaserver.entrypoints.servicer_base import ServicerBase
 from metaserver.service.metaserver import now_ms
 
 _PAGE_MAX = 200
 
 
-class TrashServicer(AdminBase):
+class TrashServicer(ServicerBase):
     async def ListTrash(self, request: pb.ListTrashRequest, _: Any) -> pb.ListTrashResponse:
         convert.check_header(request.header)
         state = await self._replicator.read_barrier()
@@ -44,7 +44,6 @@ class TrashServicer(AdminBase):
     async def RestoreVolume(self, request: pb.RestoreVolumeRequest, _: Any) -> pb.Volume:
         request_id = convert.request_id_of(request.header)
         convert.check_reference(request.name, request.volume_id)
-        await self._require_administration("The trash")
         result = await self._meta.change(
             cmd.RestoreVolume(
                 request_id, request.name, request.volume_id, request.new_name, now_ms()
@@ -56,7 +55,6 @@ class TrashServicer(AdminBase):
     async def PurgeVolume(self, request: pb.PurgeVolumeRequest, _: Any) -> pb.DeleteVolumeResponse:
         request_id = convert.request_id_of(request.header)
         convert.check_reference(request.name, request.volume_id)
-        await self._require_administration("The trash")
         command = cmd.PurgeVolume(request_id, request.name, request.volume_id)
         result = await self._meta.change(command)
         assert isinstance(result, Deleted)

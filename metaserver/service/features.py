@@ -3,7 +3,8 @@
 Older chunkservers acknowledge log entries that they do not know, and skip them, so one of them in a
 copyset would lose data silently. An agreement has four steps (docs/formats/control-plane.md):
 
-1. Every metaserver, and every chunkserver that is not removed, says that it supports the feature.
+1. Every chunkserver that is not removed says that it supports the feature. So does every
+   metaserver, unless the version of the log shows that already.
 2. RequireFeatures is committed. From here on, older metaservers stop at that entry, older
    chunkservers cannot register, and a store enables the feature before it gets a replica (the
    chunkserver gateway sees to that). A new leader continues from here by itself.
@@ -36,15 +37,13 @@ from metaserver.domain.commands import ConfirmFeatures, RequireFeatures
 from metaserver.domain.entities import Chunkserver
 from metaserver.domain.features import automatic_features
 from metaserver.domain.health_view import StoreState
+from metaserver.domain.log_version import version_of
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError
 from metaserver.service.health import Health
-from metaserver.service.passes import wait_for
+from metaserver.service.passes import PASS_SECONDS, wait_for
 from metaserver.service.replicator import Replicator
 
 _log = logging.getLogger(__name__)
-
-# Returns the newest log version that each metaserver reads, by address; None: it does not answer.
-AskLogVersions = Callable[[], Awaitable[dict[str, int | None]]]
 
 _RETRY_SECONDS = 2.0
 _NAMED_MAX = 5  # servers in one message
@@ -62,20 +61,13 @@ _Obstacle = tuple[str, str]  # a clause about one server, and the remedy
 class Features:
     """One per process; `all` is given to the replicator, which runs them while it leads."""
 
-    def __init__(
-        self,
-        replicator: Replicator,
-        health: Health,
-        gateway: ChunkserverGateway,
-        ask_log_versions: AskLogVersions,
-    ) -> None:
+    def __init__(self, replicator: Replicator, health: Health, gateway: ChunkserverGateway) -> None:
         self._replicator = replicator
         self._health = health
         self._gateway = gateway
-        self._ask_log_versions = ask_log_versions
 
     def all(self) -> list[Callable[[], Awaitable[None]]]:
-        return [self._keep_agreed, self._keep_stores_enabled]
+        return [self._adopt_founders_version, self._keep_agreed, self._keep_stores_enabled]
 
     async def require(self, feature: Feature) -> None:
         """Returns once the feature and all earlier ones may be used, with their log versions.
@@ -111,6 +103,21 @@ class Features:
                 f"{version or UNREPORTED_VERSION} lacks the feature '{names}'.",
                 "Upgrade it to the version of the other servers. Its store is unchanged.",
             )
+
+    async def _adopt_founders_version(self) -> None:
+        """Raises the log version of a new cluster at once, so that later a majority suffices."""
+        with self._replicator.watches.servers() as changed:
+            while self._replicator.state.cluster is None:
+                await changed.wait()
+                changed.clear()
+        if not (features := automatic_features(self._replicator.state)):
+            return
+        command = RequireFeatures(0, log_version=stated_log_version(features))
+        while self._replicator.state.log_version < version_of(command):
+            try:
+                await self._replicator.submit(command)
+            except ConflictError:  # a metaserver is older, or has not started yet
+                await asyncio.sleep(PASS_SECONDS)
 
     async def _keep_agreed(self) -> None:
         """Finishes the agreements that have begun, and begins those of a new cluster."""
@@ -174,7 +181,9 @@ class Features:
     async def _check_support(self, feature: Feature) -> None:
         """Changes nothing, so a refused cluster can still be downgraded."""
         obstacles: list[_Obstacle] = []
-        for address, log_version in (await self._ask_log_versions()).items():
+        is_read = self._replicator.state.log_version >= feature.log_version
+        answers = {} if is_read else await self._replicator.ask_log_versions()
+        for address, log_version in answers.items():
             if log_version is None:
                 obstacles.append((f"metaserver {address} does not answer", _START_METASERVER))
             elif log_version < feature.log_version:

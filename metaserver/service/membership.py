@@ -12,7 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
-from curve_py.errors import BusyError, ConflictError
+from curve_py.errors import BusyError
 from metaserver.domain import membership as rules
 from metaserver.domain.entities import Done, RefusedError
 from metaserver.domain.ports import RaftNode
@@ -63,9 +63,6 @@ class Membership:
         except RefusedError as error:
             raise error_of(error.refusal) from None
         if members != survey.group.members:
-            # Events are of the same log version, so with them every metaserver reads a roster.
-            if survey.roster is None and not self._replicator.state.events.is_recording:
-                _check_versions(survey, rules.staying_ids(members))
             await self._commit(survey.roster, survey.group.members, members)
         return set(survey.views)
 
@@ -82,7 +79,10 @@ class Membership:
         self, known: Roster | None, before: Sequence[Member], after: Sequence[Member]
     ) -> None:
         roster = rules.next_roster(known, before, after, time.time_ns() // 1_000_000)
-        result = await self._replicator.submit(SetRoster(roster, known.version if known else 0))
+        staying = rules.staying_ids(after)
+        leaving = [member.grpc_address for member in before if member.node_id not in staying]
+        command = SetRoster(roster, known.version if known else 0)
+        result = await self._replicator.submit(command, leaving=leaving)
         if result != Done(changed=True):
             raise BusyError("The list of metaservers has changed meanwhile.", "Try again.")
         self._listed.adopt(roster)
@@ -123,16 +123,3 @@ class Membership:
             else:
                 await self._commit(roster, survey.group.members, members)
         self.ignored_edit = ""
-
-
-def _check_versions(survey: _Survey, staying: set[bytes]) -> None:
-    """An older metaserver would stop at the first roster in the log."""
-    for member in survey.group.members:
-        view = survey.views.get(member.node_id)
-        if not view.reads_roster if view else member.node_id in staying:
-            raise ConflictError(
-                "The first change by command needs a recent version on all metaservers, and "
-                f"{member.grpc_address} {'is older' if view else 'does not answer'}.",
-                "Upgrade, start or replace that metaserver first. If two are lost, change "
-                "`members` in the files (docs/guides/recovery.md).",
-            )

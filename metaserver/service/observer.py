@@ -8,16 +8,13 @@ Thread: the asyncio loop.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
 
-from curve_py.errors import ConflictError
 from curve_py.types import EventKind
-from metaserver.domain.features import automatic_features
 from metaserver.domain.health_view import StoreState
+from metaserver.domain.log_version import LOG_0_2
 from metaserver.service.event_origin import event_of
 from metaserver.service.event_texts import Text, store_name
 from metaserver.service.health import Health
-from metaserver.service.passes import wait_for
 from metaserver.service.replicator import Replicator
 
 _LOOK_SECONDS = 1.0
@@ -27,15 +24,9 @@ _ACTIONS = {state: f"chunkserver.{state}" for state in StoreState}
 class Observer:
     """One per process; `run` is a duty of the leader."""
 
-    def __init__(
-        self,
-        replicator: Replicator,
-        health: Health,
-        require_log_version: Callable[[str], Awaitable[None]],
-    ) -> None:
+    def __init__(self, replicator: Replicator, health: Health) -> None:
         self._replicator = replicator
         self._health = health
-        self._require_log_version = require_log_version
 
     async def run(self) -> None:
         replicator = self._replicator
@@ -58,16 +49,9 @@ class Observer:
 
     async def _wait_until_permitted(self) -> None:
         with self._replicator.watches.servers() as changed:
-            while not (state := self._replicator.state).events.is_recording:
+            while self._replicator.state.log_version < LOG_0_2:
+                await changed.wait()
                 changed.clear()
-                is_due = bool(state.agreement.required or automatic_features(state))
-                try:
-                    if is_due:
-                        await self._require_log_version("Recording events")
-                        return
-                except ConflictError:
-                    pass  # a metaserver is older, or has not started yet
-                await wait_for(changed, unfinished=is_due)
 
     def _last_actions(self) -> dict[str, str]:
         """What earlier leaders have last recorded about each chunkserver's state."""

@@ -12,7 +12,7 @@ import logging
 import secrets
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Callable, Coroutine
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -30,9 +30,12 @@ from metaserver.domain.entities import (
 )
 from metaserver.domain.growth import advised_count, growth_of, implied_growth, neighbours
 from metaserver.domain.health_view import StoreState
+from metaserver.domain.log_version import (
+    LOG_0_2,
+    declared_version,
+)
 from metaserver.domain.placement import ImpossiblePlacementError, Placement, place
 from metaserver.domain.pools import CLASS_REMEDY
-from metaserver.domain.reach import is_fenced_by_reach
 from metaserver.domain.state import MetaState
 from metaserver.service.foreign_stores import foreign_error
 from metaserver.service.metaserver import Metaserver, now_ms
@@ -46,17 +49,10 @@ _LOOKS_PER_DELAY = 10
 class Pools:
     """One per process; `keep_growing` is given to the replicator, which runs it while it leads."""
 
-    def __init__(
-        self,
-        metaserver: Metaserver,
-        require_log_version: Callable[[str], Awaitable[None]],
-        grow_after_seconds: float,
-    ) -> None:
-        """`require_log_version(what)` raises ConflictError unless the others read version 5."""
+    def __init__(self, metaserver: Metaserver, grow_after_seconds: float) -> None:
         self._meta = metaserver
         self._replicator = metaserver.replicator
         self._health = metaserver.health
-        self._require_log_version = require_log_version
         self._grow_after_seconds = grow_after_seconds
         self._running: dict[bytes, asyncio.Task[Pool]] = {}  # by request
         self._growing = asyncio.Lock()
@@ -117,7 +113,7 @@ class Pools:
         if growth in (Growth.UNSTATED, implied_growth(count)):
             return Growth.UNSTATED
         try:
-            await self._require_new_forms()
+            await self._replicator.check_readers(declared_version(CreatePool, "growth"))
         except ConflictError:
             return Growth.UNSTATED
         return growth
@@ -147,7 +143,6 @@ class Pools:
                     command = await self._with_copysets(command, pool, count)
                 elif growth in (Growth.UNSTATED, growth_of(pool)):
                     return pool
-                await self._require_new_forms()
             await self._meta.change(command)
             return self._replicator.state.pools[pool.pool_id]
 
@@ -209,7 +204,7 @@ class Pools:
         """
         state = self._replicator.state
         disks = list(state.chunkservers.values())
-        if not is_fenced_by_reach(state) and all(d.registered_at_ms < began_ms for d in disks):
+        if state.log_version < LOG_0_2 and all(d.registered_at_ms < began_ms for d in disks):
             return {}
         if any(disk.maintenance_until_ms for disk in disks):
             return {}
@@ -229,10 +224,6 @@ class Pools:
             self._chunkservers_up(state, pool.settings), pool.replica_count, others
         )
         return max(count, pool.copyset_count)
-
-    async def _require_new_forms(self) -> None:
-        if not is_fenced_by_reach(self._replicator.state):  # else the log has such forms already
-            await self._require_log_version("The growth of a pool")
 
     # --- Placement ------------------------------------------------------------------------------
 

@@ -4,8 +4,8 @@ Owns: the MetaState, the tickets that wait, whether this node serves as leader, 
 Invariants: a change is answered only after it is committed and applied here (R16); a node serves as
 leader only once everything committed before its term is applied; a proposal of unknown fate is
 answered NOT_LEADER, and its retry is recognised by its request id; a leader that awaits a restore
-serves nothing and runs no duty. The loop is never held longer than a slice.
-Thread: the asyncio loop.
+serves nothing and runs no duty; no command enters the log that a metaserver cannot read.
+The loop is never held longer than a slice. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import asdict
 
 from curve_py.errors import (
@@ -36,6 +36,7 @@ from metaserver.domain.commands import Command
 from metaserver.domain.entities import Reason, Refusal, Result
 from metaserver.domain.event_records import Event
 from metaserver.domain.events import Recorded, Signed
+from metaserver.domain.log_version import NEWEST, version_of
 from metaserver.domain.ports import (
     COMMAND_BYTES_MAX,
     DAMAGE_REMEDY,
@@ -71,6 +72,12 @@ _HAND_OVER_AGAIN_SECONDS = 10.0
 _AWAITS_RESTORE = "The metaservers wait for `curve metadata restore`."
 
 Duty = Callable[[], Awaitable[None]]
+# Returns the newest log version that each metaserver reads, by address; None: it does not answer.
+AskLogVersions = Callable[[], Awaitable[dict[str, int | None]]]
+
+
+async def _ask_nobody() -> dict[str, int | None]:
+    return {}
 
 
 class Replicator:
@@ -79,7 +86,13 @@ class Replicator:
     `run` drives it; everything else is called from handlers on the same loop.
     """
 
-    def __init__(self, node: RaftNode, leader_addresses: dict[bytes, str]) -> None:
+    def __init__(
+        self,
+        node: RaftNode,
+        leader_addresses: dict[bytes, str],
+        ask_log_versions: AskLogVersions = _ask_nobody,
+    ) -> None:
+        self.ask_log_versions = ask_log_versions
         self.state = MetaState()
         self.watches = Watches()
         self.applied_index = 0
@@ -167,7 +180,27 @@ class Replicator:
             if self._leader_term != term or isinstance(await self._propose(command), Refusal):
                 raise NotLeaderError("Another restore has overtaken this one.")
 
-    async def submit(self, command: Command, reason: str = "") -> Result:
+    async def check_readers(self, version: int, leaving: Collection[str] = ()) -> None:
+        """Raises ConflictError unless every metaserver reads this version of the log.
+
+        Only the first entry of a version needs an answer from each. A metaserver whose address is
+        in `leaving` need not answer.
+        """
+        if version <= self.state.log_version:
+            return
+        for address, newest in (await self.ask_log_versions()).items():
+            if address not in leaving if newest is None else newest < version:
+                raise ConflictError(
+                    f"This change needs a recent version on all metaservers, and {address} is "
+                    "older or does not answer.",
+                    "Upgrade, start or replace that metaserver, and try again. If two are lost, "
+                    "change `members` in the files (docs/guides/recovery.md).",
+                )
+        self.require_leader()
+
+    async def submit(
+        self, command: Command, reason: str = "", leaving: Collection[str] = ()
+    ) -> Result:
         """Commits `command` with its event, and returns what came of it. `reason` explains a
         decision of the leader in that event. Raises CurveError.
         """
@@ -178,6 +211,8 @@ class Replicator:
                 "Start them with their current disks, or restore the metadata "
                 "(docs/guides/recovery.md, Reverted metadata).",
             )
+        if self.state.log_version < NEWEST:
+            await self.check_readers(version_of(command), leaving)
         if command.request_id and command.request_id in self.state.remembered:
             # This changes nothing: the command is answered from memory.
             result = machine.execute(self.state, command)
@@ -188,7 +223,9 @@ class Replicator:
         return result
 
     async def record(self, event: Event) -> None:
-        """Commits an event that belongs to no command. Raises CurveError."""
+        """Commits an event that belongs to no command. The caller makes sure that all metaservers
+        can read the first one. Raises CurveError.
+        """
         self.require_leader()
         await self._propose(Recorded(event))
 

@@ -392,6 +392,12 @@ def hurry() -> Iterator[None]:
 
 
 @pytest.fixture
+def as_released(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Release 0.1.0 has founded the cluster, so its log version does not rise by itself."""
+    monkeypatch.setattr("metaserver.service.metaserver.FOUNDING_REQUEST_ID", b"")
+
+
+@pytest.fixture
 async def cluster(group: Any, make_store: Any, tmp_path: Path) -> AsyncIterator[Any]:
     """Three metaservers (metaserver_cluster.Cluster)."""
     from metaserver_cluster import Cluster

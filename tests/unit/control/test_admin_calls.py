@@ -18,7 +18,7 @@ def call(cluster, method, **fields):
 def upgrade():
     """Metaservers state an older version of the log until the test calls this."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(log_version, "LOG_VERSION", log_version.QOS)
+        patch.setattr(log_version, "LOG_VERSION", 0)
         yield patch.undo
 
 
@@ -47,7 +47,7 @@ async def test_disk_classes_enter_the_log_only_after_the_upgrade(upgrade, cluste
     await eventually(is_ready)
     grown = await call(cluster, "GrowPool", copyset_count=8)
     assert (grown.store_ids, grown.replicas_misplaced) == ([cluster.stores[0].store_id], 0)
-    await cluster.stop(2)  # the log has version 8 now, so no metaserver is asked any more
+    await cluster.stop(2)  # the log has version 9 now, so no metaserver is asked any more
     await call(cluster, "DeletePool", name="default")
     assert (await call(cluster, "CreatePool", replica_count=1, **pool)).id == 2
 

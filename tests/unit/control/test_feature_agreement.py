@@ -6,6 +6,9 @@ from curve_py.client import feature_operations, health
 from curve_py.client.calls import run_async
 from curve_py.errors import ConflictError, InvalidError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.gateway_pb2 import GatewayHeartbeatRequest
+from curve_py.proto.qos_pb2 import SetVolumeQosRequest
+from curve_py.proto.share_pb2 import CreateShareRequest
 from metaserver.adapters import log_version
 from metaserver.domain import commands as cmd
 from metaserver.domain import machine
@@ -60,11 +63,6 @@ def parts(monkeypatch):
 
 
 @pytest.fixture
-def as_released(monkeypatch):
-    monkeypatch.setattr(metaserver, "FOUNDING_REQUEST_ID", b"")
-
-
-@pytest.fixture
 async def upgraded(as_released, parts, cluster, eventually):
     """A cluster that version 0.1.0 has founded."""
     await cluster.ready(eventually)
@@ -99,10 +97,12 @@ async def add_store(cluster, eventually):
 
 
 async def test_a_new_cluster_agrees_by_itself_once_all_metaservers_answer(
-    parts, cluster, eventually
+    parts, cluster, eventually, monkeypatch
 ):
-    await eventually(lambda: len(parts) == 3 and parts[0].replicator.state.cluster)
-    await cluster.stop(2)
+    with monkeypatch.context() as older:
+        older.setattr(log_version, "LOG_VERSION", 0)
+        await eventually(lambda: len(parts) == 3 and parts[0].replicator.state.cluster)
+        await cluster.stop(2)
     await cluster.ready(eventually)
     assert not logged(cluster)
 
@@ -110,6 +110,22 @@ async def test_a_new_cluster_agrees_by_itself_once_all_metaservers_answer(
     cluster.group.elect(cluster.group.nodes[1])  # it has not founded the cluster itself
     await eventually(lambda: is_on(cluster))
     assert [store.enabled for store in cluster.stores] == [LAYERS] * 3
+
+
+async def test_a_new_cluster_needs_only_a_majority_of_its_metaservers(parts, cluster, eventually):
+    await eventually(lambda: len(parts) == 3 and parts[1].replicator.state.log_version == 10)
+    await cluster.stop(2)
+    cluster.group.elect(cluster.group.nodes[1])
+    await cluster.ready(eventually)
+    await eventually(lambda: is_on(cluster))
+
+    await cluster.create("a")
+    await cluster.call("SetVolumeQos", SetVolumeQosRequest(name="a", limits={"iops": 5}))
+    await cluster.call("CreateShare", CreateShareRequest(name="share", size_bytes=1 << 30))
+    gateway = {"name": "g", "instance_id": b"g" * 16, "address": "127.0.0.1:4420"}
+    await cluster.call("GatewayHeartbeat", GatewayHeartbeatRequest(listening=True, **gateway))
+    state = parts[1].replicator.state
+    assert (state.find_volume("a", 0).qos.iops, len(state.shares), len(state.gateways)) == (5, 1, 1)
 
 
 async def test_an_upgraded_cluster_agrees_on_first_use_and_only_once(upgraded):
@@ -134,7 +150,7 @@ async def test_a_refusal_names_the_server_and_changes_nothing(upgraded, monkeypa
         return refused.value.remedy
 
     with monkeypatch.context() as older:
-        older.setattr(log_version, "LOG_VERSION", log_version.GATEWAYS)
+        older.setattr(log_version, "LOG_VERSION", 0)
         assert "Upgrade" in await check_refused(f"metaserver {upgraded.addresses[1]} is too old")
 
     upgraded.stores[1].supported = 0  # its last heartbeat still says otherwise
@@ -238,7 +254,7 @@ async def test_an_upgrade_from_0_2_leaves_guards_to_the_admin(
     await eventually(lambda: state.agreement.enabled == 3 and state.events.is_recording)
     await eventually(is_noticed)
     with monkeypatch.context() as older:
-        older.setattr(log_version, "LOG_VERSION", log_version.KEYS)
+        older.setattr(log_version, "LOG_VERSION", 9)
         assert not await is_noticed()
         with pytest.raises(ConflictError, match="is too old"):
             await enable(None)

@@ -113,8 +113,9 @@ def publication():
     )
 
 
+@pytest.mark.usefixtures("as_released")
 async def test_nothing_new_enters_the_log_while_a_metaserver_is_older(bed, monkeypatch):
-    monkeypatch.setattr(log_version, "LOG_VERSION", log_version.SHARES)
+    monkeypatch.setattr(log_version, "LOG_VERSION", 0)
     for call, words in (
         (bed.cluster.call("GatewayHeartbeat", heartbeat("a")), "is older or does not answer"),
         (bed.cluster.call("PublishVolume", publication()), "No gateway is up"),

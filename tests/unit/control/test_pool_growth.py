@@ -173,12 +173,13 @@ async def is_formed(cluster, count, number=0):
     return (pool.copyset_count, pool.copysets_forming) == (count, 0)
 
 
+@pytest.mark.usefixtures("as_released")
 async def test_growth_waits_for_all_metaservers_and_creation_does_not(
     cluster, eventually, monkeypatch
 ):
-    monkeypatch.setattr(log_version, "LOG_VERSION", log_version.GATEWAYS)
+    monkeypatch.setattr(log_version, "LOG_VERSION", 0)
     await cluster.ready(eventually, copysets=4)
-    with pytest.raises(ConflictError, match="growth of a pool needs a recent version"):
+    with pytest.raises(ConflictError, match="needs a recent version"):
         await cluster.call("GrowPool", pb.GrowPoolRequest(copyset_count=8))
     other = pb.CreatePoolRequest(name="other", copyset_count=2, auto_grow=True)
     assert not (await cluster.call("CreatePool", other)).auto_grow

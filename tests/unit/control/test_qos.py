@@ -22,9 +22,10 @@ async def limit(cluster, eventually):
     )
 
 
+@pytest.mark.usefixtures("as_released")
 async def test_the_first_limit_waits_for_all_metaservers(cluster, limit, monkeypatch):
     with monkeypatch.context() as older:
-        older.setattr(log_version, "LOG_VERSION", log_version.TRANSFERS)
+        older.setattr(log_version, "LOG_VERSION", 0)
         with pytest.raises(ConflictError, match="is older or does not answer"):
             await limit(iops=5)
     await limit(iops=5)

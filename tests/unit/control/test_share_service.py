@@ -160,6 +160,7 @@ async def test_a_new_leader_leaves_the_routes_alone(cluster, served):
     await until(lambda: client.routes == [before])
 
 
+@pytest.mark.usefixtures("as_released")
 async def test_the_first_share_waits_for_all_metaservers(cluster, eventually, monkeypatch):
     await cluster.ready(eventually)
     volume = await cluster.create("plain")
