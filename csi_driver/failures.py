@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import grpc
 
-from curve_py.errors import CurveError, ErrorKind
+from curve_py.errors import FAULTS, CurveError, ErrorKind
 
 _STATUS = {
     ErrorKind.NOT_LEADER: grpc.StatusCode.UNAVAILABLE,
@@ -22,6 +22,7 @@ _STATUS = {
     ErrorKind.NO_PLACEMENT: grpc.StatusCode.RESOURCE_EXHAUSTED,
     ErrorKind.NO_SPACE: grpc.StatusCode.RESOURCE_EXHAUSTED,
     ErrorKind.UNAUTHENTICATED: grpc.StatusCode.UNAUTHENTICATED,
+    ErrorKind.FORBIDDEN: grpc.StatusCode.PERMISSION_DENIED,
     ErrorKind.TIMEOUT: grpc.StatusCode.DEADLINE_EXCEEDED,
     ErrorKind.UNSUPPORTED: grpc.StatusCode.FAILED_PRECONDITION,
     ErrorKind.READ_ONLY: grpc.StatusCode.FAILED_PRECONDITION,
@@ -29,6 +30,7 @@ _STATUS = {
     ErrorKind.HOST_EXHAUSTED: grpc.StatusCode.RESOURCE_EXHAUSTED,
     # CSI keeps PERMISSION_DENIED for the caller's own credentials.
     ErrorKind.HOST_DENIED: grpc.StatusCode.FAILED_PRECONDITION,
+    **dict.fromkeys(FAULTS, grpc.StatusCode.INTERNAL),
 }
 
 
@@ -43,7 +45,7 @@ class CsiError(Exception):
 
 def of_curve_error(error: CurveError) -> CsiError:
     """What the caller of a CSI service is told of it."""
-    return CsiError(_STATUS.get(error.kind, grpc.StatusCode.INTERNAL), str(error))
+    return CsiError(_STATUS[error.kind], str(error))
 
 
 def invalid(message: str) -> CsiError:

@@ -37,6 +37,10 @@ class ErrorKind(StrEnum):
     HOST_DENIED = "host_denied"
 
 
+# The caller can do nothing about these, so gRPC, REST and CSI all report them as internal errors.
+FAULTS = (ErrorKind.INTERNAL, ErrorKind.IO, ErrorKind.CORRUPT, ErrorKind.CLOSED)
+
+
 class CurveError(Exception):
     """What failed, in one sentence, and what to do about it."""
 

@@ -12,6 +12,7 @@ from typing import Any, NoReturn
 import grpc
 
 from curve_py.errors import (
+    FAULTS,
     BusyError,
     CurveError,
     CurveTimeoutError,
@@ -53,11 +54,15 @@ _HOST_KINDS = {
     grpc.StatusCode.PERMISSION_DENIED: ErrorKind.HOST_DENIED,
 }
 _CODES |= {kind: (pb.ERROR_CODE_INTERNAL, status) for status, kind in _HOST_KINDS.items()}
+# The protocol has no code for the rest, which arise on the data path and in local work.
+_CODES |= dict.fromkeys(
+    (*FAULTS, ErrorKind.READ_ONLY, ErrorKind.LOCKED), _CODES[ErrorKind.INTERNAL]
+)
 
 
 async def abort(context: Any, error: CurveError, *trailers: tuple[str, str]) -> NoReturn:
     """Ends the call of a grpc.aio handler with `error`."""
-    code, status = _CODES.get(error.kind, _CODES[ErrorKind.INTERNAL])
+    code, status = _CODES[error.kind]
     detail = pb.ErrorDetail(
         code=code,
         message=error.message,

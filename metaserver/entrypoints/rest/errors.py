@@ -15,7 +15,7 @@ from fastapi.exceptions import RequestValidationError
 from fastapi.responses import JSONResponse
 from starlette.exceptions import HTTPException
 
-from curve_py.errors import CurveError, ErrorKind, InternalError, InvalidError
+from curve_py.errors import FAULTS, CurveError, ErrorKind, InternalError, InvalidError
 from curve_py.service.callers import caller
 from metaserver.entrypoints.authorization.gatekeeper import DeniedError
 
@@ -39,6 +39,10 @@ _ANSWERS = {
     ErrorKind.BUSY: (503, _TRY_AGAIN),
     ErrorKind.TIMEOUT: (504, "The request may still take effect. Check that before repeating it."),
     ErrorKind.NO_SPACE: (507, "Delete volumes or snapshots, or add a chunkserver."),
+    ErrorKind.READ_ONLY: (500, _SEE_LOG),
+    ErrorKind.LOCKED: (500, _SEE_LOG),
+    ErrorKind.HOST_EXHAUSTED: (500, _SEE_LOG),
+    **dict.fromkeys(FAULTS, (500, _SEE_LOG)),
 }
 _PROBLEMS_MAX = 5
 
@@ -56,14 +60,14 @@ class Failure:
 
 
 def describe(error: CurveError) -> Error:
-    _, remedy = _ANSWERS.get(error.kind, (500, _SEE_LOG))
+    _, remedy = _ANSWERS[error.kind]
     return Error(error.kind, error.message, error.remedy or remedy)
 
 
 def error_response(
     error: CurveError, status: int = 0, headers: Mapping[str, str] | None = None
 ) -> Response:
-    usual_status, _ = _ANSWERS.get(error.kind, (500, _SEE_LOG))
+    usual_status, _ = _ANSWERS[error.kind]
     return JSONResponse(asdict(Failure(describe(error))), status or usual_status, headers)
 
 
