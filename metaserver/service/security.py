@@ -9,16 +9,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import hashlib
 import time
-from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
 from curve_py.access import steps
 from curve_py.access.credential import RELOAD_SECONDS, TRUST_SECONDS, Credential, rank
 from curve_py.access.keyring import Keyring, Step
-from curve_py.errors import ConflictError, CurveError, UnsupportedError
+from curve_py.errors import BusyError, ConflictError, CurveError, UnsupportedError
 from curve_py.proto.access_pb2 import KeyringState
+from curve_py.types import new_uuid
+from metaserver.domain.commands import RequireFeatures
 from metaserver.service.event_origin import event_of
 from metaserver.service.event_texts import Text
 from metaserver.service.health import Health
@@ -30,7 +32,6 @@ _PASS_SECONDS = 0.25
 _RETRY_SECONDS = 1.0
 _IDLE_SECONDS = 10.0
 _CALLS_MAX = 32  # at once
-_REMEMBERED_REQUESTS_MAX = 100
 _APPLY_SECONDS = RELOAD_SECONDS + 0.25  # until every process on a server's host uses a new keyring
 _TICKET_SECONDS = 3.0  # until attachments have their new tickets, also from a new leader
 
@@ -60,7 +61,6 @@ class Security:
         self._deliver = deliver
         self._calls = asyncio.Semaphore(_CALLS_MAX)
         self._changing = asyncio.Lock()
-        self._planned_requests: deque[bytes] = deque(maxlen=_REMEMBERED_REQUESTS_MAX)
         self._progress = Progress(credential.keyring())
         self._confirmed: set[tuple[str, tuple[int, int]]] = set()  # by address and process
         self._everywhere_since: float | None = None
@@ -74,15 +74,22 @@ class Security:
     async def change(self, request_id: bytes, goal: steps.Goal, *, force: bool) -> bool:
         """Plans the change, and returns whether there was anything to plan. Raises CurveError.
 
-        Only the metaserver that planned a request recognizes its retry. Another leader takes the
-        retry for a new request, and may answer that a rotation is under way.
+        The keyring is not in the log. The log therefore records the request before and after the
+        keyring is written, so that any leader recognizes a retry.
         """
+        request_id = request_id or new_uuid()
+        begun, done = (hashlib.sha256(request_id + each).digest()[:16] for each in (b"<", b">"))
         async with self._changing:
-            await self._replicator.read_barrier()
-            if request_id and request_id in self._planned_requests:
+            remembered = (await self._replicator.read_barrier()).remembered
+            if done in remembered:
                 return False
             keyring = self._credential.keyring()
-            planned = steps.plan(keyring, goal)
+            try:
+                planned = steps.plan(keyring, goal)
+            except ConflictError:
+                if begun in remembered:  # its own rotation is under way
+                    return False
+                raise
             if force and planned.steps and not planned.forced:
                 planned = replace(planned, generation=keyring.generation + 1, forced=True)
             if planned is keyring:
@@ -95,9 +102,12 @@ class Security:
             # A metaserver with a later keyring would overrule the plan.
             obstacles, _ = await self._ask_metaservers(keyring)
             if obstacles := obstacles or await self._ask_if_new(keyring):
-                raise ConflictError(f"This change needs all servers. {obstacles[0]}")
+                # An earlier try may have left its keyring with only the previous leader so far.
+                kind = BusyError if begun in remembered else ConflictError
+                raise kind(f"This change needs all servers. {obstacles[0]}")
+            await self._replicator.submit(RequireFeatures(0, begun))
             await asyncio.to_thread(self._credential.update, planned)
-            self._planned_requests.append(request_id)
+            await self._replicator.submit(RequireFeatures(0, done))
             return True
 
     async def lead(self) -> None:

@@ -13,6 +13,8 @@ import pytest
 
 sys.path.append(str(Path(__file__).parents[1] / "long"))
 
+from dataclasses import replace
+
 from agent_harness import Node, until
 from running_cluster import RunningCluster
 from verifying_client import Writer, verified_writes
@@ -22,6 +24,7 @@ from curve_py.access.keyring import Adoption, Keyring
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveTimeoutError, UnauthenticatedError
+from curve_py.local.cluster import LocalCluster
 from curve_py.proto.access_pb2 import ChangeSecurityRequest
 from curve_py.volume_map import split_address
 
@@ -127,6 +130,11 @@ def test_a_retried_rotation_does_not_conflict_with_itself(servers):
         servers.kill("chunkserver-1")  # so the rotation cannot finish
         request = ChangeSecurityRequest(new_authority=True)
         first = cluster.client.call("ChangeSecurity", request)
+        assert cluster.client.call("ChangeSecurity", request).trusted == first.trusted
+        servers.kill("metaserver-1")  # the next leader has only the log and the keyring
+        local = LocalCluster(ClusterDirectory(servers.directory))
+        until(lambda: local.processes.pid("metaserver-1") is None, "its exit")
+        local.start_missing(replace(local.directory.load(), chunkservers=[]))
         assert cluster.client.call("ChangeSecurity", request).trusted == first.trusted
         with pytest.raises(ConflictError, match="being replaced already"):
             cluster.security().rotate_authority()
