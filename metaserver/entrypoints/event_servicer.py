@@ -15,9 +15,7 @@ from curve_py.proto.common_pb2 import Empty
 from curve_py.service.callers import caller
 from curve_py.types import EVENTS_PAGE_MAX, EventKind
 from metaserver.domain.events import Recorded
-from metaserver.domain.log_version import (
-    declared_version,
-)
+from metaserver.domain.log_version import declared_version
 from metaserver.entrypoints import convert
 from metaserver.entrypoints.servicer_base import ServicerBase
 from metaserver.service.event_origin import event_of

@@ -47,7 +47,7 @@ _log = logging.getLogger(__name__)
 
 _RETRY_SECONDS = 2.0
 _NAMED_MAX = 5  # servers in one message
-_UPGRADE = "Upgrade each server that is too old (docs/guides/maintenance.md)."
+_UPGRADE = "Upgrade each server that is too old (docs/guides/upgrading.md)."
 _START_METASERVER = "Start each metaserver that does not answer, or replace it."
 _START_CHUNKSERVER = (
     "Start each chunkserver that is down; if its disk is lost, run `curve chunkserver remove "

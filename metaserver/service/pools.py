@@ -30,10 +30,7 @@ from metaserver.domain.entities import (
 )
 from metaserver.domain.growth import advised_count, growth_of, implied_growth, neighbours
 from metaserver.domain.health_view import StoreState
-from metaserver.domain.log_version import (
-    LOG_0_2,
-    declared_version,
-)
+from metaserver.domain.log_version import LOG_0_2, declared_version
 from metaserver.domain.placement import ImpossiblePlacementError, Placement, place
 from metaserver.domain.pools import CLASS_REMEDY
 from metaserver.domain.state import MetaState

@@ -14,13 +14,7 @@ from metaserver.domain import commands as cmd
 from metaserver.domain import machine
 from metaserver.domain.codec import decode_command, encode_command
 from metaserver.domain.events import Recorded, Signed
-from metaserver.domain.log_version import (
-    LOG_0_1,
-    LOG_0_2,
-    LOG_0_3,
-    declared_version,
-    version_of,
-)
+from metaserver.domain.log_version import LOG_0_1, LOG_0_2, LOG_0_3, declared_version, version_of
 from metaserver.domain.snapshot import Capture, restore
 from metaserver.domain.state import MetaState
 from metaserver.domain.transfer_commands import CreateBackup
