@@ -5,13 +5,11 @@ from __future__ import annotations
 import ctypes
 import os
 import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 
-sys.path.append(str(Path(__file__).parent))
+pytest.register_assert_rewrite("harness")
 
 settings.register_profile(
     "curve", deadline=None, suppress_health_check=[HealthCheck.too_slow], database=None
@@ -47,7 +45,7 @@ def _remove_tmp_path_last(request):
 
 @pytest.fixture(scope="module")
 def minio_server(tmp_path_factory):
-    from minio_server import Minio
+    from harness.minio_server import Minio
 
     server = Minio(tmp_path_factory.mktemp("minio"))
     yield server

@@ -46,7 +46,7 @@ TEST(Placement, RegionsAreRunsOfAColumn) {
 }
 
 TEST(Placement, HashIsFixedAndEven) {
-  // The same values are in tests/unit/control/test_placement.py.
+  // The same values are in tests/unit/client/test_placement.py.
   EXPECT_EQ(mix64(0), 0xe220a8397b1dcdafu);
   EXPECT_EQ(mix64(1), 0x910a2dec89025cc1u);
   EXPECT_EQ(mix64(42), 0xbdd732262feb6e95u);

@@ -14,10 +14,11 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-import programs
-import remote
-import user_actions
-from guest_bed import GUEST, HOST, Host, is_up
+import harness
+from aarch64 import user_actions
+from harness.paths import ROOT
+from vm.common import programs, remote
+from vm.common.guest_bed import GUEST, HOST, Host, is_up
 
 
 @contextlib.contextmanager
@@ -54,9 +55,10 @@ def _create_disk(build: Path, scratch: Path) -> Path:
     root, disk, venv = scratch / "root", scratch / "disk.raw", build / "guest-venv"
     for source, target in ((build / "root", root), (venv, root / venv.relative_to("/"))):
         shutil.copytree(source, target, symlinks=True, copy_function=os.link)
-    (root / "tests").mkdir()
-    for module in (programs, remote, user_actions):
-        shutil.copy(str(module.__file__), root / "tests")
+    for module in (harness, programs, remote, user_actions):
+        copy = root / Path(str(module.__file__)).resolve().relative_to(ROOT)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(str(module.__file__), copy)
     programs.shell(f"mkfs.ext4 -q -d {root} {disk} 6G")
     return disk
 

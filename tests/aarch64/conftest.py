@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import os
-import sys
 import tempfile
 from pathlib import Path
 
 import pytest
 
-if "CURVE_AARCH64" in os.environ:
-    for name in ("aarch64", "vm", "vm/common", "cluster", "kubernetes"):
-        sys.path.append(str(Path(__file__).parents[1] / name))
-else:
+if "CURVE_AARCH64" not in os.environ:
     collect_ignore_glob = ["test_*.py"]
 
 
@@ -37,7 +33,7 @@ def shared(scratch):
 
 @pytest.fixture(scope="session")
 def guest(build, shared):
-    from arm64_guest import running_guest
+    from aarch64.arm64_guest import running_guest
 
     with running_guest(build, shared) as remote:
         yield remote

@@ -10,13 +10,13 @@ import os
 import platform
 import shutil
 
-import nvme_host
 import pytest
-from guest_bed import GUEST, HOST
-from programs import shell
-from remote import until
-from sample_volume import VOLUME_BYTES, sample_writes, wrong_sectors
-from user_actions import create, curve, read, read_device, write, write_device
+from aarch64.sample_volume import VOLUME_BYTES, sample_writes, wrong_sectors
+from aarch64.user_actions import create, curve, read, read_device, write, write_device
+from harness.clients import nvme_host
+from vm.common.guest_bed import GUEST, HOST
+from vm.common.programs import shell
+from vm.common.remote import until
 
 BY_HOST, BY_GUEST = sample_writes(1), sample_writes(2)
 MIB = 1 << 20

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 import pytest
-from bed import buildah, emulation, images, programs
+from harness.kubernetes.bed import buildah, emulation, images, programs
 
 ELF_MACHINE_AARCH64 = 183
 

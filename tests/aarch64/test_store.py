@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from guest_bed import Host
-from programs import shell
-from sample_volume import VOLUME_BYTES, sample_writes, wrong_sectors
-from user_actions import (
+from aarch64.sample_volume import VOLUME_BYTES, sample_writes, wrong_sectors
+from aarch64.user_actions import (
     create,
     curve,
     kill_cluster,
@@ -15,6 +13,8 @@ from user_actions import (
     write,
     write_and_kill,
 )
+from vm.common.guest_bed import Host
+from vm.common.programs import shell
 
 
 @pytest.mark.parametrize("origin", ["x86-64", "aarch64"])

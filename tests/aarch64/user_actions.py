@@ -18,7 +18,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
-from remote import SECONDS, until
+from vm.common.remote import SECONDS, until
 
 from curve_py.client import Cluster
 

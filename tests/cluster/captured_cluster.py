@@ -14,7 +14,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 ETH_P_IP = 0x0800
 PATTERN = b"written pattern."

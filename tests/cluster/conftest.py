@@ -6,16 +6,12 @@ import contextlib
 import os
 import shutil
 import signal
-import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent))
-
-from running_cluster import RunningCluster, processes_of
+from harness.cluster import RunningCluster, processes_of
 
 
 @pytest.fixture(scope="session")

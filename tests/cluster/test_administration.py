@@ -11,7 +11,7 @@ from pathlib import Path
 
 import httpx
 import pytest
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 from chunkserver.disk_class import detect_disk_class
 from csi_driver.operator.first_pool import create_first_pool

@@ -6,7 +6,6 @@ import contextlib
 import os
 import signal
 import subprocess
-import sys
 import threading
 import time
 import uuid
@@ -16,11 +15,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent))
-
-from agent_harness import Node, fails, fio, shell, until
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
+from harness.nodes.agent import Node, fails, fio, shell, until
 
 from curve_py.client import AttachmentInfo, AttachMode, kernel_nbd
 from curve_py.client.agent import AgentClient

@@ -19,12 +19,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent))
-
-from agent_harness import fails, shell, until
-from pod_harness import Pod, PodNode, VerifiedIo, child_of
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
+from harness.nodes.agent import fails, shell, until
+from harness.nodes.pod import Pod, PodNode, VerifiedIo, child_of
 
 from curve_py._native import volume as extension
 from curve_py.errors import UnavailableError

@@ -4,9 +4,9 @@ import shutil
 import subprocess
 
 import pytest
-from agent_harness import until
-from running_cluster import RunningCluster
-from volume_model import MIB, Model
+from harness.cluster import RunningCluster
+from harness.models.volume import MIB, Model
+from harness.nodes.agent import until
 
 from csi_driver.backups import remote
 from csi_driver.handle import BackupHandle

@@ -8,8 +8,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from running_cluster import RunningCluster
-from volume_model import KIB, MIB, Model
+from harness.cluster import RunningCluster
+from harness.models.volume import KIB, MIB, Model
 
 from curve_py.backup import metadata
 from curve_py.backup.catalog import BackupCatalog

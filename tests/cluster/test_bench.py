@@ -16,7 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from running_cluster import RunningCluster, processes_of
+from harness.cluster import RunningCluster, processes_of
 
 from curve_py.bench.suites import MEASURES, Limit, check_figure, suite_directory
 
@@ -256,7 +256,7 @@ def test_snapshots_are_measured(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_backups_are_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    from minio_server import PROGRAM
+    from harness.minio_server import PROGRAM
 
     monkeypatch.setenv("PATH", str(PROGRAM.parent), prepend=os.pathsep)
     options = ("--runs=1", "--small-size=8MiB", "--large-size=16MiB")

@@ -4,7 +4,7 @@ import json
 import time
 
 import pytest
-from agent_harness import until
+from harness.nodes.agent import until
 
 from csi_driver.operator.catch_up import NotCaughtUpError, look
 from csi_driver.operator.founding import HAS_LOG, ask_token

@@ -7,8 +7,8 @@ import signal
 import subprocess
 
 import pytest
-from gateway_process import paused
-from running_cluster import RunningCluster, processes_of
+from harness.cluster import RunningCluster, processes_of
+from harness.nodes.gateway import paused
 
 from curve_py.errors import ConflictError
 

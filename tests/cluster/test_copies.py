@@ -10,8 +10,8 @@ import uuid
 from pathlib import Path
 
 import pytest
-from agent_harness import Node, shell, until
-from gateway_process import paused
+from harness.nodes.agent import Node, shell, until
+from harness.nodes.gateway import paused
 
 from curve_py.client.agent import AgentClient
 from curve_py.client.directory import ClusterDirectory

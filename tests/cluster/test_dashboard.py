@@ -11,8 +11,8 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from harness.cluster import RunningCluster, processes_of
 from playwright.sync_api import expect, sync_playwright
-from running_cluster import RunningCluster, processes_of
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.proto import meta_pb2 as pb

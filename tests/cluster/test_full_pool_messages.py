@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import shutil
-import sys
 import tempfile
 from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent))
-
-from agent_harness import Node, fails, shell, until
-from nvme_host import CAPACITY_EXCEEDED, Host, NvmeError
-from running_cluster import RunningCluster
+from harness.clients.nvme_host import CAPACITY_EXCEEDED, Host, NvmeError
+from harness.cluster import RunningCluster
+from harness.nodes.agent import Node, fails, shell, until
 
 from curve_py.client import AsyncCluster
 from curve_py.errors import NoSpaceError, pool_full_error

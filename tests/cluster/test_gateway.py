@@ -6,10 +6,10 @@ import contextlib
 import itertools
 import signal
 
-import nvme_host as nvme
 import pytest
-from gateway_process import Gateway, paused, wait_for
-from nvme_host import BLOCK, HOST_NQN, Host
+from harness.clients import nvme_host as nvme
+from harness.clients.nvme_host import BLOCK, HOST_NQN, Host
+from harness.nodes.gateway import Gateway, paused, wait_for
 
 from curve_py.client import NvmeHost
 from curve_py.errors import ConflictError

@@ -14,10 +14,7 @@ from pathlib import Path
 
 import grpc
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent))
-
-from agent_harness import Node, fails, shell, until
+from harness.nodes.agent import Node, fails, shell, until
 
 from csi_driver.failures import of_curve_error
 from csi_driver.mounter.client import Mounter, MountError

@@ -11,8 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
-from agent_harness import until
-from image_server import MIB, ImageServer, plain_server, write_image
+from harness.image_server import MIB, ImageServer, plain_server, write_image
+from harness.nodes.agent import until
 from starlette.responses import Response
 
 from curve_py.errors import CurveIoError, NotFoundError

@@ -11,9 +11,9 @@ from functools import partial
 
 import grpc
 import pytest
-from gateway_process import wait_for
 from google.protobuf.message_factory import GetMessageClass
-from keyed_cluster import keyed_cluster
+from harness.keyed_cluster import keyed_cluster
+from harness.nodes.gateway import wait_for
 
 from curve_py import proto
 from curve_py.access.key import Role

@@ -12,12 +12,12 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from agent_harness import until
-from gateway_process import Gateway, wait_for
-from image_server import ImageServer, write_raw
-from nvme_host import Host
-from running_cluster import RunningCluster
-from volume_model import KIB, MIB, Model
+from harness.clients.nvme_host import Host
+from harness.cluster import RunningCluster
+from harness.image_server import ImageServer, write_raw
+from harness.models.volume import KIB, MIB, Model
+from harness.nodes.agent import until
+from harness.nodes.gateway import Gateway, wait_for
 
 from curve_py.access.credential import Credential
 from curve_py.client import AttachMode, Cluster

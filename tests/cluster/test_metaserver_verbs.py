@@ -9,7 +9,7 @@ import uuid
 from dataclasses import replace
 
 import pytest
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 from curve_py.client import AsyncCluster, Cluster, ListedMetaserver, MetaserverList
 from curve_py.client.directory import ClusterDirectory

@@ -11,9 +11,9 @@ import time
 import urllib.request
 from uuid import UUID
 
-import nvme_host as nvme
 import pytest
-from nvme_host import BLOCK, HOST_NQN, Host, Queue
+from harness.clients import nvme_host as nvme
+from harness.clients.nvme_host import BLOCK, HOST_NQN, Host, Queue
 
 from curve_py.client import AttachMode
 from curve_py.client.directory import ClusterDirectory

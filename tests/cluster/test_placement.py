@@ -7,7 +7,7 @@ import socket
 import time
 
 import pytest
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.cluster import LocalCluster

@@ -3,7 +3,7 @@
 import time
 
 import pytest
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import FencedError

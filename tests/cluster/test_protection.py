@@ -7,12 +7,12 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
-from gateway_process import wait_for
-from keyed_cluster import keyed_cluster
+from harness.cluster import RunningCluster
+from harness.keyed_cluster import keyed_cluster
+from harness.nodes.gateway import wait_for
 from lightkube.models.core_v1 import PodSpec
 from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.resources.core_v1 import Pod
-from running_cluster import RunningCluster
 
 from csi_driver.operator.unused_keys import delete_unused_keys
 from curve_py.access.files import read_file, write_file

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 from curve_py.client import Cluster, QosLimits, Volume
 from curve_py.errors import CurveError, FencedError

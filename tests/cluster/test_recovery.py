@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 from curve_py.bench.load import Ledger, Reader, Writer
 from curve_py.cli.main import main

@@ -16,7 +16,7 @@ import httpx
 import hypothesis
 import jwt
 import pytest
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 from curve_py.backup.keys import create_key_file
 from curve_py.cli.cluster.dashboard import _reachable

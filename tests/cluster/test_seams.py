@@ -8,7 +8,7 @@ import time
 
 import pytest
 import typer.main
-from seams import registry, runner
+from cluster.seams import registry, runner
 
 from curve_py.cli.tree import app
 

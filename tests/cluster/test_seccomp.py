@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 ROOT = Path(__file__).parents[2]
 PROFILE = ROOT / "deploy/helm/curve/files/seccomp-io-uring.json"

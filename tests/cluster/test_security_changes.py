@@ -5,19 +5,13 @@ import mmap
 import os
 import shutil
 import ssl
-import sys
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
-
-import pytest
-
-sys.path.append(str(Path(__file__).parents[1] / "long"))
-
 from dataclasses import replace
 
-from agent_harness import Node, until
-from running_cluster import RunningCluster
-from verifying_client import Writer, verified_writes
+import pytest
+from harness.cluster import RunningCluster
+from harness.loads.verifying_client import Writer, verified_writes
+from harness.nodes.agent import Node, until
 
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Adoption, Keyring

@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError

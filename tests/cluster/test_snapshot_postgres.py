@@ -12,7 +12,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from agent_harness import Node, shell, until
+from harness.nodes.agent import Node, shell, until
 
 pytestmark = pytest.mark.long
 

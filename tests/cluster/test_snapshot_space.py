@@ -11,9 +11,9 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from agent_harness import until
-from running_cluster import RunningCluster
-from volume_model import KIB, MIB, Model
+from harness.cluster import RunningCluster
+from harness.models.volume import KIB, MIB, Model
+from harness.nodes.agent import until
 
 from curve_py.errors import NoSpaceError
 

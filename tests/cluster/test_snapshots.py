@@ -9,10 +9,10 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from agent_harness import Node, fails, shell, until
-from gateway_process import Gateway
-from nvme_host import Host, NvmeError
-from volume_model import KIB, MIB, Model
+from harness.clients.nvme_host import Host, NvmeError
+from harness.models.volume import KIB, MIB, Model
+from harness.nodes.agent import Node, fails, shell, until
+from harness.nodes.gateway import Gateway
 
 from curve_py.client import AsyncCluster, AttachMode
 from curve_py.errors import (

@@ -6,16 +6,15 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import time
 import urllib.request
 from contextlib import ExitStack, closing
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
-import wire_peer as wire
-from running_cluster import RunningCluster
+from harness.clients import wire_peer as wire
+from harness.cluster import RunningCluster
+from harness.paths import module_command
 
 from curve_py import volume_map
 from curve_py.access.credential import RELOAD_SECONDS
@@ -219,8 +218,8 @@ def test_an_open_cluster_sends_no_ticket_in_plaintext(scene, strict):
 @pytest.mark.long
 def test_a_capture_holds_written_data_only_without_tls(tmp_path):
     apart = ["unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
-    command = [*apart, sys.executable, Path(__file__).with_name("captured_cluster.py"), tmp_path]
-    said = subprocess.check_output(command, env={**os.environ, "PYTHONSAFEPATH": ""}, timeout=300)
+    command = [*apart, *module_command("cluster.captured_cluster"), tmp_path]
+    said = subprocess.check_output(command, timeout=300)
     plain, encrypted, plain_again = json.loads(said)
     for seen in (plain, encrypted, plain_again):
         assert seen["traffic"] >= 3  # to the leader, to a follower at least, and back

@@ -4,7 +4,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from agent_harness import until
+from harness.nodes.agent import until
 
 
 def test_each_volume_shows_its_own_io(cluster):

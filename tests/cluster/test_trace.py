@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from typing import Any
 
 import pytest
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
 
 from curve_py.cli.main import main
 

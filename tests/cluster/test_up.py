@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from running_cluster import RunningCluster, processes_of
+from harness.cluster import RunningCluster, processes_of
 
 from curve_py.client.directory import ClusterDirectory
 

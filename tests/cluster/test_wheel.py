@@ -15,8 +15,8 @@ from pathlib import Path
 
 import httpx
 import pytest
+from harness.cluster import processes_of
 from packaging.requirements import Requirement
-from running_cluster import processes_of
 
 # Only a checkout that was never built compiles here, which takes some minutes.
 pytestmark = pytest.mark.timeout(1800)

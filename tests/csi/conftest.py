@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
-import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent))
-sys.path.insert(0, str(Path(__file__).parent.parent / "cluster"))
-sys.path.insert(0, str(Path(__file__).parent.parent / "faults"))
-
-from csi_harness import CsiNode, small_cluster
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
+from harness.nodes.csi import CsiNode, small_cluster
 
 
 @pytest.fixture(scope="session")

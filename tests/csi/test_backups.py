@@ -11,7 +11,8 @@ import subprocess
 
 import grpc
 import pytest
-from csi_harness import (
+from harness.image_server import ImageServer, plain_server, qemu_img, write_image
+from harness.nodes.csi import (
     MIB,
     Mode,
     block_capability,
@@ -22,7 +23,6 @@ from csi_harness import (
     small_cluster,
     write_synced,
 )
-from image_server import ImageServer, plain_server, qemu_img, write_image
 from starlette.responses import Response
 
 from csi_driver.proto import csi_pb2 as csi

@@ -9,9 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 import pytest
-from csi_harness import MIB, CsiNode, eventually, mount_capability
-from test_life import APART
-from test_partitions import CLIENTS, Net
+from harness.networked_cluster import CLIENTS, Net
+from harness.nodes.csi import APART, MIB, CsiNode, eventually, mount_capability
 
 from csi_driver.proto import csi_pb2 as csi
 

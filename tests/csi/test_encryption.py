@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import grpc
-from csi_harness import MIB, Mode, block_capability, mount_capability, refusal, remove
+from harness.nodes.csi import MIB, Mode, block_capability, mount_capability, refusal, remove
 
 from csi_driver.proto import csi_pb2 as csi
 from curve_py.proto import meta_pb2 as pb

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import grpc
 import pytest
-from agent_harness import until
-from csi_harness import GIB, MIB, CsiNode, mount_capability, small_cluster
-from running_cluster import RunningCluster
+from harness.cluster import RunningCluster
+from harness.nodes.agent import until
+from harness.nodes.csi import GIB, MIB, CsiNode, mount_capability, small_cluster
 
 from curve_py.client import Volume
 from curve_py.errors import NoSpaceError

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from csi_harness import eventually
+from harness.nodes.csi import eventually
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses

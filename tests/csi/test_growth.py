@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 
 import pytest
-from growing_disk import (
+from harness.nodes.growing_disk import (
     GIB,
     MIB,
     SECONDS,

@@ -6,7 +6,7 @@ The machine need not have a device-mapper, so the command is stopped once the he
 from __future__ import annotations
 
 import pytest
-from csi_harness import MIB, small_cluster
+from harness.nodes.csi import MIB, small_cluster
 
 from curve_py.cli.volume import attach, create
 from curve_py.errors import ConflictError, UnsupportedError

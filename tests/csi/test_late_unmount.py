@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
-from csi_harness import eventually, mount_capability, remove
+from harness.nodes.csi import eventually, mount_capability, remove
 
 MOUNT = mount_capability()
 

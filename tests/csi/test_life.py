@@ -11,17 +11,24 @@ from pathlib import Path
 
 import grpc
 import pytest
-from agent_harness import fio
-from csi_harness import GIB, CsiNode, Mode, block_capability, eventually, in_turn, mount_capability
-from running_cluster import RunningCluster
-from test_use import Writer, expand, expand_here, file_system_bytes
+from harness.cluster import RunningCluster
+from harness.nodes.agent import fio
+from harness.nodes.csi import (
+    APART,
+    GIB,
+    CsiNode,
+    Mode,
+    block_capability,
+    eventually,
+    in_turn,
+    mount_capability,
+)
+from harness.nodes.csi_volumes import Writer, expand, expand_here, file_system_bytes
 
 from csi_driver.proto import csi_pb2 as csi
 
 # The two nodes have one kernel, in which one xfs is mounted once.
 XFS = mount_capability("xfs", mount_flags=("nouuid",))
-# A node of its own sees its own mounts.
-APART = ("unshare", "--mount", "--propagation", "private")
 
 
 def test_whole_life(cluster: RunningCluster, make_node: Callable[..., CsiNode]) -> None:

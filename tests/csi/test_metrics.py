@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from csi_harness import GIB, MIB, CsiNode, block_capability, eventually
+from harness.nodes.csi import GIB, MIB, CsiNode, block_capability, eventually
 from prometheus_client.parser import text_string_to_metric_families
 
 from curve_py.client.directory import ClusterDirectory

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import grpc
 import pytest
-from csi_harness import MIB, CsiNode, Mode, block_capability, eventually, mount_capability
-from gateway_process import Gateway
-from nvme_host import BLOCK, INVALID_HOST, WRITE_PROTECTED, Host, NvmeError
+from harness.clients.nvme_host import BLOCK, INVALID_HOST, WRITE_PROTECTED, Host, NvmeError
+from harness.nodes.csi import MIB, CsiNode, Mode, block_capability, eventually, mount_capability
+from harness.nodes.gateway import Gateway
 
 from csi_driver.handle import Handle, Transport
 from csi_driver.nvme.routes import Routes

@@ -6,7 +6,7 @@ import subprocess
 
 import grpc
 import pytest
-from csi_harness import MIB, block_capability, mount_capability
+from harness.nodes.csi import MIB, block_capability, mount_capability
 
 from csi_driver.proto import csi_pb2 as csi
 

@@ -7,7 +7,7 @@ import os
 
 import grpc
 import pytest
-from csi_harness import (
+from harness.nodes.csi import (
     MIB,
     CsiNode,
     block_capability,

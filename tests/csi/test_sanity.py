@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from csi_harness import GIB, CsiNode
+from harness.nodes.csi import GIB, CsiNode
 
 SANITY = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "csi-sanity"
 RAN_LEAST = 95

@@ -8,10 +8,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from csi_harness import MIB, Mode, eventually, mount_capability
-from gateway_process import Gateway
-from nvme_host import HOST_NQN, Host
-from share_harness import share_cluster
+from harness.clients.nvme_host import HOST_NQN, Host
+from harness.nodes.csi import MIB, Mode, eventually, mount_capability
+from harness.nodes.gateway import Gateway
+from harness.nodes.shares import share_cluster
 
 from csi_driver.handle import parse_share_handle
 from csi_driver.proto import csi_pb2 as csi

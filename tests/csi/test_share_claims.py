@@ -12,8 +12,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
-from csi_harness import GIB, MIB, Mode, block_capability, eventually, mount_capability, refusal
-from share_harness import GANESHA, share_cluster
+from harness.nodes.csi import (
+    GIB,
+    MIB,
+    Mode,
+    block_capability,
+    eventually,
+    mount_capability,
+    refusal,
+)
+from harness.nodes.shares import GANESHA, share_cluster
 
 from csi_driver.handle import Handle, ShareHandle, parse_share_handle
 from csi_driver.proto import csi_pb2 as csi

@@ -11,11 +11,11 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from csi_harness import MIB, end_processes_of, eventually
-from networks import Networks
-from nfs_client import NfsClient, NfsError
-from running_cluster import RunningCluster, processes_of
-from share_harness import GANESHA
+from harness.clients.nfs_client import NfsClient, NfsError
+from harness.cluster import RunningCluster, processes_of
+from harness.networks import Networks
+from harness.nodes.csi import MIB, end_processes_of, eventually
+from harness.nodes.shares import GANESHA
 
 HOME, OTHER = "home", "other"
 

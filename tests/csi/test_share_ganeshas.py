@@ -7,9 +7,9 @@ import os
 import signal
 import subprocess
 
-import nfs_client as nfs
 import pytest
-from share_harness import GANESHA, OLD_GANESHA, OUTSIDER, SERVERS, share_cluster
+from harness.clients import nfs_client as nfs
+from harness.nodes.shares import GANESHA, OLD_GANESHA, OUTSIDER, SERVERS, share_cluster
 
 from curve_py.errors import ConflictError, InvalidError
 from curve_py.types import NAME_CHARACTERS_MAX

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from csi_harness import eventually
-from share_harness import OUTSIDER, share_cluster
+from harness.nodes.csi import eventually
+from harness.nodes.shares import OUTSIDER, share_cluster
 
 from curve_py.errors import ConflictError
 

@@ -9,10 +9,10 @@ import subprocess
 import threading
 import urllib.request
 
-import nfs_client as nfs
 import pytest
-from csi_harness import MIB, eventually
-from share_harness import OUTSIDER, SERVERS, share_cluster
+from harness.clients import nfs_client as nfs
+from harness.nodes.csi import MIB, eventually
+from harness.nodes.shares import OUTSIDER, SERVERS, share_cluster
 
 from csi_driver.share_server.helper.volume import RESERVE_BYTES
 from csi_driver.volume_request import LABEL_REQUEST

@@ -14,10 +14,10 @@ import subprocess
 import threading
 from pathlib import Path
 
-import nfs_client as nfs
 import pytest
-from csi_harness import eventually
-from share_harness import OUTSIDER, SERVERS, send, share_cluster
+from harness.clients import nfs_client as nfs
+from harness.nodes.csi import eventually
+from harness.nodes.shares import OUTSIDER, SERVERS, send, share_cluster
 
 from curve_py.client.agent import AgentClient
 from curve_py.errors import ConflictError

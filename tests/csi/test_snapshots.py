@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
-from csi_harness import (
+from harness.nodes.csi import (
     GIB,
     MIB,
     Mode,

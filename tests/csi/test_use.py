@@ -11,7 +11,7 @@ from pathlib import Path
 
 import grpc
 import pytest
-from csi_harness import (
+from harness.nodes.csi import (
     GIB,
     MIB,
     CsiNode,
@@ -20,6 +20,7 @@ from csi_harness import (
     eventually,
     mount_capability,
 )
+from harness.nodes.csi_volumes import Writer, expand, expand_here, file_system_bytes
 
 from csi_driver.mounter.commands import may_grow_ext4
 from csi_driver.proto import csi_pb2 as csi
@@ -45,33 +46,6 @@ def size_of(path: Path) -> int:
         return file.seek(0, os.SEEK_END)
 
 
-def file_system_bytes(path: Path) -> int:
-    found = os.statvfs(path)
-    return found.f_blocks * found.f_frsize
-
-
-def expand(node: CsiNode, volume: str, size_bytes: int) -> int:
-    """The controller's half."""
-    answer = node.call(
-        "ControllerExpandVolume",
-        csi.ControllerExpandVolumeRequest(
-            volume_id=volume, capacity_range=csi.CapacityRange(required_bytes=size_bytes)
-        ),
-    )
-    assert answer.node_expansion_required
-    grown: int = answer.capacity_bytes
-    return grown
-
-
-def expand_here(node: CsiNode, volume: str, path: Path) -> int:
-    """The node's half."""
-    answer = node.call(
-        "NodeExpandVolume", csi.NodeExpandVolumeRequest(volume_id=volume, volume_path=str(path))
-    )
-    grown: int = answer.capacity_bytes
-    return grown
-
-
 def stage_in_the_end(
     node: CsiNode, volume: str, capability: csi.VolumeCapability, context: dict[str, str]
 ) -> None:
@@ -90,35 +64,6 @@ def stage_in_the_end(
         eventually(is_staged, 30.0)
     except AssertionError:
         raise refusals[-1] from None
-
-
-class Writer:
-    """Writes to files of a directory until stopped; every write must succeed."""
-
-    def __init__(self, directory: Path) -> None:
-        self._directory = directory
-        self._stop = threading.Event()
-        self.written = 0
-        self.error: OSError | None = None
-        self._thread = threading.Thread(target=self._run)
-        self._thread.start()
-
-    def _run(self) -> None:
-        block = os.urandom(64 * 1024)
-        try:
-            while not self._stop.is_set():
-                with open(self._directory / f"w{self.written % 8}", "wb") as file:
-                    file.write(block)
-                    os.fsync(file.fileno())
-                self.written += 1
-        except OSError as error:
-            self.error = error
-
-    def stop(self) -> None:
-        self._stop.set()
-        self._thread.join()
-        assert self.error is None
-        assert self.written
 
 
 def test_data_survives_from_pod_to_pod(node: CsiNode) -> None:

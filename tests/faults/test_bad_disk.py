@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from faults_harness import MIB, Servers, checked_load, eventually, more
+from harness.faults import MIB, Servers, checked_load, eventually, more
 
 POWER_CUTS, ALL_CUTS = 4, 3
 

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from faults_harness import BOUND_SECONDS, MIB, Servers, curve, eventually, script
+from harness.faults import BOUND_SECONDS, MIB, Servers, curve, eventually, script
 
 from curve_py.client import AttachMode
 from curve_py.client.inspections import ScrubInfo

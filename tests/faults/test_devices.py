@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from faults_harness import (
+from harness.faults import (
     MIB,
     Servers,
     checked_load,

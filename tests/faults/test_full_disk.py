@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from faults_harness import BOUND_SECONDS, MIB, Servers, checked_load, eventually, more
+from harness.faults import BOUND_SECONDS, MIB, Servers, checked_load, eventually, more
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import (

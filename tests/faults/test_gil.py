@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from faults_harness import Nbd, Servers, curve, eventually
+from harness.faults import Nbd, Servers, curve, eventually
 
 HOLD_SECONDS = 10
 # Installed into every Python process by PYTHONPATH. PyDLL keeps the GIL while usleep runs.

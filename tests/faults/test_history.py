@@ -6,7 +6,7 @@ import itertools
 import random
 
 import pytest
-from history import NEVER, Operation, check, content, value_of
+from harness.loads.history import NEVER, Operation, check, content, value_of
 
 
 def is_linearizable(history: list[Operation]) -> bool:

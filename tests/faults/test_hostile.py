@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import grpc
 import pytest
-from faults_harness import Nbd, Servers, checked_load, connect, curve, more, send_and_drain
+from harness.faults import Nbd, Servers, checked_load, connect, curve, more, send_and_drain
 
 from curve_py.client import Cluster
 from curve_py.errors import CurveError, UnauthenticatedError

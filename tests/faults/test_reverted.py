@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 import zstandard
-from faults_harness import MIB, Servers, curve, eventually
+from harness.faults import MIB, Servers, curve, eventually
 
 from curve_py.client import AttachMode
 from curve_py.errors import ConflictError, FencedError

@@ -7,7 +7,7 @@ import os
 import signal
 
 import pytest
-from faults_harness import Nbd, Servers, checked_load, connect, curve, eventually, more
+from harness.faults import Nbd, Servers, checked_load, connect, curve, eventually, more
 
 from curve_py.client import Cluster
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
-from faults_harness import MIB, Servers, eventually
+from harness.faults import MIB, Servers, eventually
 
 from curve_py.client import Cluster, Volume
 from curve_py.errors import NoSpaceError

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from faults_harness import MIB, Servers, checked_load, eventually, more, refused_start, script
+from harness.faults import MIB, Servers, checked_load, eventually, more, refused_start, script
 
 from curve_py.local.ports import free_addresses
 from curve_py.service.secret import create_secret

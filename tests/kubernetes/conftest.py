@@ -6,17 +6,12 @@ The tests use a bed that is already up and leave it up. Otherwise they start one
 from __future__ import annotations
 
 import signal
-import sys
 from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent))
-sys.path.append(str(Path(__file__).parents[1] / "csi"))  # for nfs_client
-
-from bed.cluster import Bed
-from bed.commands import wait_for
-from example_namespace import Namespace
+from harness.kubernetes.bed.cluster import Bed
+from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.example_namespace import Namespace
 
 TEST_SECONDS_MAX = 3600  # the first test may have to build the bed
 

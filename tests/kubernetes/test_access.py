@@ -3,10 +3,18 @@
 import json
 
 import pytest
-from bed.cluster import NAMESPACE
-from bed.commands import run, wait_for
-from credentials import assert_clients_have_only_keys, in_pod, is_strict, keyring
-from workload import Workload, claim, curve_command, pods_of, refusal, uids, wait_until_replaced
+from harness.kubernetes.bed.cluster import NAMESPACE
+from harness.kubernetes.bed.commands import run, wait_for
+from harness.kubernetes.credentials import assert_clients_have_only_keys, in_pod, is_strict, keyring
+from harness.kubernetes.workload import (
+    Workload,
+    claim,
+    curve_command,
+    pods_of,
+    refusal,
+    uids,
+    wait_until_replaced,
+)
 
 AUDIENCE = f"--audience=curve.storage/{NAMESPACE}/curve"
 CONNECT = """

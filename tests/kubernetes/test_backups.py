@@ -5,12 +5,12 @@ import secrets
 import subprocess
 
 import pytest
-from bed import network, snapshots
-from bed.cluster import NAMESPACE, RELEASE
-from bed.commands import wait_for
-from example_namespace import EXAMPLES
-from minio_server import PROGRAM
-from workload import claim, curve_command, pod
+from harness.kubernetes.bed import network, snapshots
+from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
+from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.example_namespace import EXAMPLES
+from harness.kubernetes.workload import claim, curve_command, pod
+from harness.minio_server import PROGRAM
 
 ADDRESS = f"{network.IP_FAMILIES['ipv4'][0].address(0)}:9000"
 URL = f"s3://bucket/backups?endpoint=http://{ADDRESS}"

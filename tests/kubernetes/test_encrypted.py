@@ -3,8 +3,8 @@
 The bed's kernel need not have dm-crypt. tests/vm/luks tests the encryption itself.
 """
 
-from bed.commands import wait_for
-from share_access import events, volume_of
+from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.share_access import events, volume_of
 
 
 def test_encrypted_claim_is_mounted_or_the_kernel_module_is_named(example):

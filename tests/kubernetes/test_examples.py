@@ -10,9 +10,9 @@ import re
 import secrets
 from pathlib import Path
 
-from bed import example_images
-from bed.commands import HopelessError, wait_for
-from example_namespace import EXAMPLES
+from harness.kubernetes.bed import example_images
+from harness.kubernetes.bed.commands import HopelessError, wait_for
+from harness.kubernetes.example_namespace import EXAMPLES
 
 
 def test_every_example_has_a_test():

@@ -5,9 +5,9 @@ import re
 import uuid
 
 import pytest
-from bed.cluster import NAMESPACE, RELEASE
-from bed.commands import wait_for
-from workload import (
+from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
+from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.workload import (
     TARGETS,
     Workload,
     claim,

@@ -7,11 +7,11 @@ plugin's container, which has the node's network.
 import json
 
 import pytest
-from bed.cache import CHECKOUT
-from bed.cluster import NAMESPACE, RELEASE
-from bed.commands import wait_for
-from share_access import events, volume_of
-from workload import curve_command, pods_of, uids
+from harness.kubernetes.bed.cache import CHECKOUT
+from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
+from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.share_access import events, volume_of
+from harness.kubernetes.workload import curve_command, pods_of, uids
 
 GATEWAYS = ("statefulset/curve-gateway", "-n", NAMESPACE)
 
@@ -41,7 +41,7 @@ def as_host(bed, export, statement):
     (host,) = export["hosts"]
     (address,) = (path["address"] for path in export["paths"] if path["state"] == "active")
     (pod,) = (p for p in pods_of(bed, "csi-node") if p["spec"]["nodeName"] == host["node_id"])
-    script = (CHECKOUT / "tests/cluster/nvme_host.py").read_text()
+    script = (CHECKOUT / "tests/harness/clients/nvme_host.py").read_text()
     script += f"with Host{address, export['nqn'], host['nqn']} as host: {statement}\n"
     place = ("-n", NAMESPACE, pod["metadata"]["name"], "-c", "driver")
     return bed.kubectl("exec", "-i", *place, "--", "python", "-", stdin=script)

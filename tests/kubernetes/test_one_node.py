@@ -1,11 +1,11 @@
 """Trying Curve out on one node, here also in the IP families that the other tests do not have."""
 
 import pytest
-from bed.cluster import NAMESPACE, RELEASE
-from bed.commands import wait_for
-from example_namespace import Namespace
-from share_access import mount, served, volume_of, wait_for_mount
-from workload import Workload, curve_command, refusal
+from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
+from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.example_namespace import Namespace
+from harness.kubernetes.share_access import mount, served, volume_of, wait_for_mount
+from harness.kubernetes.workload import Workload, curve_command, refusal
 
 APART = ("--set=allowSharedNodes=false", "--set=metaserver.replicas=1")
 

@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from bed.commands import wait_for
-from share_access import events, volume_of
-from workload import claim, curve_command, pod
+from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.share_access import events, volume_of
+from harness.kubernetes.workload import claim, curve_command, pod
 
 
 @pytest.fixture

@@ -18,12 +18,27 @@ from pathlib import Path
 
 import pytest
 import yaml
-from bed.cluster import NAMESPACE, RELEASE
-from bed.commands import wait_for
-from example_namespace import EXAMPLES
-from nfs_client import DENIED, NfsClient, NfsError
-from share_access import address_of, events, mount, served, share_command, volume_of, wait_for_mount
-from workload import claim, curve_command, pod, pods_of, uids, wait_until_replaced
+from harness.clients.nfs_client import DENIED, NfsClient, NfsError
+from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
+from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.example_namespace import EXAMPLES
+from harness.kubernetes.share_access import (
+    address_of,
+    events,
+    mount,
+    served,
+    share_command,
+    volume_of,
+    wait_for_mount,
+)
+from harness.kubernetes.workload import (
+    claim,
+    curve_command,
+    pod,
+    pods_of,
+    uids,
+    wait_until_replaced,
+)
 
 GIB = 1 << 30
 SERVERS = "share-server"

@@ -3,10 +3,10 @@
 import json
 
 import pytest
-from bed import example_images, snapshots
-from bed.commands import wait_for
-from share_access import mount, served, volume_of, wait_for_mount
-from workload import claim, curve_command, pod
+from harness.kubernetes.bed import example_images, snapshots
+from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.share_access import mount, served, volume_of, wait_for_mount
+from harness.kubernetes.workload import claim, curve_command, pod
 
 IDLE = "trap 'exit 0' TERM; sleep 10000 & wait"
 CLAIMS = {

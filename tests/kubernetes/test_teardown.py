@@ -8,8 +8,8 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
-from bed import images
-from bed.machine import STATE, Machine
+from harness.kubernetes.bed import images
+from harness.kubernetes.bed.machine import STATE, Machine
 
 
 def writer(name, volume_mode):

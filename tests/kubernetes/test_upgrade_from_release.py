@@ -4,10 +4,23 @@ import json
 import secrets
 
 import pytest
-from bed.cluster import NAMESPACE, RELEASE
-from bed.commands import wait_for
-from credentials import CLIENTS, assert_clients_have_only_keys, is_strict, keyring
-from workload import Workload, claim, curve_command, pods_of, refusal, uids, wait_until_replaced
+from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
+from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.credentials import (
+    CLIENTS,
+    assert_clients_have_only_keys,
+    is_strict,
+    keyring,
+)
+from harness.kubernetes.workload import (
+    Workload,
+    claim,
+    curve_command,
+    pods_of,
+    refusal,
+    uids,
+    wait_until_replaced,
+)
 
 EVERYTHING = "metaserver,chunkserver,agent,csi-node"
 PROFILE = "curve/seccomp-io-uring.json"

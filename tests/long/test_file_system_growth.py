@@ -6,14 +6,16 @@ ends at 16 TiB.
 
 from __future__ import annotations
 
-import sys
-from pathlib import Path
-
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent.parent / "csi"))
-
-from growing_disk import GIB, MIB, SECONDS, TIB, disk_of, grow_through, kill_growth_at_each_write
+from harness.nodes.growing_disk import (
+    GIB,
+    MIB,
+    SECONDS,
+    TIB,
+    disk_of,
+    grow_through,
+    kill_growth_at_each_write,
+)
 
 from csi_driver.mounter import ext4
 from csi_driver.mounter.programs import CommandError

@@ -10,24 +10,20 @@ import hashlib
 import os
 import signal
 import subprocess
-import sys
 import time
 from pathlib import Path
 
 import pytest
+from harness.cluster import RunningCluster, processes_of
+from harness.loads import verifying_client
+from harness.loads.verifying_client import verified_writes
+from harness.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests" / "long"), str(ROOT / "tests" / "cluster")]
-
-import verifying_client  # noqa: E402
-from running_cluster import RunningCluster, processes_of  # noqa: E402
-from verifying_client import verified_writes  # noqa: E402
-
-from curve_py.client.directory import ClusterDirectory  # noqa: E402
-from curve_py.errors import ConflictError  # noqa: E402
-from curve_py.local.cluster import LocalCluster  # noqa: E402
-from curve_py.local.processes import clean_environment, console_script  # noqa: E402
-from curve_py.version import VERSION  # noqa: E402
+from curve_py.client.directory import ClusterDirectory
+from curve_py.errors import ConflictError
+from curve_py.local.cluster import LocalCluster
+from curve_py.local.processes import clean_environment, console_script
+from curve_py.version import VERSION
 
 BOUND_SECONDS = 120
 

@@ -16,13 +16,10 @@ from pathlib import Path
 
 import pytest
 import yaml
+from harness.nodes.csi import MIB, CsiNode, mount_capability, small_cluster
+from harness.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests" / "csi"), str(ROOT / "tests" / "cluster")]
-
-from csi_harness import MIB, CsiNode, mount_capability, small_cluster  # noqa: E402
-
-from csi_driver.proto import csi_pb2 as csi  # noqa: E402
+from csi_driver.proto import csi_pb2 as csi
 
 PYSPARK_VERSION = "4.0.1"
 FIRST_BYTES = 512 * MIB

@@ -12,7 +12,6 @@ import os
 import platform
 import random
 import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -20,14 +19,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from harness.cluster import RunningCluster
+from harness.nodes.csi import MIB, small_cluster
+from harness.paths import ROOT
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests" / "csi"), str(ROOT / "tests" / "cluster")]
-
-from csi_harness import MIB, small_cluster  # noqa: E402
-from running_cluster import RunningCluster  # noqa: E402
-
-from curve_py.client import AttachMode, Volume  # noqa: E402
+from curve_py.client import AttachMode, Volume
 
 FIO, ENGINE = ROOT / "build/fio/fio", ROOT / "build/spdk/fio-spdk.so"
 BLOCK_BYTES = 4096

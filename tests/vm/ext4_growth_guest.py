@@ -7,16 +7,11 @@ sparse files in the temporary directory, and the CSI driver's own commands forma
 
 from __future__ import annotations
 
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "csi"))
-sys.path.insert(0, str(Path(__file__).parent))
-
-from agent_guest import say, step
-from growing_disk import GIB, MIB, SECONDS, Disk, disk_of
+from harness.nodes.growing_disk import GIB, MIB, SECONDS, Disk, disk_of
+from vm.agent_guest import say, step
 
 from csi_driver.mounter import ext4
 

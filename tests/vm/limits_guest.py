@@ -17,10 +17,8 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parent))
-
-from agent_guest import HOME, PROGRAMS, STEP_SECONDS, say, start_agent, start_cluster, step
-from nbd_guest import MIB, holder_pid, load_module, serves, until, worker_pid
+from vm.agent_guest import HOME, PROGRAMS, STEP_SECONDS, say, start_agent, start_cluster, step
+from vm.nbd_guest import MIB, holder_pid, load_module, serves, until, worker_pid
 
 from curve_py.client import Cluster, kernel_nbd
 from curve_py.client.agent import AgentClient

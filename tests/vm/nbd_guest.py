@@ -11,14 +11,11 @@ import json
 import os
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parent))
-
-from agent_guest import HOME, MOUNT, STEP_SECONDS, run, say, start_agent, start_cluster, step
+from vm.agent_guest import HOME, MOUNT, STEP_SECONDS, run, say, start_agent, start_cluster, step
 
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient

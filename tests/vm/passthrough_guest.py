@@ -27,9 +27,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).parent))
-
-from agent_guest import HOME, STEP_SECONDS, run, say, step
+from vm.agent_guest import HOME, STEP_SECONDS, run, say, step
 
 from curve_py.client import Cluster
 from curve_py.errors import CurveError

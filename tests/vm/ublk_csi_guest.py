@@ -10,17 +10,20 @@ import functools
 import json
 import os
 import subprocess
-import sys
-from pathlib import Path
 
-sys.path.extend(str(Path(__file__).parents[1] / each) for each in ("vm", "csi", "cluster"))
-
-import csi_harness
 import grpc
-from agent_guest import HOME, MOUNT, PROGRAMS, STEP_SECONDS, run, say, start_cluster, step
-from csi_harness import MIB, CsiNode, block_capability, mount_capability, refusal, write_synced
-from nbd_guest import load_module, until
-from ublk_guest import RESIZES, nothing_left, under_load
+from harness.nodes import csi as csi_harness
+from harness.nodes.csi import (
+    MIB,
+    CsiNode,
+    block_capability,
+    mount_capability,
+    refusal,
+    write_synced,
+)
+from vm.agent_guest import HOME, MOUNT, PROGRAMS, STEP_SECONDS, run, say, start_cluster, step
+from vm.nbd_guest import load_module, until
+from vm.ublk_guest import RESIZES, nothing_left, under_load
 
 from csi_driver.proto import csi_pb2 as csi
 from curve_py.client.agent import AgentClient

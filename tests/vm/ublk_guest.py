@@ -11,16 +11,13 @@ import json
 import os
 import signal
 import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parent))
-
 import nbd_guest as common
-from agent_guest import HOME, MOUNT, STEP_SECONDS, run, say, start_agent, start_cluster, step
-from limits_guest import start_read, start_successor, start_unanswered_read
-from nbd_guest import MIB, holder_pid, refused, requests, serves, until, worker_pid
+from vm.agent_guest import HOME, MOUNT, STEP_SECONDS, run, say, start_agent, start_cluster, step
+from vm.limits_guest import start_read, start_successor, start_unanswered_read
+from vm.nbd_guest import MIB, holder_pid, refused, requests, serves, until, worker_pid
 
 from curve_py import kernel_ublk
 from curve_py.client import Cluster

@@ -29,7 +29,7 @@ _PAGE_IN_CODE = re.compile(r"(?<![\w/.-])(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 _WORD = re.compile(r"[\w./*<>{},#@-]+")
 _PLACEHOLDER = re.compile(r"<\w+>|\{[^}]*\}|\b[A-Z]+\b|\.\.\.")
 # These two files have to spell out what they look for.
-_EXEMPT = ("tools/doctools/links.py", "tests/unit/test_check_links.py")
+_EXEMPT = ("tools/doctools/links.py", "tests/unit/tools/test_check_links.py")
 
 
 class Repository:

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 import os
-import sys
-from pathlib import Path
 
 import pytest
 
 from curve_py.programs import run_program
-
-sys.path.append(str(Path(__file__).parent))
 
 
 @pytest.fixture

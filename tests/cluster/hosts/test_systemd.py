@@ -7,7 +7,7 @@ import os
 import re
 
 import pytest
-from systemd_hosts import SystemdHost, own_cgroup, until
+from cluster.hosts.systemd_hosts import SystemdHost, own_cgroup, until
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 

@@ -10,8 +10,8 @@ import time
 from pathlib import Path
 
 import pytest
-from released.additions import SCATTERED, serving_image
-from running_cluster import RunningCluster, processes_of
+from cluster.released.additions import SCATTERED, serving_image
+from harness.cluster import RunningCluster, processes_of
 
 from curve_py.bench.systems import CurveSystem
 from curve_py.client import Cluster

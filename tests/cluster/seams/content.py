@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from volume_model import KIB, MIB
+from harness.models.volume import KIB, MIB
 
 BLOCK = 64 * KIB
 AREAS = [(0, MIB)] + [(edge - 3 * BLOCK, edge + 3 * BLOCK) for edge in (16 * MIB, 16 * KIB * MIB)]

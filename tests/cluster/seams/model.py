@@ -5,8 +5,9 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass, field
 
+from cluster.seams.content import Content
+
 from curve_py import client
-from seams.content import Content
 
 
 @dataclass(eq=False)

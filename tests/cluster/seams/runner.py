@@ -19,11 +19,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from image_server import ImageServer
-
-from seams import registry, verbs
-from seams.servers import Servers
-from seams.world import World, until
+from cluster.seams import registry, verbs
+from cluster.seams.servers import Servers
+from cluster.seams.world import World, until
+from harness.image_server import ImageServer
 
 STEP_SECONDS_MAX = 240
 

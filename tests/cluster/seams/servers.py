@@ -9,8 +9,8 @@ import signal
 import time
 from pathlib import Path
 
-from running_cluster import RunningCluster
-from volume_model import MIB
+from harness.cluster import RunningCluster
+from harness.models.volume import MIB
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.cluster import LocalCluster

@@ -13,7 +13,9 @@ import random
 import time
 
 import pytest
-from volume_model import KIB
+from cluster.seams.content import BLOCK, SIZES, Content, areas
+from cluster.seams.model import Pool, Snapshot, Volume
+from harness.models.volume import KIB
 
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.keys import create_key_file
@@ -21,8 +23,6 @@ from curve_py.backup.repository import Repository
 from curve_py.client import AttachMode
 from curve_py.errors import ConflictError, FencedError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
-from seams.content import BLOCK, SIZES, Content, areas
-from seams.model import Pool, Snapshot, Volume
 
 
 def until(condition):

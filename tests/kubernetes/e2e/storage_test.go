@@ -1,5 +1,5 @@
 // Package e2e links Kubernetes' external storage suite, and no other suite, into a test program.
-// The complete e2e.test would take much longer to compile. tests/kubernetes/bed/e2e.py builds it.
+// The complete e2e.test would take much longer to compile. tests/harness/kubernetes/bed/e2e.py builds it.
 package e2e
 
 import (

@@ -143,7 +143,7 @@ def test_a_worker_that_is_killed_has_a_successor_with_its_descriptors(tmp_path: 
     log = tmp_path / "log"
     log.write_text("")
     program = (
-        f"import sys; sys.path.insert(0, {str(tmp_path)!r}); from node_agent import holder; "
+        "import sys; from node_agent import holder; "
         f"holder.WORKER_MODULE = 'fake_worker'; sys.exit(holder.Supervisor([{str(log)!r}]).run())"
     )
     # Where the worker's module is found.

@@ -15,7 +15,6 @@ TOOL = Path(__file__).parents[3] / "tools/bench/csi-volumes"
 
 
 def test_a_volume_that_fails_ends_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys, "path", [*sys.path])  # it adds to it
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
     spec = spec_from_loader("csi_volumes", SourceFileLoader("csi_volumes", str(TOOL)))
     assert spec is not None

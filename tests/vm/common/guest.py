@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import re
-import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parent))
-
-import programs
-import remote
+from vm.common import programs, remote
 
 
 def parameter(name: str) -> str:

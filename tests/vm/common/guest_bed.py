@@ -23,10 +23,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Self
 
-import agent_run
 import grpc
-import programs
-from remote import PORT, SECONDS, Remote, until
+from harness.paths import module_command
+from vm import agent_run
+from vm.common import programs
+from vm.common.remote import PORT, SECONDS, Remote, until
 
 import csi_driver
 import curve_py
@@ -230,10 +231,8 @@ class Node:
         self.is_alive = True
 
     def _remote_command(self, port: int) -> list[str]:
-        paths = [f"{key}={os.environ[key]}" for key in ("PATH", "PYTHONPATH") if key in os.environ]
-        python = ["env", *paths, sys.executable, "-ESB"]  # -E lets it import its neighbours
-        suite = HERE.parent / self._bed.suite
-        return [*python, str(HERE / "remote.py"), self.address, str(port), str(suite)]
+        python = module_command("vm.common.remote", "-SB")
+        return ["env", f"PATH={os.environ['PATH']}", *python, self.address, str(port)]
 
     def _start(self, program: str, settings: Settings, ready: Path) -> None:
         """Returns when the program has created the file `ready`."""

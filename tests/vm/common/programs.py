@@ -10,7 +10,7 @@ import socket
 import subprocess
 import threading
 
-from remote import SECONDS
+from vm.common.remote import SECONDS
 
 _started: dict[str, subprocess.Popen[bytes]] = {}
 

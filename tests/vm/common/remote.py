@@ -5,7 +5,7 @@ comes back. Each call has a connection and a thread of its own, so a call that w
 not hold up the others. The processes listen only in the test's own network. Only the standard
 library is used, because imports are slow in the guest.
 
-As a program: remote.py ADDRESS PORT DIRECTORY. The directory has further modules to call.
+As a program: python -m vm.common.remote ADDRESS PORT
 """
 
 from __future__ import annotations
@@ -73,5 +73,4 @@ def serve(address: str, port: int = PORT) -> None:
 
 
 if __name__ == "__main__":
-    sys.path.append(sys.argv[3])
     serve(sys.argv[1], int(sys.argv[2]))

@@ -7,17 +7,11 @@ driver's container, and runs a node agent, a CSI node service and the `curve` co
 from __future__ import annotations
 
 import os
-import sys
 from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent.parent))
-sys.path.insert(0, str(Path(__file__).parent.parent / "common"))
-sys.path.insert(0, str(Path(__file__).parent.parent / "nvme"))
-
-import nvme_bed
-from guest_bed import Node
+from vm.common.guest_bed import Node
+from vm.nvme import nvme_bed
 
 if "CURVE_VM" not in os.environ:
     collect_ignore_glob = ["test_*.py"]

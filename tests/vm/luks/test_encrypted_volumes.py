@@ -8,11 +8,11 @@ import signal
 from pathlib import Path
 
 import grpc
-import programs
 import pytest
-from guest_bed import PROGRAMS
-from nvme_claim import Claim
-from remote import until
+from vm.common import programs
+from vm.common.guest_bed import PROGRAMS
+from vm.common.remote import until
+from vm.nvme.nvme_claim import Claim
 
 # A signal, unlike the default method, lets the fixtures keep the logs.
 pytestmark = pytest.mark.timeout(1200, method="signal")

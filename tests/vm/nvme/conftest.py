@@ -8,18 +8,12 @@ from __future__ import annotations
 
 import itertools
 import os
-import sys
 from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent))
-sys.path.insert(0, str(Path(__file__).parent.parent))
-sys.path.insert(0, str(Path(__file__).parent.parent / "common"))
-
-from guest_bed import Node
-from initiator import MOUNT, Initiator
-from nvme_bed import VOLUME_BYTES, Bed, Gateway
+from vm.common.guest_bed import Node
+from vm.nvme.initiator import MOUNT, Initiator
+from vm.nvme.nvme_bed import VOLUME_BYTES, Bed, Gateway
 
 if "CURVE_VM" not in os.environ:
     collect_ignore_glob = ["test_*.py"]

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import programs
-from remote import Remote, until
+from vm.common import programs
+from vm.common.remote import Remote, until
 
 from curve_py.nvme import RECONNECT_OPTIONS
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
-from initiator import Initiator, Target
+from vm.nvme.initiator import Initiator, Target
 
 _TARGET = Target("127.0.0.1", 4420, "nqn.2014-08.org.example:nvmet")
 _SUBSYSTEM = f"/sys/kernel/config/nvmet/subsystems/{_TARGET.nqn}"

@@ -10,11 +10,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import guest_bed
-import programs
-from guest_bed import HOST, PROGRAMS, Node, is_up
-from initiator import Target
-from remote import Remote, until
+from vm.common import guest_bed, programs
+from vm.common.guest_bed import HOST, PROGRAMS, Node, is_up
+from vm.common.remote import Remote, until
+from vm.nvme.initiator import Target
 
 from curve_py.nvme import subsystem_nqn
 

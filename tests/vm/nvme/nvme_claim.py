@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import grpc
-from guest_bed import Bed, Node
-from remote import until
+from vm.common.guest_bed import Bed, Node
+from vm.common.remote import until
 
 from csi_driver.proto import csi_pb2 as csi
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import dataclasses
 import itertools
 
-import programs
 import pytest
-from initiator import DIGESTS, HOST_NQN
+from vm.common import programs
+from vm.nvme.initiator import DIGESTS, HOST_NQN
 
 ALLOW = f"--allow-host {HOST_NQN}"
 

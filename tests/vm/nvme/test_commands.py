@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
-import programs
 import pytest
-from initiator import KEEP_ALIVE_SECONDS, MIB
-from nvme_bed import VOLUME_BYTES
-from verified_fio import write_through
+from vm.common import programs
+from vm.nvme.initiator import KEEP_ALIVE_SECONDS, MIB
+from vm.nvme.nvme_bed import VOLUME_BYTES
+from vm.nvme.verified_fio import write_through
 
 from curve_py.nvme import subsystem_nqn
 

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from initiator import Initiator, Target
-from kernel_target import kernel_target
-from nvme_bed import VOLUME_BYTES
+from vm.nvme.initiator import Initiator, Target
+from vm.nvme.kernel_target import kernel_target
+from vm.nvme.nvme_bed import VOLUME_BYTES
 
 DIFFERENCES = tomllib.loads(Path(__file__).with_name("differences.toml").read_text())
 

@@ -7,11 +7,11 @@ import itertools
 import signal
 
 import grpc
-import programs
 import pytest
-from guest_bed import GUEST, PROGRAMS
-from nvme_claim import Claim
-from remote import until
+from vm.common import programs
+from vm.common.guest_bed import GUEST, PROGRAMS
+from vm.common.remote import until
+from vm.nvme.nvme_claim import Claim
 
 MIB = 1 << 20
 DATA = "/var/tmp/csi-data"

@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 import re
 
-import programs
 import pytest
-from guest_bed import HOST
-from initiator import DIGESTS, IDENTITY, KEEP_ALIVE, MIB, MOUNT, RECONNECTION
-from nvme_bed import VOLUME_BYTES
-from remote import until
-from verified_fio import Fio
+from vm.common import programs
+from vm.common.guest_bed import HOST
+from vm.common.remote import until
+from vm.nvme.initiator import DIGESTS, IDENTITY, KEEP_ALIVE, MIB, MOUNT, RECONNECTION
+from vm.nvme.nvme_bed import VOLUME_BYTES
+from vm.nvme.verified_fio import Fio
 
 
 def test_a_discovered_subsystem_is_the_volume(bed, volume, host):

@@ -7,10 +7,10 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from initiator import DIGESTS, KEEP_ALIVE, MIB, RECONNECTION
-from nvme_bed import VOLUME_BYTES
-from remote import until
-from verified_fio import Fio, write_through
+from vm.common.remote import until
+from vm.nvme.initiator import DIGESTS, KEEP_ALIVE, MIB, RECONNECTION
+from vm.nvme.nvme_bed import VOLUME_BYTES
+from vm.nvme.verified_fio import Fio, write_through
 
 # The kernel notices a silent gateway by the timeout of a command.
 TIMEOUT = r"QID \d+ timeout"

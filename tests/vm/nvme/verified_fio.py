@@ -10,9 +10,9 @@ import json
 import os
 from collections.abc import Callable
 
-import programs
-from initiator import MIB, Disk, Initiator
-from remote import until
+from vm.common import programs
+from vm.common.remote import until
+from vm.nvme.initiator import MIB, Disk, Initiator
 
 _LOG, _REPORT = "/run/fio.log", "/run/fio.json"
 

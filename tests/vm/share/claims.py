@@ -7,8 +7,8 @@ import os
 from pathlib import Path
 
 import grpc
-from remote import until
-from share_bed import Bed, Node, Pod
+from vm.common.remote import until
+from vm.share.share_bed import Bed, Node, Pod
 
 from csi_driver.proto import csi_pb2 as csi
 

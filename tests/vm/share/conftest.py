@@ -7,17 +7,11 @@ are in the guest only where a test needs quotas, or a node that is both server a
 from __future__ import annotations
 
 import os
-import sys
 from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).parent))
-sys.path.insert(0, str(Path(__file__).parent.parent))
-sys.path.insert(0, str(Path(__file__).parent.parent / "common"))
-
-from claims import Claim
-from share_bed import Bed
+from vm.share.claims import Claim
+from vm.share.share_bed import Bed
 
 if "CURVE_VM" not in os.environ:
     collect_ignore_glob = ["test_*.py"]

@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
-import workloads
-from remote import until
-from share_bed import Pod
+from vm.common.remote import until
+from vm.share import workloads
+from vm.share.share_bed import Pod
 
 
 class Load:

@@ -8,11 +8,10 @@ import signal
 from collections.abc import Sequence
 from pathlib import Path
 
-import guest_bed
-import programs
-import workloads
-from guest_bed import CSI_PORT, SUBNET, Settings, is_up
-from remote import Remote, until
+from vm.common import guest_bed, programs
+from vm.common.guest_bed import CSI_PORT, SUBNET, Settings, is_up
+from vm.common.remote import Remote, until
+from vm.share import workloads
 
 from curve_py.proto import share_pb2
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 
 import pytest
-from claims import MIB
-from share_bed import HERE
+from vm.share.claims import MIB
+from vm.share.share_bed import HERE
 
 
 @pytest.fixture

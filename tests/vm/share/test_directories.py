@@ -9,10 +9,10 @@ from pathlib import Path
 
 import grpc
 import pytest
-import workloads
-from claims import MIB
-from remote import until
-from workloads import DATA
+from vm.common.remote import until
+from vm.share import workloads
+from vm.share.claims import MIB
+from vm.share.workloads import DATA
 
 from csi_driver.proto import csi_pb2 as csi
 

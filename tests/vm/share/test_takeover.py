@@ -7,12 +7,12 @@ import re
 import signal
 from pathlib import Path
 
-import workloads
-from claims import MIB
-from loads import Load, finish
-from remote import until
-from share_bed import FLOATING
-from workloads import DATA
+from vm.common.remote import until
+from vm.share import workloads
+from vm.share.claims import MIB
+from vm.share.loads import Load, finish
+from vm.share.share_bed import FLOATING
+from vm.share.workloads import DATA
 
 from curve_py.proto import share_pb2
 

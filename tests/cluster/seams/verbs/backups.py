@@ -4,14 +4,14 @@ import contextlib
 import os
 from dataclasses import dataclass
 
-from volume_model import KIB, MIB
+from cluster.seams.content import Content
+from cluster.seams.model import Snapshot
+from cluster.seams.registry import check, clean_up, verb
+from cluster.seams.world import until
+from harness.models.volume import KIB, MIB
 
 from curve_py.backup.repository import Repository
 from curve_py.errors import CurveError, NotFoundError
-from seams.content import Content
-from seams.model import Snapshot
-from seams.registry import check, clean_up, verb
-from seams.world import until
 
 
 @dataclass(eq=False)

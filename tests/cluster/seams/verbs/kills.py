@@ -2,7 +2,7 @@
 
 import time
 
-from seams.registry import verb
+from cluster.seams.registry import verb
 
 
 def soon(world, *actions):

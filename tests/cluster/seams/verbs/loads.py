@@ -2,13 +2,12 @@
 
 import os
 
-from volume_model import MIB
-
-from seams.content import AREAS, BLOCK, Content, areas
-from seams.registry import verb
-from seams.verbs.pools import create_pool
-from seams.verbs.snapshots import clone
-from seams.world import until
+from cluster.seams.content import AREAS, BLOCK, Content, areas
+from cluster.seams.registry import verb
+from cluster.seams.verbs.pools import create_pool
+from cluster.seams.verbs.snapshots import clone
+from cluster.seams.world import until
+from harness.models.volume import MIB
 
 IMAGE_BYTES = AREAS[1][1]
 

@@ -3,16 +3,16 @@
 from dataclasses import dataclass
 
 import pytest
+from cluster.seams import registry
+from cluster.seams.content import BLOCK
+from cluster.seams.registry import verb
+from cluster.seams.verbs.loads import import_image
+from cluster.seams.verbs.pools import DAY, set_trash_time
+from cluster.seams.world import until
 
 from curve_py.backup import metadata
 from curve_py.backup.repository import Repository
 from curve_py.errors import CurveIoError
-from seams import registry
-from seams.content import BLOCK
-from seams.registry import verb
-from seams.verbs.loads import import_image
-from seams.verbs.pools import DAY, set_trash_time
-from seams.world import until
 
 
 @dataclass

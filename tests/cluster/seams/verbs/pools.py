@@ -1,10 +1,10 @@
 """Pools and their settings."""
 
 import pytest
+from cluster.seams.model import Pool
+from cluster.seams.registry import after_restore, check, verb
 
 from curve_py.errors import ConflictError, NoSpaceError
-from seams.model import Pool
-from seams.registry import after_restore, check, verb
 
 DAY = 86400
 

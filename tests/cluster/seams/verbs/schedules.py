@@ -2,15 +2,16 @@
 
 import contextlib
 
+from cluster.seams.model import Snapshot
+from cluster.seams.registry import after_restore, check, verb
+from cluster.seams.verbs.backups import restore, restored_content
+from cluster.seams.verbs.snapshots import clone
+from cluster.seams.world import until
+
 from curve_py.backup.repository import Repository
 from curve_py.client import Cluster
 from curve_py.errors import CurveError, NotFoundError
 from curve_py.types import EVERY_SECONDS_MIN
-from seams.model import Snapshot
-from seams.registry import after_restore, check, verb
-from seams.verbs.backups import restore, restored_content
-from seams.verbs.snapshots import clone
-from seams.world import until
 
 
 class Schedules(dict):

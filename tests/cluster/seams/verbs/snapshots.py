@@ -1,10 +1,10 @@
 """Snapshots and clones."""
 
 import pytest
+from cluster.seams.content import Content, areas
+from cluster.seams.registry import check, verb
 
 from curve_py.errors import ConflictError
-from seams.content import Content, areas
-from seams.registry import check, verb
 
 SNAPSHOTS_KEPT = 8
 

@@ -1,8 +1,8 @@
 """The trash."""
 
-from seams.registry import check, verb
-from seams.verbs.pools import DAY, set_trash_time
-from seams.world import until
+from cluster.seams.registry import check, verb
+from cluster.seams.verbs.pools import DAY, set_trash_time
+from cluster.seams.world import until
 
 
 def listed(world):

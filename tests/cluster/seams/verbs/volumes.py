@@ -1,12 +1,12 @@
 """Volumes, their data and their attachments."""
 
 import pytest
+from cluster.seams.content import BLOCK
+from cluster.seams.registry import after_restore, check, verb
+from cluster.seams.world import until
 
 from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
-from seams.content import BLOCK
-from seams.registry import after_restore, check, verb
-from seams.world import until
 
 VOLUMES_KEPT = 6
 

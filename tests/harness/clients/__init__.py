@@ -1,0 +1,1 @@
+"""Clients for the protocols and interfaces that Curve serves."""

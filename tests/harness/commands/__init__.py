@@ -1,0 +1,1 @@
+"""Commands and prepared states for tests of the metaserver's state machine."""

@@ -1,0 +1,1 @@
+"""The Kubernetes test bed, and what tests do on it."""

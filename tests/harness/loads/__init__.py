@@ -1,0 +1,1 @@
+"""Loads that verify their data."""

@@ -1,0 +1,75 @@
+"""A real S3 server on loopback. conftest.py offers it as the fixture `minio`."""
+
+from __future__ import annotations
+
+import os
+import secrets
+import subprocess
+import time
+from pathlib import Path
+
+import boto3
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
+
+from curve_py.local.ports import free_addresses
+from harness.paths import ROOT
+
+PROGRAM = Path(os.environ.get("CURVE_BUILD", ROOT / "build")) / "bin/minio"
+
+
+class Minio:
+    def __init__(self, directory):
+        self.directory = directory
+        self.access_key, self.secret_key = "curve-test", secrets.token_hex(16)
+        self.address, self._console = free_addresses(2)
+        self.endpoint = f"http://{self.address}"
+        self.environment = {
+            "AWS_ACCESS_KEY_ID": self.access_key,
+            "AWS_SECRET_ACCESS_KEY": self.secret_key,
+        }
+        self.client = boto3.Session(self.access_key, self.secret_key).client(
+            "s3", endpoint_url=self.endpoint, config=Config(retries={"total_max_attempts": 1})
+        )
+        self._process = None
+
+    def start(self):
+        """Does nothing while the server runs."""
+        if self._process is not None:
+            return
+        addresses = ["--address", self.address, "--console-address", self._console]
+        self._process = subprocess.Popen(
+            [PROGRAM, "server", "--quiet", *addresses, self.directory / "data"],
+            env=os.environ
+            | {
+                "HOME": str(self.directory),
+                "MINIO_ROOT_USER": self.access_key,
+                "MINIO_ROOT_PASSWORD": self.secret_key,
+                "MINIO_UPDATE": "off",
+                "MINIO_BROWSER": "off",
+            },
+            stdin=subprocess.DEVNULL,
+        )
+        deadline = time.monotonic() + 120
+        while True:
+            try:
+                self.client.list_buckets()
+                return
+            except (BotoCoreError, ClientError):
+                if self._process.poll() is not None or time.monotonic() > deadline:
+                    raise
+                time.sleep(0.1)
+
+    def kill(self):
+        if self._process is not None:
+            self._process.kill()
+            self._process.wait()
+            self._process = None
+
+    def new_bucket(self):
+        name = f"bucket-{secrets.token_hex(4)}"
+        self.client.create_bucket(Bucket=name)
+        return name
+
+    def url(self, path):
+        return f"s3://{path}?endpoint={self.endpoint}"

@@ -1,0 +1,1 @@
+"""Models and stand-ins, for tests that start no server process."""

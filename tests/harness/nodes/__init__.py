@@ -1,0 +1,1 @@
+"""Real node services: the agent, the CSI driver, gateways and share servers."""

@@ -1,0 +1,301 @@
+"""The repository format on real files: chains, interruptions, and deletions that race with writers.
+
+The snapshots are held in memory, so that a test can act between any two steps of a backup.
+"""
+
+import shutil
+from pathlib import Path
+
+import pytest
+from harness.models.backup_history import BLOCK, FAR, History, at_each_step
+
+from csi_driver.backups import remote
+from csi_driver.handle import BackupHandle
+from curve_py.backup import chains, writer
+from curve_py.backup.documents import SEGMENT_BYTES, Manifest, compress
+from curve_py.backup.keys import create_key_file, new_key, read_key
+from curve_py.backup.location import parse_location
+from curve_py.backup.notes import ClusterNotes
+from curve_py.backup.repository import COMPLETE, MARKER, Repository
+from curve_py.backup.retention import Retention
+from curve_py.errors import (
+    BusyError,
+    ConflictError,
+    CorruptError,
+    ExistsError,
+    InvalidError,
+    NotFoundError,
+    UnauthenticatedError,
+    UnavailableError,
+    UnsupportedError,
+)
+from curve_py.proto.transfer_pb2 import BackupClaim
+
+
+@pytest.fixture
+def history(tmp_path):
+    return History(tmp_path / "repository")
+
+
+def test_backups_are_deleted_in_any_order(history):
+    places = [*range(60), *range(FAR - 20, FAR + 40)]
+    for _ in range(7):
+        history.back_up(history.snapshot(*(history.random.sample(places, n) for n in (30, 10))))
+    left = history.random.sample(history.snapshots, 7)
+    while left:
+        for snapshot in left:
+            history.check(snapshot)
+        history.catalog.delete(left.pop().name)
+    assert [path.name for path in history.files()] == [MARKER]
+
+
+def test_a_long_chain_sends_little_and_leaves_little_outdated_data(history):
+    history.back_up(history.snapshot(range(128)))
+    for number in range(40):  # it leaves one block in each pack of the first backup
+        changed = history.random.sample([block for block in range(128) if block % 16], 16)
+        snapshot = history.snapshot(changed)
+        assert history.back_up(snapshot).stored_bytes < 1.6 * 16 * BLOCK
+        assert snapshot.read_bytes <= 1.5 * 16 * BLOCK
+        history.catalog.delete(history.snapshots[number].name)
+    history.check(snapshot)
+    assert not history.files("000001-*/*")
+    assert sum(path.stat().st_size for path in history.files()) < 2.5 * 128 * BLOCK
+
+
+def test_an_interrupted_backup_is_incomplete_and_resumes(tmp_path, monkeypatch):
+    monkeypatch.setattr(writer, "_SAVE_SECONDS", 0)
+    read_again = set()
+
+    def crash():
+        raise UnavailableError("crash")
+
+    for step, history, first, _ in at_each_step(tmp_path):
+        snapshot = history.snapshot([*range(48), *range(FAR + 1, FAR + 33)])
+        try:
+            history.back_up(snapshot, history.hooked(step, crash))
+            break
+        except UnavailableError:
+            if any(backup.is_complete for backup in history.repository.backups(snapshot.name)):
+                history.check(snapshot)
+        snapshot.read_bytes = 0
+        history.back_up(snapshot)
+        read_again.add(snapshot.read_bytes)
+        history.catalog.delete(first.name)
+        history.check(snapshot)
+        assert [each.state for each in history.catalog.list()] == ["complete"]
+    assert len(read_again) > 3
+
+
+@pytest.mark.parametrize("victims", [["disk@s1"], ["disk@s2"], ["disk@s2", "disk@s1"]])
+def test_a_deletion_at_any_step_of_a_backup_harms_nothing(tmp_path, victims):
+    for step, history, _, second in at_each_step(tmp_path):
+
+        def delete(repository=history.repository):
+            for name in victims:
+                repository.delete(repository.backups(name))
+
+        repository = history.hooked(step, delete)
+        try:
+            history.back_up(second, repository)
+        except (BusyError, ConflictError, NotFoundError) as error:
+            assert second.name in victims or isinstance(error, BusyError)  # noqa: PT017
+        complete = {each.name for each in history.repository.backups() if each.is_complete}
+        for snapshot in (each for each in history.snapshots if each.name in complete):
+            history.check(snapshot)
+        history.back_up(second)
+        history.check(second)
+        if not repository.has_acted:
+            break
+
+
+def test_a_chain_that_moves_on_at_any_step_of_a_deletion_stays_whole(tmp_path):
+    for step, history, first, second in at_each_step(tmp_path):
+        history.back_up(second)
+        third = history.snapshot([2])
+
+        def move_on(history=history):
+            history.back_up(history.snapshots[2])
+            history.catalog.delete("disk@s2")
+
+        repository = history.hooked(step, move_on)
+        repository.delete(history.repository.backups(first.name))
+        if not repository.has_acted:
+            break
+        history.check(third)
+
+
+def test_a_second_writer_at_any_step_of_the_same_backup_does_no_harm(tmp_path):
+    for step, history, first, second in at_each_step(tmp_path):
+        repository = history.hooked(step, lambda h=history: h.back_up(h.snapshots[1]))
+        history.back_up(second, repository)
+        history.catalog.delete(first.name)
+        history.check(second)
+        if not repository.has_acted:
+            break
+
+
+def test_a_cluster_that_repeats_the_uuids_shares_and_expires_nothing(history):
+    history.back_up(history.snapshot([0, 1]), schedule="1h")
+    reborn = History(history.path, born=5000)
+    with pytest.raises(ExistsError, match="another snapshot"):
+        reborn.back_up(reborn.snapshot([0, 1]))
+    assert reborn.back_up(reborn.snapshot([2]), schedule="1h").base == ""
+    reborn.back_up(reborn.snapshot([3]))
+    manifest = reborn.back_up(reborn.snapshot([4]), schedule="1h")
+    newest = reborn.repository.find("disk@s4")
+    repository = reborn.repository
+
+    def left(keep):
+        retention = Retention(repository, newest, manifest, lambda _: BackupClaim())
+        retention.apply(keep, ClusterNotes(repository))
+        return [each.snapshot for each in repository.backups()]
+
+    assert left(2) == ["s1", "s2", "s3", "s4"]
+    repository.mark_reader(repository.find("disk@s2"), "1@copy")
+    assert left(1) == ["s1", "s2", "s3", "s4"]
+    repository.unmark_reader(repository.find("disk@s2"), "1@copy")
+    assert left(1) == ["s1", "s3", "s4"]
+
+
+def test_encryption_follows_the_key_and_refuses_a_planted_one(history):
+    key, other = new_key(), new_key()
+    history.back_up(first := history.snapshot([0, 1]), recipient=key.recipient)
+    assert history.back_up(history.snapshot([2]), recipient=key.recipient).base == first.name
+    assert not any(first.blocks[0][:64] in path.read_bytes() for path in history.files())
+    history.check(history.snapshots[1], key)
+    assert history.catalog.verify(first.name) == []
+    for wrong in (None, other):
+        with pytest.raises(UnauthenticatedError):
+            history.check(first, wrong)
+    for path in history.files(COMPLETE):
+        manifest = Manifest.decode(path.read_bytes(), "")
+        manifest.encryption.recipient = other.recipient
+        path.write_bytes(manifest.encode())
+    for recipient in (key.recipient, other.recipient, ""):
+        assert history.back_up(history.snapshot([3]), recipient=recipient).base == ""
+
+
+def test_damage_is_not_inherited_and_frees_nothing(history, tmp_path):
+    history.back_up(history.snapshot([0, FAR]))
+    history.back_up(second := history.snapshot([1]))
+    history.files("000002-*/*.index")[0].write_bytes(b"rot")
+    assert history.back_up(history.snapshot([2])).base == "disk@s1"
+    packs = history.files("*.pack")
+    with pytest.raises(CorruptError, match="No space was freed"):
+        history.catalog.delete("disk@s1")
+    assert history.files("*.pack") == packs
+    with pytest.raises(CorruptError):
+        history.catalog.restore_to_file(second.name, tmp_path / "image")
+    assert list(tmp_path.glob("image*")) == []
+    lost = history.catalog.restore_to_file(second.name, tmp_path / "image", skip_damaged=True)
+    assert lost == [(0, SEGMENT_BYTES)]
+    with open(tmp_path / "image", "rb") as image:
+        image.seek(SEGMENT_BYTES)
+        assert image.read(BLOCK) == second.blocks[FAR]
+
+
+def test_a_backup_that_lacks_a_pack_is_no_base(history):
+    history.back_up(history.snapshot([0]))
+    history.files("*.pack")[0].unlink()
+    history.back_up(second := history.snapshot([1]))
+    history.check(second)
+
+
+def test_a_backup_that_loses_a_pack_on_the_way_starts_again(history, monkeypatch):
+    complete = chains.complete
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            chains, "complete", lambda *a: (history.files("*.pack")[0].unlink(), complete(*a))
+        )
+        with pytest.raises(BusyError, match="vanished"):
+            history.back_up(history.snapshot([0, 20]))
+    history.back_up(history.snapshots[0])
+    history.check(history.snapshots[0])
+
+
+def test_a_repeated_backup_does_not_pass_an_old_one_off_as_new(history):
+    manifest = history.back_up(snapshot := history.snapshot([0]))
+    assert history.back_up(snapshot) == manifest
+    with pytest.raises(ExistsError, match="does not replace"):
+        history.back_up(snapshot, not_before_ms=manifest.written_at_ms + 1)
+    history.files("*.pack")[0].unlink()
+    with pytest.raises(ExistsError, match="damaged"):
+        history.back_up(snapshot)
+
+
+@pytest.mark.parametrize("by_csi", [False, True])
+async def test_a_deletion_spares_a_running_backup_of_the_same_name(history, by_csi):
+    other = History(history.path, born=5000).snapshot([0]).description
+    running, _ = chains.begin(history.repository, chains.Order(other, {}, b"other"))
+    history.back_up(history.snapshot([0]))
+    if by_csi:
+        await remote.delete(BackupHandle(history.url, "disk@s1"), None, "")
+    else:
+        history.catalog.delete("disk@s1")
+    assert [each.backup_id for each in history.catalog.list()] == [running.backup_id]
+
+
+def test_a_newer_format_is_refused(history):
+    history.back_up(history.snapshot([0]))
+    history.files(COMPLETE)[0].write_bytes(compress(b'{"version": 2}'))
+    with pytest.raises(UnsupportedError):
+        history.catalog.verify("disk@s1")
+    (history.path / MARKER).write_text('{"version": 2}')
+    with pytest.raises(UnsupportedError):
+        Repository(history.url, create=True)
+
+
+@pytest.mark.parametrize(
+    ("text", "url"),
+    [
+        (" S3://bucket/a b/ ", "s3://bucket/a%20b"),
+        (
+            "s3://b/?region=r&endpoint=http://[::1]:9000/",
+            "s3://b?endpoint=http://[::1]:9000&region=r",
+        ),
+        ("file://localhost/mnt/a%20b/", "file:///mnt/a%20b"),
+        ("/mnt/100%25?", "file:///mnt/100%2525%3F"),
+    ],
+)
+def test_a_url_has_one_form(text, url):
+    assert str(parse_location(text)) == url
+    assert parse_location(url) == parse_location(text)
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["", "bucket/x", "s3://", "s3://id:hush@b", "s3://b?key=hush", "s3://b?endpoint=h:1", "/a\0"],
+)
+def test_a_wrong_url_is_refused_without_its_password(text):
+    with pytest.raises(InvalidError) as refused:
+        parse_location(text)
+    assert refused.value.remedy
+    assert "hush" not in str(refused.value)
+
+
+def test_key_files(tmp_path):
+    path = tmp_path / "key"
+    key = create_key_file(path)
+    assert path.stat().st_mode & 0o777 == 0o600
+    with pytest.raises(ExistsError):
+        create_key_file(path)
+    path.write_bytes(path.read_text().replace("\n", "\r\n").encode("utf-16"))
+    assert read_key(path) == key
+    path.write_text(key.recipient)
+    assert (read_key(path).recipient, read_key(path).identities) == (key.recipient, ())
+    for content in (b"", b"password", bytes(range(256))):
+        path.write_bytes(content)
+        with pytest.raises(InvalidError, match="keygen"):
+            read_key(path)
+
+
+@pytest.mark.parametrize("kind", ["plain", "encrypted"])
+def test_stored_backups_of_format_1_still_open(tmp_path, kind):
+    """When this fails, change the code and not the archive."""
+    shutil.unpack_archive(Path(__file__).with_name("backups-format-1.tar.xz"), tmp_path)
+    history, key = History(tmp_path / kind), read_key(tmp_path / "test.key")
+    for values in ({0: 1, 1: 2, 2: 3, FAR: 4}, {0: 1, 1: 5, FAR: 4}):
+        snapshot = history.snapshot()
+        snapshot.blocks = {block: bytes([value]) * BLOCK for block, value in values.items()}
+        history.check(snapshot, key)
+        history.catalog.delete(snapshot.name)

@@ -1,0 +1,179 @@
+"""The blocking and the asyncio client offer the same calls, and the calls do the same."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Iterator
+
+import pytest
+from harness.models.metaserver_cluster import SECRET
+
+from curve_py.client import (
+    AsyncCluster,
+    AsyncGateways,
+    AsyncShares,
+    AsyncTrash,
+    AsyncVolume,
+    AsyncVolumes,
+    Cluster,
+    Gateways,
+    Shares,
+    Trash,
+    Volume,
+    Volumes,
+)
+from curve_py.client.agent import AgentClient, AsyncAgentClient
+from curve_py.errors import ClosedError, CurveTimeoutError, InvalidError, NotFoundError
+from curve_py.service.meta_client import AsyncMetaClient, MetaClient
+
+# The node agent and the open volumes use these. They are not part of the library's interface.
+PLUMBING = {
+    Cluster: {"client", "forget", "give_up", "remember", "settle", "submit"},
+    Volumes: {"attach"},
+    Volume: {"take_map"},
+}
+
+
+def calls_of(kind, hidden):
+    """The parameters and the result of each public method and property, by name."""
+    calls = {}
+    for name, member in inspect.getmembers(kind):
+        if not name.startswith("_") and name not in hidden:
+            is_property = isinstance(member, property)
+            signature = inspect.signature(member.fget if is_property else member)
+            parameters = [
+                (p.name, p.kind, p.annotation, callable(p.default) or p.default)
+                for p in signature.parameters.values()
+            ]
+            result = signature.return_annotation.replace("Async", "")
+            calls[name] = (is_property, parameters, result)
+    return calls
+
+
+@pytest.mark.parametrize(
+    ("blocking", "asynchronous"),
+    [
+        (Cluster, AsyncCluster),
+        (Volumes, AsyncVolumes),
+        (Shares, AsyncShares),
+        (Trash, AsyncTrash),
+        (Gateways, AsyncGateways),
+        (Volume, AsyncVolume),
+        (AgentClient, AsyncAgentClient),
+        (MetaClient, AsyncMetaClient),
+    ],
+)
+def test_both_offer_the_same_calls(blocking, asynchronous):
+    hidden = PLUMBING.get(blocking, set())
+    assert {"close", "create", "export", "restore"} & calls_of(blocking, hidden).keys()
+    assert calls_of(blocking, hidden) == calls_of(asynchronous, hidden)
+
+
+async def call_blocking(method, *arguments, **named):
+    """Runs on a thread, because the metaservers of these tests run on the test's own loop."""
+
+    def call():
+        result = method(*arguments, **named)
+        return list(result) if isinstance(result, Iterator) else result
+
+    return await asyncio.to_thread(call)
+
+
+async def call_async(method, *arguments, **named):
+    result = method(*arguments, **named)
+    return [item async for item in result] if inspect.isasyncgen(result) else await result
+
+
+@pytest.fixture(params=[(Cluster, call_blocking), (AsyncCluster, call_async)], ids=["plain", "aio"])
+async def either(request, cluster, eventually):
+    """A client of a cluster that has a pool, and a function that calls one of its methods."""
+    kind, call = request.param
+    await cluster.ready(eventually)
+    client = kind.connect(metaservers=cluster.addresses, secret=SECRET)
+    yield client, call
+    await call(client.close)
+
+
+async def test_the_calls_of_shares(either):
+    client, call = either
+    shares = client.shares()
+    created = await call(shares.create, "s", "1GiB", allow=["10.0.0.0/24, 10.1.0.1"])
+    assert created.allowed_networks == ("10.0.0.0/24", "10.1.0.1/32")
+    assert (await call(shares.resize, "s", "2GiB")).size_bytes == 2 << 30
+    updated = await call(shares.update, "s", disallow=["10.1.0.1"], floating_address="10.0.0.9")
+    assert (updated.allowed_networks, updated.address) == (("10.0.0.0/24",), "10.0.0.9")
+    assert (await call(shares.list)).shares == (await call(shares.get, "s"),)
+    with pytest.raises(CurveTimeoutError, match="No share server is running"):
+        await call(shares.wait, "s", 0)
+    assert await call(shares.unpublish, "s") == []
+    await call(shares.delete, "s")
+    assert not (await call(shares.list)).shares
+
+
+async def test_the_calls_of_a_cluster(either):
+    client, call = either
+    pool = await call(client.create_pool, "small", replica_count=1, copyset_count=2)
+    assert (pool.replica_count, pool.copyset_count) == (1, 2)
+    with pytest.raises(InvalidError, match="replicas is 1 or more"):
+        await call(client.create_pool, "none", replica_count=0)
+    assert [pool.name for pool in await call(client.pools)] == ["default", "small"]
+    assert (await call(client.status)).copysets_total == 10
+    first, *_ = await call(client.copysets)
+    assert [c.name for c in await call(client.copysets, first.copyset_id)] == [first.name]
+    assert await call(client.recover_copysets) == []
+    assert not (await call(client.tasks)).running
+
+    store_id = (await call(client.chunkservers))[0].store_id
+    report = await call(client.scrub, [store_id], start=True, bytes_per_second=9)
+    assert [(store.store_id, store.running) for store in report.stores] == [(store_id, True)]
+    assert (await call(client.undrain_chunkserver, store_id)).life == "in_service"
+    for method in (client.drain_chunkserver, client.remove_chunkserver):
+        with pytest.raises(NotFoundError):
+            await call(method, "00000000-0000-0000-0000-000000000009")
+
+
+async def test_the_calls_of_volumes(either):
+    client, call = either
+    volumes = client.volumes()
+    for name in ("b", "a"):
+        await call(volumes.create, name, "1GiB")
+    assert [volume.name for volume in await call(volumes.list)] == ["b", "a"]
+    assert await call(volumes.list, "a-node-without-volumes") == []
+    assert (await call(volumes.resize, "a", "2GiB")).size_bytes == 2 << 30
+    assert (await call(volumes.usage, "a")).size_bytes == 2 << 30
+    await call(volumes.check_attachable, "a")
+    heard = []
+    checks = await call(volumes.check, "a", lambda done, total: heard.append((done, total)))
+    assert (len(checks), heard) == (8, [(done, 8) for done in range(1, 9)])
+    with pytest.raises(InvalidError, match="A trace takes more than 0"):
+        await call(volumes.trace, "a", 0)
+    await call(volumes.delete, "a")
+    with pytest.raises(NotFoundError):
+        await call(volumes.get, "a")
+
+
+async def test_an_open_volume_follows_its_map_and_its_loss(either, eventually):
+    client, call = either
+    volumes = client.volumes()
+    await call(volumes.create, "a", "1GiB")
+    volume = await call(volumes.open, "a")
+    (listed,) = (await call(volumes.get, "a")).attachments
+    assert (volume.attachment_id, volume.epoch) == (listed.attachment_id, listed.epoch)
+
+    await call(volume.resize, 2 << 30)
+    assert volume.size == 2 << 30
+    await call(volumes.resize, "a", "3GiB")
+    await call(volume.refresh)
+    assert volume.size == 3 << 30
+    await call(volumes.resize, "a", "4GiB")
+    await eventually(lambda: volume.size == 4 << 30)
+
+    successor = await call(volumes.open, "a")
+    await eventually(lambda: volume.lost_reason)
+    assert (volume.fenced, successor.fenced, successor.closed) == (True, False, False)
+    await call(successor.close)
+    assert successor.closed
+    assert not (await call(volumes.get, "a")).attachments
+    with pytest.raises(ClosedError):
+        await call(successor.read, 0, 4096)

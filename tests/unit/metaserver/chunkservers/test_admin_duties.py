@@ -1,0 +1,87 @@
+"""Maintenance and the deletion of a pool, carried out on model chunkservers."""
+
+from dataclasses import replace
+
+import pytest
+from harness.models.recovery import Setup
+
+from metaserver.domain import admin_commands as admin
+from metaserver.domain.entities import RefusedError
+from metaserver.domain.scheduler import Tables
+from metaserver.service.assess import find_leftovers
+from metaserver.service.maintenance import LAG_ENTRIES_MAX, check_stop
+
+pytestmark = pytest.mark.usefixtures("hurry")
+LATER_MS = 1 << 50
+
+
+@pytest.fixture
+async def setup(group, caplog):
+    setup = Setup(group, 4, 8, metaservers=2)
+    await setup.start()
+    await setup.until(lambda: setup.clock > 1)
+    yield setup
+    await setup.close()
+    assert not [record.exc_info for record in caplog.get_records("call") if record.exc_info]
+
+
+def maintain(setup, *stores, until_ms=LATER_MS):
+    return setup.leader.submit(admin.SetMaintenance(b"", stores, until_ms))
+
+
+async def test_leadership_leaves_for_a_maintenance_and_returns(setup):
+    store, groups = setup.world.stores[0], setup.world.groups.values()
+    await maintain(setup, store)
+    await setup.until(lambda: all(group.preferred != store for group in groups))
+    await maintain(setup, store, until_ms=0)
+    await setup.until(lambda: sum(group.preferred == store for group in groups) == 2)
+    assert not setup.state.finished_moves
+
+
+async def test_no_leader_rebuilds_until_the_maintenance_has_expired(setup):
+    store = setup.world.stores[0]
+    await maintain(setup, store)
+    setup.world.dead.add(store)
+    setup.lead(1)
+    thrice_gone = setup.clock + 60
+    await setup.until(lambda: setup.clock > thrice_gone)
+    assert (setup.state.moves, setup.held(store)) == ({}, 6)
+    assert not (await setup.leader.submit(admin.ExpireMaintenance(store, LATER_MS - 1))).changed
+    await maintain(setup, store, until_ms=1)
+    await setup.until(lambda: setup.held(store) == 0)
+
+
+async def test_a_maintenance_that_would_stop_io_is_refused(setup):
+    a, b, *_ = setup.world.stores
+    tables, heard = Tables.of(setup.state), setup.healths[0].heard()
+    check_stop(tables, heard, {a})
+    with pytest.raises(RefusedError, match="2:1 is down"):
+        check_stop(tables, replace(heard, removed={b}), {a})
+    heard.report_of(a, 1 << 32).peers[0].lag_entries = LAG_ENTRIES_MAX + 1
+    with pytest.raises(RefusedError, match="2:1 is catching up"):
+        check_stop(tables, heard, {a})
+    assert "1 of 3 replicas" in (await maintain(setup, a, b)).message
+    assert (await maintain(setup, a)).changed
+    assert "1:1 is in maintenance" in (await maintain(setup, b)).message
+
+
+async def test_a_pool_that_is_only_unknown_keeps_its_replicas(setup):
+    tables, heard = replace(Tables.of(setup.state), pools={}, copysets={}), setup.healths[0].heard()
+    assert not find_leftovers(tables, heard)
+    assert len(find_leftovers(replace(tables, deleted_pools={1}), heard)) == 24
+
+
+async def test_a_deleted_pool_leaves_all_stores_during_moves_and_after_an_outage(setup):
+    world, (absent, *others) = setup.world, setup.world.stores
+    world.slow_fills = True
+    world.dead.add(absent)
+    await setup.until(lambda: setup.state.moves)
+    world.table = lambda copyset: tuple(world.stores)
+    world.deleted_pools.add(1)
+    await setup.leader.submit(admin.DeletePool(b"", 1, "default"))
+    world.loss = 0.2
+    await setup.until(lambda: not any(world.replicas[store] for store in others))
+    setup.lead(1)
+    assert world.replicas[absent]
+    world.dead.clear()
+    await setup.until(lambda: not world.replicas[absent])

@@ -1,0 +1,237 @@
+"""Chunkservers as the metaserver knows them: registered, drained, removed."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from typing import Any
+
+import pytest
+from harness.models.metaserver_cluster import CLUSTER, Cluster
+
+from curve_py.errors import ConflictError, ExistsError, FencedError, InvalidError, NotFoundError
+from curve_py.proto import meta_pb2 as pb
+
+
+async def test_a_store_of_another_cluster_is_not_registered(
+    cluster: Cluster, make_store: Any
+) -> None:
+    await cluster.call("GetClusterInfo", pb.GetClusterInfoRequest())
+    request = pb.RegisterChunkserverRequest(
+        cluster_id=b"x" * 16,
+        store_id=b"y" * 16,
+        data_address="127.0.0.1:1",
+        admin_address="127.0.0.1:2",
+        zone="z",
+        server="s",
+    )
+    with pytest.raises(ConflictError, match="this is"):
+        await cluster.call("RegisterChunkserver", request)
+    request.cluster_id = CLUSTER
+    request.data_address = "localhost:1"
+    with pytest.raises(InvalidError, match="IP number"):
+        await cluster.call("RegisterChunkserver", request)
+
+
+async def test_a_drain_is_refused_when_too_few_are_left(cluster: Cluster, eventually: Any) -> None:
+    await cluster.ready(eventually)
+    request = pb.DrainChunkserverRequest(store_id=cluster.stores[0].store_id)
+    with pytest.raises(ConflictError, match="only 2 are in service"):
+        await cluster.call("DrainChunkserver", request)
+    with pytest.raises(ConflictError, match="still holds replicas of 8 copysets"):
+        await cluster.call(
+            "RemoveChunkserver", pb.RemoveChunkserverRequest(store_id=request.store_id)
+        )
+    with pytest.raises(NotFoundError):
+        await cluster.call("DrainChunkserver", pb.DrainChunkserverRequest(store_id=b"?" * 16))
+
+
+async def test_a_drain_is_decided_shown_and_taken_back(cluster: Cluster, eventually: Any) -> None:
+    """The new chunkserver does not answer, so that the moves stay as they are decided."""
+    await cluster.ready(eventually)
+    store = cluster.make_store(bytes([4]) * 16, CLUSTER)
+    store.deaf = True
+    cluster.stores.append(store)
+    cluster.start_chunkserver(store)
+    drained = cluster.stores[0].store_id
+
+    async def listed() -> Any:
+        servers = (
+            await cluster.call("ListChunkservers", pb.ListChunkserversRequest())
+        ).chunkservers
+        return {c.store_id: c for c in servers} if len(servers) == 4 else None
+
+    await eventually(listed)
+    answer = await cluster.call("DrainChunkserver", pb.DrainChunkserverRequest(store_id=drained))
+    assert answer.life == pb.CHUNKSERVER_LIFE_DRAINING
+    assert answer.assigned_count == 8
+
+    async def decided() -> Any:
+        tasks = await cluster.call("ListTasks", pb.ListTasksRequest())
+        # Progress is as of the last pass, which may be older than what runs.
+        known = tasks.progress.running == len(tasks.running)
+        shown = any(t.reason == pb.MOVE_REASON_DRAIN for t in tasks.running)
+        return tasks if shown and known else None
+
+    tasks = await eventually(decided)
+    drains = [task for task in tasks.running if task.reason == pb.MOVE_REASON_DRAIN]
+    assert {(t.source, t.target) for t in drains} == {(drained, store.store_id)}
+    assert {t.why for t in drains} == {"chunkserver 127.0.0.1:9000 is drained"}
+    assert tasks.progress.running + tasks.progress.queued == 8
+    assert not tasks.progress.HasField("seconds_left")
+    lines = [line for record in tasks.passes for line in record.decisions]
+    assert any(
+        "a replica goes from 127.0.0.1:9000 to 127.0.0.1:9003: chunkserver 127.0.0.1:9000 is "
+        "drained." in line
+        for line in lines
+    )
+    status = await cluster.call("GetClusterStatus", pb.GetClusterStatusRequest())
+    assert status.recovery.running == len(tasks.running)
+    await cluster.call(
+        "DrainChunkserver", pb.DrainChunkserverRequest(store_id=drained, undrain=True)
+    )
+
+    async def cancelled() -> bool:
+        tasks = await cluster.call("ListTasks", pb.ListTasksRequest())
+        steps = [t.step for t in tasks.running if t.reason == pb.MOVE_REASON_DRAIN]
+        return all(step == pb.MOVE_STEP_CANCEL for step in steps)
+
+    await eventually(cancelled)
+
+
+async def test_a_removed_chunkserver_is_never_let_in_again(
+    cluster: Cluster, eventually: Any
+) -> None:
+    await cluster.start_chunkservers(1)
+    store_id = cluster.stores[0].store_id
+
+    async def chunkserver() -> Any:
+        servers = (
+            await cluster.call("ListChunkservers", pb.ListChunkserversRequest())
+        ).chunkservers
+        return servers[0] if servers else None
+
+    await eventually(chunkserver)
+    await cluster.call("RemoveChunkserver", pb.RemoveChunkserverRequest(store_id=store_id))
+    assert (await chunkserver()).life == pb.CHUNKSERVER_LIFE_REMOVED
+    status = await cluster.call("GetClusterStatus", pb.GetClusterStatusRequest())
+    assert status.capacity_bytes == 0
+    registration = pb.RegisterChunkserverRequest(
+        cluster_id=CLUSTER,
+        store_id=store_id,
+        data_address="127.0.0.1:9000",
+        admin_address="127.0.0.1:2",
+        zone="z",
+        server="s",
+    )
+    beat = pb.HeartbeatRequest(cluster_id=CLUSTER, store_id=store_id)
+    for method, request in (("RegisterChunkserver", registration), ("Heartbeat", beat)):
+        with pytest.raises(FencedError, match="was removed"):
+            await cluster.call(method, request)
+    with pytest.raises(FencedError, match="was removed"):  # its process ends by itself
+        await cluster.ended(cluster.stores[0])
+
+
+async def stopped_store(cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
+    """One of a cluster in order; half a second later it counts as down."""
+    monkeypatch.setattr("metaserver.service.health.DOWN_AFTER_SECONDS", 0.5)
+    await cluster.ready(eventually)
+    store = cluster.stores[0]
+    await cluster.stop(store)
+    return store
+
+
+async def test_a_chunkserver_that_was_removed_meanwhile_does_not_serve_again(
+    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """R1: nor for a moment; and its next start does not need to ask."""
+    store = await stopped_store(cluster, eventually, monkeypatch)
+    request = pb.RemoveChunkserverRequest(store_id=store.store_id, lost=True)
+
+    async def removed() -> bool:
+        with contextlib.suppress(ConflictError):  # it was heard a moment ago
+            await cluster.call("RemoveChunkserver", request)
+            return True
+        return False
+
+    await eventually(removed)
+    served: list[bool] = []
+    monkeypatch.setattr(store, "start", lambda: served.append(True))
+    cluster.start_chunkserver(store)
+    with pytest.raises(FencedError, match="was removed"):
+        await cluster.ended(store)
+    assert not served
+    assert "removed" in (cluster.directory / "identity.json").read_text()
+
+
+async def test_a_store_is_served_at_one_place_at_a_time(
+    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """R1: a copy of it would vote, too. It waits until the other is silent: then it has moved."""
+    monkeypatch.setattr("metaserver.service.health.DOWN_AFTER_SECONDS", 1.0)
+    await cluster.ready(eventually)
+    old = cluster.stores[0]
+    copy = cluster.make_store(old.store_id, CLUSTER)
+    served: list[bool] = []
+    monkeypatch.setattr(copy, "start", lambda: served.append(True))
+    cluster.stores.append(copy)
+    cluster.start_chunkserver(copy)
+    await asyncio.sleep(1.5)
+    cluster.group.elect(cluster.group.nodes[1])  # which has heard nobody yet
+    await asyncio.sleep(1.5)
+    assert not served
+    await cluster.stop(old)
+
+    async def has_moved() -> bool:
+        answer = await cluster.call("ListChunkservers", pb.ListChunkserversRequest())
+        return {c.data_address for c in answer.chunkservers if c.store_id == old.store_id} == {
+            "127.0.0.1:9003"
+        }
+
+    await eventually(has_moved)
+    await eventually(lambda: served)
+
+
+async def test_a_copy_that_is_served_already_ends(
+    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It was started while no metaserver answered."""
+
+    async def unanswered(*_: Any) -> None: ...
+
+    monkeypatch.setattr("chunkserver.heartbeat.Heartbeats.enter", unanswered)
+    monkeypatch.setattr("chunkserver.heartbeat._TWICE_SECONDS", 0.3)
+    await cluster.ready(eventually)
+    copy = cluster.make_store(cluster.stores[0].store_id, CLUSTER)
+    cluster.stores.append(copy)
+    cluster.start_chunkserver(copy)
+    with pytest.raises(ExistsError, match=r"served at 127\.0\.0\.1:9000"):
+        await cluster.ended(copy)
+    assert not (cluster.directory / "identity.json").exists()  # it is not marked as removed
+
+
+async def test_chunkservers_register_again_with_a_new_leader(
+    cluster: Cluster, eventually: Any
+) -> None:
+    await cluster.ready(eventually)
+    cluster.group.elect(cluster.group.nodes[1])
+
+    async def all_up() -> Any:
+        status = await cluster.call("GetClusterStatus", pb.GetClusterStatusRequest())
+        up = [c.state == pb.CHUNKSERVER_STATE_UP for c in status.chunkservers]
+        return status if up == [True] * 3 else None
+
+    status = await eventually(all_up)
+    assert status.copysets_with_leader == 8
+
+
+async def test_a_lost_chunkserver_is_removed_by_a_leader_that_has_not_heard_it(
+    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It does not say that the chunkserver is up, but waits until it knows."""
+    store = await stopped_store(cluster, eventually, monkeypatch)
+    await asyncio.sleep(0.6)
+    cluster.group.elect(cluster.group.nodes[1])
+    request = pb.RemoveChunkserverRequest(store_id=store.store_id, lost=True)
+    removed = await cluster.call("RemoveChunkserver", request)
+    assert removed.life == pb.CHUNKSERVER_LIFE_REMOVED

@@ -1,0 +1,77 @@
+"""Silences of chunkservers outlive the leader that has counted them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+from harness.models.recovery import Setup
+
+from metaserver.domain import commands as cmd
+from metaserver.domain import machine
+from metaserver.domain.entities import Done, Silence
+from metaserver.domain.health_view import StoreState
+from metaserver.domain.snapshot import Capture, restore
+from metaserver.domain.state import MetaState
+from metaserver.service import silences
+from metaserver.service.health import Health
+
+STORES = [bytes([n]) * 16 for n in range(1, 5)]
+
+
+@pytest.fixture
+async def setup(group: Any, hurry: None, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Setup]:
+    monkeypatch.setattr(silences, "_LOOK_SECONDS", 0.01)
+    made = Setup(group, 4, 8, metaservers=2)
+    await made.start()
+    yield made
+    await made.close()
+
+
+async def test_a_lost_chunkserver_is_replaced_though_no_leader_lasts(setup: Setup) -> None:
+    """Each leads for 15 s; a chunkserver is gone after 20."""
+    lost = setup.world.stores[1]
+    setup.world.dead.add(lost)
+    async with asyncio.timeout(60):
+        while setup.held(lost):
+            setup.lead(1 - setup.number)
+            await setup.until(lambda: setup.leader.is_serving)
+            until = setup.clock + 15.0
+            await setup.until(lambda until=until: setup.clock >= until)
+    setup.world.dead.clear()
+    await setup.until(lambda: not setup.state.silences)
+
+
+async def test_a_leader_that_is_cut_off_counts_nothing(setup: Setup) -> None:
+    setup.world.mute.update(setup.world.stores)
+    until = setup.clock + 60.0
+    await setup.until(lambda: setup.clock >= until)
+    assert not setup.state.silences
+
+
+def test_what_was_counted_before_counts_when_this_leader_hears_nothing_either() -> None:
+    clock = 0.0
+    health = Health(lambda: clock)
+    health.reset(silences=[Silence(STORES[0], 595_000)])
+    assert health.state_of(STORES[0]) is StoreState.UNKNOWN
+    clock = 9.0
+    assert health.state_of(STORES[0]) is StoreState.DOWN  # it may have come back a moment ago
+    assert not health.heard().is_cut_off({STORES[0]})
+    clock = 11.0
+    assert health.state_of(STORES[0]) is StoreState.GONE
+    assert health.state_of(STORES[1]) is StoreState.DOWN
+
+
+def test_silences_are_a_part_of_the_state_until_the_store_is_heard_or_removed() -> None:
+    state = MetaState()
+    for store in STORES:
+        machine.execute(state, cmd.RegisterChunkserver(store, "a:1", "a:1", "", "z", "s", 1, 1))
+    noted = tuple(Silence(store, 10_000) for store in (*STORES, b"x" * 16))
+    assert machine.execute(state, cmd.NoteSilences(noted)) == Done(changed=True)
+    assert machine.execute(state, cmd.NoteSilences(noted)) == Done(changed=False)
+    assert list(restore(Capture(state).slices()).silences) == STORES
+    machine.execute(state, cmd.NoteSilences((Silence(STORES[0], 0),)))
+    machine.execute(state, cmd.RemoveChunkserver(b"r" * 16, STORES[1]))
+    assert list(state.silences) == STORES[2:]

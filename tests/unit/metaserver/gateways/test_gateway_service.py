@@ -1,0 +1,288 @@
+"""The leader's part in NVMe/TCP exports, and `curve gateway`, with real metaservers. The test plays
+the gateways; tests/cluster/test_gateway.py runs real ones.
+"""
+
+import asyncio
+import base64
+import contextlib
+import os
+import urllib.request
+import zlib
+
+import pytest
+
+from curve_py import errors
+from curve_py.client import AsyncGateways, NvmeHost
+from curve_py.proto import gateway_pb2 as pb
+from curve_py.proto import meta_pb2
+from metaserver.adapters import log_version
+from metaserver.domain.entities import Export, ExportPath
+from metaserver.domain.export_takeover import Trouble
+from metaserver.entrypoints import convert_gateways
+from metaserver.service.gateway_heartbeats import GatewayHeartbeats
+
+HOST = "nqn.2026-01.org.example:host"
+SECRET = base64.b64encode(b"k" * 32 + zlib.crc32(b"k" * 32).to_bytes(4, "little")).decode()
+KEY = f"DHHC-1:00:{SECRET}:"
+
+
+def heartbeat(name, **fields):
+    own = {"instance_id": name.encode() * 16, "address": f"127.0.0.1:{ord(name)}", "version": "9"}
+    return pb.GatewayHeartbeatRequest(name=name, listening=True, **own | fields)
+
+
+class Played:
+    """A gateway without a target. `reported` holds further fields of each report."""
+
+    def __init__(self, cluster, name):
+        self.cluster, self.name = cluster, name
+        self.exports, self.attached, self.reported = {}, {}, {}
+        self.task = asyncio.create_task(self._run())
+
+    async def _run(self):
+        while not self.task.cancelling():
+            reports = [
+                pb.ExportReport(
+                    volume_id=i, version=e.version, generation=self.attached.get(i), **self.reported
+                )
+                for i, e in self.exports.items()
+            ]
+            answer = await self.cluster.call(
+                "GatewayHeartbeat", heartbeat(self.name, reports=reports)
+            )
+            for volume_id in answer.ended_volume_ids:
+                del self.exports[volume_id]
+            for each in answer.assignments:
+                self.exports[each.volume_id] = each
+                if (
+                    each.active == self.name
+                    and self.attached.get(each.volume_id) != each.generation
+                ):
+                    with contextlib.suppress(errors.FencedError):
+                        await self.cluster.attach(
+                            each.name, gateway=self.name, gateway_generation=each.generation
+                        )
+                        self.attached[each.volume_id] = each.generation
+
+
+class Bed:
+    def __init__(self, curve):
+        self.curve, self.cluster, self.eventually = curve, curve.cluster, curve.eventually
+        self.gateways = AsyncGateways(self.cluster.client)
+
+    async def start(self, name):
+        played = Played(self.cluster, name)
+        self.curve.tasks.append(played.task)
+
+        async def is_up():
+            return (name, "up") in [
+                (g.name, g.state) for g in (await self.gateways.list()).gateways
+            ]
+
+        await self.eventually(is_up)
+        return played
+
+    async def until(self, condition):
+        async def holds():
+            return condition(await self.gateways.get("v"))
+
+        await self.eventually(holds)
+
+    async def until_paths(self, *states):
+        await self.until(lambda export: tuple(path.state for path in export.paths) == states)
+
+    async def codes(self):
+        found = [each["code"] for each in (await self.curve.json("status"))["findings"]]
+        return [code for code in found if code.startswith(("gateway", "export"))]
+
+
+@pytest.fixture
+async def bed(shell):
+    await shell.cluster.create("v")
+    await shell.cluster.call("RegisterNode", meta_pb2.RegisterNodeRequest(node_id="n", zone="z"))
+    return Bed(shell)
+
+
+def publication():
+    return meta_pb2.PublishVolumeRequest(
+        volume_id=1,
+        node_id="n",
+        mode=meta_pb2.ATTACH_MODE_EXCLUSIVE,
+        nvme_host=pb.HostAccess(nqn=HOST),
+    )
+
+
+@pytest.mark.usefixtures("as_released")
+async def test_nothing_new_enters_the_log_while_a_metaserver_is_older(bed, monkeypatch):
+    monkeypatch.setattr(log_version, "LOG_VERSION", 0)
+    for call, words in (
+        (bed.cluster.call("GatewayHeartbeat", heartbeat("a")), "is older or does not answer"),
+        (bed.cluster.call("PublishVolume", publication()), "No gateway is up"),
+        (bed.cluster.attach("v", gateway="a", gateway_generation=1), "not exported"),
+        (bed.gateways.export("v", gateways=["a"]), "No gateway is up"),
+        (bed.gateways.update("v", any_host=True), "not exported"),
+        (bed.gateways.remove("a"), "no gateway 'a'"),
+    ):
+        with pytest.raises(errors.CurveError, match=words):
+            await call
+    assert not await bed.gateways.unexport("v")
+    log = b"".join(command for _, command in bed.cluster.group.log).lower()
+    assert b"export" not in log
+    assert b"gateway" not in log
+
+
+async def test_a_name_belongs_to_one_process(cluster):
+    await cluster.call("GatewayHeartbeat", heartbeat("a"))
+    twin = heartbeat("a", instance_id=os.urandom(16), address="127.0.0.1:2")
+    for request in (twin, heartbeat("b", address=heartbeat("a").address)):
+        with pytest.raises(errors.ExistsError, match="Another process runs as gateway a"):
+            await cluster.call("GatewayHeartbeat", request)
+    await cluster.call("GatewayHeartbeat", heartbeat("a", stopped=True))
+    await cluster.call("GatewayHeartbeat", twin)
+    with pytest.raises(errors.ExistsError):
+        await cluster.call("GatewayHeartbeat", heartbeat("a"))
+
+
+@pytest.mark.parametrize("method", ["UnpublishVolume", "UpdateExport", "DeleteExport"])
+async def test_the_removal_of_a_host_is_answered_after_the_fence(bed, method):
+    await bed.start("a")
+    if method == "UnpublishVolume":
+        volume = await bed.cluster.call("PublishVolume", publication())
+        assert (volume.is_exported, volume.publications[0].host_nqn) == (True, HOST)
+    else:
+        await bed.gateways.export("v", hosts=[HOST])
+    await bed.gateways.wait("v")
+    request = {
+        "UnpublishVolume": meta_pb2.UnpublishVolumeRequest(volume_id=1, node_id="n"),
+        "UpdateExport": pb.UpdateExportRequest(name="v", disallow=[HOST]),
+        "DeleteExport": pb.DeleteExportRequest(name="v"),
+    }[method]
+    store = bed.cluster.stores[0]
+    leads, store.leads = store.leads, lambda _: False
+    with pytest.raises((errors.CurveTimeoutError, errors.UnavailableError)):
+        await bed.cluster.call(method, request, 0.5)
+    store.leads = leads
+    await bed.cluster.call(method, request)
+    assert {floor > 1 or 1 in revoked for floor, _, revoked in store.fences.values()} == {True}
+
+
+async def test_health_and_metrics_follow_the_gateways(bed):
+    first = await bed.start("a")
+    await bed.gateways.export("v", any_host=True)
+    await bed.until_paths("active")
+    assert await bed.codes() == ["export_cannot_move"]
+    second = await bed.start("b")
+    await bed.until_paths("active", "standby")
+    bed.cluster.group.elect(bed.cluster.group.nodes[1])
+    assert (await bed.gateways.wait("v")).failovers == 0
+    assert await bed.codes() == []
+    second.reported = {"connected_hosts": [HOST]}
+    await bed.until_paths("standby", "active")
+    assert await bed.codes() == ["export_path_unused"]
+    second.reported = {"failure": "It has no memory."}
+    await bed.until_paths("active", "failed")
+    first.task.cancel()
+    await bed.until(lambda export: export.problem == "Gateway b cannot serve it: It has no memory.")
+    assert await bed.codes() == ["export_not_served", "gateway_down"]
+    with await asyncio.to_thread(
+        urllib.request.urlopen, f"http://{bed.cluster.http[1]}/metrics"
+    ) as page:
+        assert set((await asyncio.to_thread(page.read)).decode().splitlines()) >= {
+            'curve_gateway_up{gateway="a"} 0.0',
+            'curve_export_serving{volume="v"} 0.0',
+            'curve_export_paths_up{volume="v"} 1.0',
+            'curve_export_failovers_total{volume="v"} 3.0',
+        }
+    assert await bed.curve.run("gateway remove a") == "Gateway a is removed.\n"
+    await bed.until_paths("failed")
+
+
+async def test_answers_come_in_pages(bed, monkeypatch):
+    monkeypatch.setattr(convert_gateways, "PAGE_BYTES", 1)
+    await bed.start("a")
+    await bed.cluster.create("w")
+    for name in "vw":
+        await bed.gateways.export(name)
+    assert [export.name for export in (await bed.gateways.list()).exports] == ["v", "w"]
+    answer = await bed.cluster.call("GatewayHeartbeat", heartbeat("a"))
+    assert (len(answer.assignments), answer.more) == (1, True)
+
+
+async def test_the_verbs(bed, tmp_path, caplog):
+    caplog.set_level("INFO")
+    run, played = bed.curve.run, [await bed.start(name) for name in "ab"]
+    for _ in range(2):
+        assert await run("gateway export v") == (
+            "Volume 'v' is exported on a, b.\n"
+            "No host may connect yet. Admit one with: curve gateway allow v NQN\n"
+        )
+    (tmp_path / "key").write_text(KEY)
+    nqn = (await bed.gateways.get("v")).nqn
+    options = f"-n {nqn} --reconnect-delay=1 --ctrl-loss-tmo=-1 --dhchap-secret=HOST_KEY"
+    assert await run(f"gateway allow v {HOST} --host-key {tmp_path}/key --read-only") == (
+        "Volume 'v' is exported on a, b.\n"
+        "Connect each host to every gateway:\n"
+        f"  nvme connect -t tcp -a 127.0.0.1 -s 97 {options}\n"
+        f"  nvme connect -t tcp -a 127.0.0.1 -s 98 {options}\n"
+    )
+    assert [each.exports[1].hosts[0].key for each in played] == [KEY, KEY]
+    assert await bed.curve.rows("gateway list") == [
+        ["a", "127.0.0.1:97", "up", "1", "1", "9"],
+        ["b", "127.0.0.1:98", "up", "1", "0", "9"],
+        ["v", "1 GiB", "serving", "a (active), b (standby)", "1", "0"],
+    ]
+    assert ["host", f"{HOST}, read-only, host key"] in await bed.curve.rows("gateway show v")
+    listed = await bed.cluster.call("ListExports", pb.ListExportsRequest())
+    assert SECRET not in str(listed) + caplog.text
+    assert "gateways   2, 2 up; 1 of 1 exports served\n" in await run("status")
+    assert (await bed.curve.json("gateway move v --gateway b"))["export"]["active"] == "b"
+    assert await run(f"gateway disallow v {HOST}") == f"{HOST} has lost its access to 'v'.\n"
+    assert await run("gateway unexport v") == "Volume 'v' is no longer exported on gateways.\n"
+    await bed.eventually(lambda: not any(each.exports for each in played))
+
+
+async def test_refusals_name_the_cause(bed):
+    (await bed.start("a")).reported = {"connected_hosts": [HOST]}
+    await bed.curve.run("gateway export v --allow-any-host")
+    for line, words in {
+        "gateway export w": "There is no volume 'w'.",
+        "gateway export v --read-only": "exported already, with other options",
+        "gateway move v --gateway z": "There is no gateway 'z'.",
+        "gateway move v --gateway ,": "The name of a gateway is empty.",
+        "gateway allow v": "No host is named.",
+        "gateway allow v host1": "nvme show-hostnqn",
+        f"gateway disallow v {KEY}": "A key is not an NQN",
+        f"gateway disallow v {HOST}": "admits any host",
+        f"gateway disallow v {HOST} --any-host": "is not a host of the export",
+        "gateway unexport v": f"is in use by {HOST}",
+        "gateway remove a": "Stop it first",
+        "volume delete v": "curve gateway unexport v",
+    }.items():
+        assert words in await bed.curve.run(line, 1)
+    for host in (NvmeHost(HOST, KEY[:-9]), NvmeHost(HOST, "", KEY), NvmeHost(HOST, KEY, KEY)):
+        with pytest.raises(errors.InvalidError, match="gen-dhchap-key"):
+            await bed.gateways.update("v", allow=[host])
+    assert await bed.gateways.unexport("v", force=True)
+
+
+def test_troubles_count_only_while_they_last_and_the_leader_listens():
+    now = [100.0]
+    heartbeats = GatewayHeartbeats(4, lambda: now[0])
+    exports = {1: Export(1, paths=(ExportPath("a", 0), ExportPath("b", 1)), active="a")}
+
+    def after(seconds, **hosts):
+        now[0] += seconds
+        for name, connected in hosts.items():
+            reports = [pb.ExportReport(volume_id=1, connected_hosts=connected)]
+            heartbeats.hear(heartbeat(name, reports=reports))
+        return heartbeats.troubles(exports).get(1)
+
+    for on_active in ([], [], [HOST], [], []):
+        assert after(3, a=on_active, b=[HOST]) is None
+    assert after(1, a=[], b=[HOST]) is Trouble.UNREACHED
+    assert after(4, b=[]) is Trouble.SILENT
+    heartbeats.listen_anew()
+    assert after(3) is None
+    heartbeats.hear(heartbeat("a", number=2, leaving=True))
+    heartbeats.hear(heartbeat("a", number=1))
+    assert after(0) is Trouble.LEAVING

@@ -1,0 +1,57 @@
+"""A chunkserver that the metaservers hear and its peers do not (models/recovery.py)."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+from harness.models.recovery import Setup
+
+from metaserver.domain import commands as cmd
+from metaserver.domain.entities import MoveReason, MoveStep
+from metaserver.domain.scheduler import Tables
+from metaserver.service.assess import assess
+
+
+@pytest.fixture
+async def setup(group: Any, hurry: None) -> AsyncIterator[Setup]:
+    made = Setup(group, 8, 128)
+    await made.start()
+    made.world.apart.add(made.world.stores[1])
+    yield made
+    await made.close()
+
+
+async def test_it_is_named_and_its_replicas_do_not_count(setup: Setup) -> None:
+    apart = setup.world.stores[1]
+
+    def is_named() -> bool:
+        notes = setup.journal.progress().notes
+        return any("10.0.0.2:1" in note and "data address" in note for note in notes)
+
+    await setup.until(is_named)
+    view = assess(Tables.of(setup.state), setup.healths[0].heard())
+    for copyset_id, copyset in setup.state.copysets.items():
+        assert view.copyset(copyset_id).healthy == {*copyset.replicas} - {apart}
+
+
+async def test_it_can_be_drained(setup: Setup) -> None:
+    apart = setup.world.stores[1]
+    await setup.drain(apart)
+    await setup.until(lambda: not setup.held(apart) and setup.is_whole())
+
+
+async def test_moves_that_wait_for_it_keep_no_other_waiting(setup: Setup) -> None:
+    """No leader lets a voter go that keeps up while another does not."""
+    apart, failed, target = (setup.world.stores[number] for number in (1, 5, 7))
+    for copyset_id, copyset in list(setup.state.copysets.items()):
+        if apart in copyset.replicas:
+            source = max({*copyset.replicas} - {apart, target})
+            to = target if target not in copyset.replicas else setup.world.stores[6]
+            move = cmd.StartMove(copyset_id, source, to, MoveReason.BALANCE, "", 5, 7)
+            await setup.leader.submit(move)
+    moves = setup.state.moves.values()
+    await setup.until(lambda: sum(move.step is MoveStep.REMOVE for move in moves) >= 32)
+    setup.world.failed[failed] = "EIO"
+    await setup.until(lambda: not setup.held(failed))

@@ -1,0 +1,154 @@
+"""Whatever happens, metaservers order only what docs/simulation.md says that they may: what the
+data plane is simulated with. And in the end all is whole again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import pytest
+from harness.models.recovery import VOTERS, Setup
+from hypothesis import Phase, given, settings
+from hypothesis import strategies as st
+
+from metaserver.domain import commands as cmd
+from metaserver.domain.entities import AttachMode
+
+pytestmark = pytest.mark.usefixtures("hurry")
+
+STORES, COPYSETS, METASERVERS = 6, 8, 3
+
+
+class Story:
+    """What happens to a cluster. `number` says to which store, volume or metaserver."""
+
+    def __init__(self, setup: Setup) -> None:
+        self.setup, self.world = setup, setup.world
+        self.drained: set[bytes] = set()
+        self._ids = itertools.count(1000)
+
+    def _id(self) -> bytes:
+        return next(self._ids).to_bytes(16, "big")
+
+    async def dies(self, number: int) -> None:
+        if len(self.world.dead) < 2:
+            self.world.dead.add(self.world.stores[number])
+
+    async def returns(self, number: int) -> None:
+        self.world.dead.discard(self.world.stores[number])
+
+    async def forgets(self, number: int) -> None:
+        """A replica that it does not lead: what says that it has it is damaged."""
+        store = self.world.stores[number]
+        for copyset, group in self.world.groups.items():
+            if store in group.voters and store != group.leader:
+                self.world.replicas[store].discard(copyset)
+                return
+
+    async def drained_or_not(self, number: int) -> None:
+        store = self.world.stores[number]
+        if store in self.drained or len(self.drained) < 2:  # one more may die for good
+            self.drained ^= {store}
+            await self.setup.drain(store, store in self.drained)
+
+    async def elected(self, number: int) -> None:
+        self.setup.lead((self.setup.number + 1 + number % 2) % METASERVERS)  # another one
+        await self.setup.until(lambda: self.setup.leader.is_serving)
+
+    async def attached(self, number: int) -> None:
+        mode = AttachMode.EXCLUSIVE if number % 3 == 0 else AttachMode.SHARED
+        volume_id = await self._volume(number)
+        attach = cmd.AttachVolume(self._id(), 1, "", volume_id, mode, "somebody", False)
+        await self.setup.leader.submit(attach)
+
+    async def _volume(self, number: int) -> int:
+        """One of two; made if it is not there."""
+        name = f"v{number % 2}"
+        for volume in self.setup.state.volumes.values():
+            if volume.name == name:
+                return int(volume.volume_id)
+        create = cmd.CreateVolume(self._id(), 1, name, "default", 1 << 30, 65536, 1)
+        made: Any = await self.setup.leader.submit(create)
+        return int(made.volume_id)
+
+    async def detached(self, number: int) -> None:
+        found = [a for v in self.setup.state.volumes.values() for a in v.attachments]
+        if found:
+            one = found[number % len(found)]
+            detach = cmd.DetachVolume(self._id(), one.volume_id, one.attachment_id)
+            await self.setup.leader.submit(detach)
+
+    async def deleted(self, number: int) -> None:
+        volume_id = await self._volume(number)
+        await self.setup.leader.submit(cmd.DeleteVolume(self._id(), "", volume_id, True))
+
+    async def end(self) -> None:
+        """One stays dead; everything else is well from now on."""
+        self.world.loss = self.world.again = 0.0
+        self.world.dead = set(sorted(self.world.dead)[:1])
+        await self.setup.until(self.is_over)
+
+    def is_over(self) -> bool:
+        state, out = self.setup.state, self.world.dead | self.drained
+        return (
+            self.setup.is_whole()
+            and all(
+                len(copyset.replicas) == VOTERS and not out.intersection(copyset.replicas)
+                for copyset in state.copysets.values()
+            )
+            and not state.unfenced_volumes()
+            and not state.deletions
+        )
+
+
+EVENTS = [
+    Story.dies,
+    Story.returns,
+    Story.forgets,
+    Story.drained_or_not,
+    Story.elected,
+    Story.attached,
+    Story.attached,
+    Story.detached,
+    Story.deleted,
+]
+
+
+Events = list[tuple[Callable[[Story, int], Awaitable[None]], int, int]]
+
+
+async def tell(make_group: Any, seed: int, events: Events) -> None:
+    """`events`: what happens, to whom, and for how many seconds nothing else does."""
+    with make_group() as group:
+        setup = Setup(group, STORES, COPYSETS, METASERVERS)
+        setup.world.rng.seed(seed)
+        try:
+            await setup.start()
+            setup.world.loss = setup.world.again = 0.15
+            story = Story(setup)
+            for event, number, seconds in events:
+                await event(story, number)
+                until = setup.clock + seconds
+                await setup.until(lambda until=until: setup.clock >= until)
+            await story.end()
+        finally:
+            await setup.close()
+
+
+async def tell_all(make_group: Any, stories: list[tuple[int, Events]]) -> None:
+    """At the same time: they mostly wait."""
+    await asyncio.gather(*(tell(make_group, seed, events) for seed, events in stories))
+
+
+EVENT = st.tuples(st.sampled_from(EVENTS), st.integers(0, STORES - 1), st.integers(0, 30))
+STORY = st.tuples(st.integers(0, 1 << 32), st.lists(EVENT, min_size=4, max_size=16))
+
+
+# No example is made smaller: that would take many minutes.
+@given(st.lists(STORY, min_size=5, max_size=5))
+@settings(max_examples=4, deadline=None, phases=[Phase.reuse, Phase.generate])
+def test_only_legal_orders_and_all_is_whole_in_the_end(make_group: Any, stories: Any) -> None:
+    asyncio.run(tell_all(make_group, stories))

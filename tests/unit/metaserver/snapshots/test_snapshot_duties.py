@@ -1,0 +1,227 @@
+"""The order in which the leader holds, cuts and branches (R15), over chunkservers that fail as the
+test says. tests/cluster/test_snapshot_control.py runs the same code on real servers.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+from harness.models.duties import Chunkservers, Leader
+
+from curve_py.client.snapshot_diagnosis import snapshot_findings
+from curve_py.errors import CurveTimeoutError
+from metaserver.domain import commands as cmd
+from metaserver.domain import image_copies as copy_policy
+from metaserver.domain import snapshot_commands as layers
+from metaserver.domain.entities import AttachMode, Schedule, WriteOff
+from metaserver.domain.layer_ports import NO_HOLD, LayerStep
+from metaserver.domain.ports import CopysetOutcome
+from metaserver.entrypoints.convert_snapshots import summary_message
+from metaserver.service import image_copies, schedules
+from metaserver.service.clones import Clones
+from metaserver.service.layer_orders import LayerOrders
+from metaserver.service.metaserver import Metaserver
+from metaserver.service.volume_snapshots import VolumeSnapshots
+
+HOLD, CUT, BRANCH = LayerStep.HOLD, LayerStep.CUT, LayerStep.BRANCH
+pytestmark = pytest.mark.usefixtures("hurry")
+
+
+class Layers:
+    """layer_ports.LayerGateway. Every store claims the copysets that it is asked for."""
+
+    def __init__(self, chunkservers: Chunkservers):
+        self._chunkservers = chunkservers
+        self.orders = []  # step, items, hold
+        self.failures = []  # steps whose next order fails in one copyset
+
+    async def change_layers(self, store, step, items, hold=NO_HOLD):
+        self.orders.append((step, items, hold))
+        ids = tuple({item.copyset_id for item in items})
+        if self.failures[:1] == [step]:
+            del self.failures[0]
+            return CopysetOutcome(ids[1:], (), refused=ids[:1])
+        return CopysetOutcome(ids, ())
+
+    async def freed_bytes(self, store, items):
+        led = {
+            item.copyset_id for item in items if item.copyset_id >> 32 not in self._chunkservers.ill
+        }
+        return CopysetOutcome(tuple(led), ()), [0] * len(items)
+
+    def steps(self):
+        return [step for step, _, _ in self.orders]
+
+
+class Copier:
+    def __init__(self):
+        self.calls = []
+        self.may_finish = asyncio.Event()
+
+    async def copy(self, snapshot_name, volume_name):
+        self.calls.append((snapshot_name, volume_name))
+        await self.may_finish.wait()
+
+
+class SnapshotLeader(Leader):
+    def __init__(self, group):
+        super().__init__(group)
+        self.layers, self.copier = Layers(self.chunkservers), Copier()
+        agreed = SimpleNamespace(require_layers=lambda: asyncio.sleep(0))
+        self.meta = Metaserver(self.replicator, self.health, self.chunkservers, agreed, b"", "")
+        orders = LayerOrders(self.replicator, self.layers, self.health)
+        self.taker = VolumeSnapshots(self.meta, orders)
+        self.clones = Clones(self.meta, orders, self.taker)
+        self.replicator.duties += [
+            self.taker.abort_abandoned,
+            *self.clones.all(),
+            schedules.Schedules(self.replicator, self.taker).run,
+            image_copies.ImageCopies(self.meta, self.taker, self.copier).run,
+        ]
+
+    @property
+    def state(self):
+        return self.replicator.state
+
+    def take(self, *names, request_id=b"", seconds=20):
+        new = tuple(layers.NewSnapshot(n.split("@")[0], 0, n.split("@")[1]) for n in names)
+        wanted = layers.BeginSnapshots(0, 0, new)
+        return self.taker.take(request_id or self.request(), wanted, seconds)
+
+    def clone(self, source, name):
+        return self.clones.clone(layers.CloneVolume(self.request(), 1, source, 0, name), 20)
+
+    async def lead_anew(self, eventually):
+        self.group.elect(None)
+        await eventually(lambda: not self.replicator.is_serving)
+        self.group.elect(self.node)
+        await eventually(lambda: self.replicator.is_serving)
+
+
+@pytest.fixture
+async def leader(group, eventually):
+    """Volumes "a" and "b" lie in different copysets."""
+    made = SnapshotLeader(group)
+    await made.start(eventually)
+    for name in "ab":
+        await made.pool(name)
+        await made.volume(name, name)
+    await eventually(lambda: not any(pool.unformed for pool in made.state.pools.values()))
+    yield made
+    await made.close()
+
+
+async def test_one_copyset_needs_no_hold(leader):
+    await leader.take("a@s")
+    assert [(step, hold) for step, _, hold in leader.layers.orders] == [(CUT, NO_HOLD)]
+
+
+async def test_nothing_is_cut_before_all_hold_and_a_retry_has_new_ids(leader, eventually):
+    leader.layers.failures = [HOLD, CUT]
+    ids = await leader.take("a@s", "b@s")
+    orders = leader.layers.orders
+    assert leader.layers.steps() == [HOLD, HOLD, CUT, HOLD, CUT]
+    assert [hold.duration_ms for _, _, hold in orders] == [60, 120, 120, 240, 240]
+    assert len({hold.hold_id for _, _, hold in orders}) == 3
+    failed, last = orders[2][1], orders[4][1]
+    assert [item.snapshot_id for item in last] == list(ids)
+    assert min(item.serial for item in last) > max(item.serial for item in failed)
+    deleted = {(item.snapshot_id, item.copyset_id) for item in failed}
+    await eventually(lambda: deleted <= set(leader.chunkservers.deletions))
+
+
+async def test_copies_of_one_request_take_one_snapshot(leader):
+    copies = [leader.take("a@s", "b@s", request_id=b"r" * 16) for _ in range(3)]
+    first, *others = await asyncio.gather(*copies)
+    assert others == [first, first]
+    assert await leader.take("a@s", "b@s", request_id=b"r" * 16) == first
+    assert leader.layers.steps() == [HOLD, CUT]
+
+
+async def test_a_copyset_without_a_leader_holds_no_other_and_uses_no_id(leader):
+    leader.chunkservers.ill = {2}
+    next_id = leader.state.counters.next_volume_id
+    with pytest.raises(CurveTimeoutError, match="no leader"):
+        await leader.take("a@s", "b@s", seconds=0.2)
+    assert (leader.layers.orders, leader.state.counters.next_volume_id) == ([], next_id)
+
+
+async def test_nothing_is_cut_during_a_forced_reconfiguration(leader):
+    leader.state.write_offs[1 << 32] = WriteOff(1 << 32)
+    with pytest.raises(CurveTimeoutError, match="no leader"):
+        await leader.take("a@s", seconds=0.2)
+    assert leader.layers.orders == []
+
+
+async def test_a_new_leader_deletes_a_pending_snapshot_and_a_resize_waits(leader, eventually):
+    begin = layers.BeginSnapshots(7, 1, (layers.NewSnapshot("a", 0, "s"),))
+    leader.taker._attempts.add(7)  # as if a call were taking it
+    (snapshot_id,) = (await leader.meta.change(begin)).snapshot_ids
+    resize = cmd.ResizeVolume(leader.request(), "a", 0, 2 << 30)
+    with pytest.raises(CurveTimeoutError, match="has not finished"):
+        await leader.meta.change(resize)
+    leader.taker._attempts.clear()
+    await leader.lead_anew(eventually)
+    await eventually(lambda: (snapshot_id, 1 << 32) in leader.chunkservers.deletions)
+    assert (await leader.meta.change(resize)).size_bytes == 2 << 30
+
+
+async def test_a_rollback_waits_for_the_fence_and_a_new_leader_finishes_it(leader, eventually):
+    await leader.take("a@s")
+    attach = cmd.AttachVolume(leader.request(), 1, "a", 0, AttachMode.EXCLUSIVE, "h", False)
+    attachment = (await leader.meta.attach(attach, 20)).attachment
+    leader.chunkservers.ill = {1}  # the fence does not arrive
+    await leader.meta.detach(cmd.DetachVolume(b"", attachment.volume_id, attachment.attachment_id))
+    rollback = layers.RollbackVolume(leader.request(), "a@s", 0)
+    with pytest.raises(CurveTimeoutError, match="cannot be attached"):
+        await leader.clones.roll_back(rollback, 0.2)
+    assert BRANCH not in leader.layers.steps()
+    await leader.lead_anew(eventually)
+    leader.chunkservers.ill = set()
+    assert (await leader.clones.roll_back(rollback, 20)).branch.confirmed
+
+
+async def test_a_hidden_snapshot_stays_only_while_it_can_serve_more_clones(leader, eventually):
+    clones = await asyncio.gather(*(leader.clone("a", f"c{number}") for number in range(5)))
+    assert leader.state.snapshots.hidden == {clone.branch.snapshot_id for clone in clones}
+    assert leader.layers.steps().count(CUT) == 1
+    attach = cmd.AttachVolume(leader.request(), 1, "a", 0, AttachMode.EXCLUSIVE, "h", False)
+    await leader.meta.attach(attach, 20)
+    await leader.clone("a", "in-use")
+    assert leader.layers.steps().count(CUT) == 2
+    await eventually(lambda: not leader.state.snapshots.hidden)
+
+
+async def test_a_failing_schedule_is_reported_and_recovers(leader, eventually, monkeypatch):
+    monkeypatch.setattr(schedules, "_RUN_SECONDS", 0.2)
+    monkeypatch.setattr(schedules, "_RETRY_SECONDS_MAX", 0.05)
+    leader.chunkservers.ill = {1}
+    long_ago = layers.UpdateSchedules(b"", 1, "a", 0, (Schedule("yearly", 365 * 86400, 2),))
+    await leader.meta.change(long_ago)
+    await eventually(lambda: leader.state.snapshots.failing)
+    (found,) = snapshot_findings(summary_message(leader.state))
+    assert (found.code, found.subject) == ("schedule_failing", "a")
+    assert "no leader" in found.message
+    leader.chunkservers.ill = set()
+    await eventually(lambda: not leader.state.snapshots.failing)
+    (snapshot_id,) = leader.state.snapshots.listed_ids
+    assert leader.state.volumes[snapshot_id].name.startswith("a@yearly-20")
+
+
+async def test_a_new_leader_begins_an_image_copy_again(leader, eventually, monkeypatch):
+    monkeypatch.setattr(copy_policy, "copies_max", lambda state, snapshot: 1)
+    await leader.take("a@image")
+    for number in range(copy_policy.CLONES_PER_PLACEMENT):
+        await leader.clone("a@image", f"c{number}")
+    await eventually(lambda: leader.copier.calls)
+    original = (await leader.clone("a@image", "meanwhile")).placement_id
+    await leader.lead_anew(eventually)
+    await eventually(lambda: len(leader.copier.calls) == 2)
+    assert leader.state.find_volume(leader.copier.calls[0][1], 0) is None
+    leader.copier.may_finish.set()
+    await eventually(lambda: leader.state.find_volume(leader.copier.calls[1][1], 0) is None)
+    assert (await leader.clone("a@image", "later")).placement_id != original
+    await leader.meta.change(layers.DeleteSnapshot(b"", "a@image", 0, False))
+    await eventually(lambda: not leader.state.snapshots.hidden)

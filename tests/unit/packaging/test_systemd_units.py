@@ -1,0 +1,39 @@
+"""systemd accepts the units in deploy/systemd, and the guide installs and configures each."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from harness.paths import ROOT
+
+UNITS = sorted((ROOT / "deploy/systemd").glob("*.service"))
+
+
+@pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="systemd is not installed")
+def test_systemd_finds_nothing_wrong(tmp_path):
+    """It also checks that each program exists, so the units get this installation's."""
+    for unit in UNITS:
+        text = unit.read_text().replace("/opt/curve/bin", str(Path(sys.executable).parent))
+        (tmp_path / unit.name).write_text(text)
+    names = [tmp_path / unit.name.replace("@", "@1") for unit in UNITS]
+    done = subprocess.run(
+        ["systemd-analyze", "verify", *names], capture_output=True, text=True, check=False
+    )
+    # An unknown key is only a warning. Warnings about the machine's own units do not count.
+    assert [line for line in done.stderr.splitlines() if "curve-" in line] == []
+    assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.parametrize("program", ["curve-metaserver", "curve-chunkserver", "curve-agent"])
+def test_the_guide_writes_the_file_that_a_unit_reads(program):
+    guide = (ROOT / "docs/guides/several-hosts.md").read_text()
+    [unit] = [unit for unit in UNITS if unit.name.startswith(program)]
+    # No other flag: one that initializes a disk must never be given at every start (R1).
+    [config] = re.findall(rf"(?m)^ExecStart=\S+/{program} --config (\S+)$", unit.read_text())
+    assert f"# {config.replace('%i', '1')}\n" in guide
+    assert f"deploy/systemd/{unit.name}" in guide
