@@ -14,7 +14,8 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.sizes import parse_size
 from curve_py.types import SECTOR_BYTES
 
-_DISK_CLASS = re.compile("[a-z0-9][a-z0-9_-]{0,31}")
+DISK_CLASS_CHARACTERS_MAX = 32
+_DISK_CLASS = re.compile(f"[a-z0-9][a-z0-9_-]{{0,{DISK_CLASS_CHARACTERS_MAX - 1}}}")
 _FACTOR = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,20})?|\.[0-9]{1,20})\s*([x%]?)")
 _OVERCOMMIT_PERCENT_MAX = 1_000_000
 
@@ -48,8 +49,8 @@ def parse_disk_class(text: str) -> str:
     if not _DISK_CLASS.fullmatch(name):
         raise InvalidError(
             f"{text!r} is not a disk class.",
-            "Write nvme, ssd, hdd, or a name of up to 32 letters, digits, '-' and '_' that begins "
-            "with a letter or digit.",
+            f"Write nvme, ssd, hdd, or a name of up to {DISK_CLASS_CHARACTERS_MAX} letters, "
+            "digits, '-' and '_' that begins with a letter or digit.",
         )
     return name
 
