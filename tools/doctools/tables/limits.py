@@ -2,24 +2,57 @@
 
 from __future__ import annotations
 
-from curve_py import nvme, types
+from itertools import groupby
+from unittest.mock import Mock
+
+from curve_py import nvme, qos, types
+from curve_py.pool_settings import DISK_CLASS_CHARACTERS_MAX
 from curve_py.sizes import format_size
-from metaserver.domain import (
-    gateways,
-    limits,
-    loads,
-    publications,
-    schedules,
-    shares,
-    volume_snapshots,
+from metaserver.domain.gateways import EXPORTS_MAX, GATEWAYS_MAX, PATHS_MAX
+from metaserver.domain.growth import advised_count
+from metaserver.domain.limits import (
+    LABELS_CHARACTERS_MAX,
+    LABELS_MAX,
+    MAINTENANCE_SECONDS_MAX,
+    OVERCOMMIT_PERCENT_MAX,
+    TRASH_SECONDS_MAX,
+)
+from metaserver.domain.loads import LOADS_MAX
+from metaserver.domain.publications import NODES_MAX, PUBLICATIONS_MAX
+from metaserver.domain.schedules import NAME_CHARACTERS_MAX as SCHEDULE_NAME_CHARACTERS_MAX
+from metaserver.domain.shares import CLIENTS_MAX, DIRECTORIES_MAX, NETWORKS_MAX
+from metaserver.domain.volume_snapshots import (
+    CHAIN_SNAPSHOTS_MAX,
+    GROUP_SIZE_MAX,
+    VOLUME_SNAPSHOTS_MAX,
 )
 
 from doctools.markdown import table
+from doctools.quantities import count, duration
+
+Rows = tuple[tuple[str, str], ...]
 
 
 def blocks() -> dict[str, str]:
+    rows = (*_volumes(), *_pools(), *_snapshots(), *_services())
+    return {"limits": table(("quantity", "limit"), rows), "limits/copysets": _advised_copysets()}
+
+
+def _advised_copysets() -> str:
+    """Asks the metaserver's own rule, for disks that are too large to lower the number."""
+    disk = Mock(capacity_bytes=1 << 50)
+    rows = []
+    for copysets, group in groupby(range(3, 200), lambda n: advised_count([disk] * n, 3, ())):
+        counts = list(group)
+        first, last = counts[0], counts[-1]
+        disks = f"{first} or more" if copysets == types.COPYSETS_MAX else f"{first} to {last}"
+        rows.append((disks, count(copysets)))
+    return table(("disks", "advised copysets, with three replicas"), rows)
+
+
+def _volumes() -> Rows:
     block, chunk = format_size(types.BLOCK_BYTES), format_size(types.CHUNK_BYTES)
-    rows = (
+    return (
         ("Size of a volume", f"at most {format_size(types.VOLUME_BYTES_MAX)}; it can only grow"),
         ("Sector (checksum unit; a volume's size is a multiple)", format_size(types.SECTOR_BYTES)),
         ("Block (allocation and discard unit)", block),
@@ -36,21 +69,47 @@ def blocks() -> dict[str, str]:
         ("Name of a node", f"at most {types.NODE_CHARACTERS_MAX} characters"),
         (
             "Labels of a volume",
-            f"at most {limits.LABELS_MAX}, with {limits.LABELS_CHARACTERS_MAX:,} characters in all",
+            f"at most {LABELS_MAX}, with {LABELS_CHARACTERS_MAX:,} characters in all",
         ),
-        ("Nodes that one volume is published to", f"at most {publications.PUBLICATIONS_MAX:,}"),
+        ("Nodes that one volume is published to", f"at most {PUBLICATIONS_MAX:,}"),
+        ("IOPS limit of a volume", f"1 to {qos.IOPS_MAX:,}"),
+        (
+            "Bandwidth limit of a volume",
+            f"{format_size(qos.BANDWIDTH_MIN)}/s to {format_size(qos.BANDWIDTH_MAX)}/s",
+        ),
+        ("Burst of a limited volume", f"1 to {qos.BURST_SECONDS_MAX:,} seconds"),
+    )
+
+
+def _pools() -> Rows:
+    return (
+        ("Name of a disk class", f"at most {DISK_CLASS_CHARACTERS_MAX} characters"),
+        (
+            "Limit of overcommitment",
+            f"at most {OVERCOMMIT_PERCENT_MAX // 100:,} times the capacity",
+        ),
+        ("Trash time of a pool", f"at most {duration(TRASH_SECONDS_MAX)}"),
+        (
+            "Maintenance of a chunkserver",
+            f"at most {duration(MAINTENANCE_SECONDS_MAX)}; it can be extended",
+        ),
+    )
+
+
+def _snapshots() -> Rows:
+    return (
         (
             "Name of a snapshot (after `@`) or group",
             f"at most {types.NAME_CHARACTERS_MAX} characters",
         ),
-        ("Snapshots taken together", f"at most {volume_snapshots.GROUP_SIZE_MAX}"),
+        ("Snapshots taken together", f"at most {GROUP_SIZE_MAX}"),
         (
             "Snapshots that a volume is built on, with those of its sources",
-            f"at most {volume_snapshots.CHAIN_SNAPSHOTS_MAX}",
+            f"at most {CHAIN_SNAPSHOTS_MAX}",
         ),
         (
             "Snapshots of a volume, with those that rollbacks left aside",
-            f"at most {volume_snapshots.VOLUME_SNAPSHOTS_MAX:,}",
+            f"at most {VOLUME_SNAPSHOTS_MAX:,}",
         ),
         (
             "Schedules of a volume",
@@ -60,20 +119,24 @@ def blocks() -> dict[str, str]:
             "Interval of a schedule",
             f"{types.EVERY_SECONDS_MIN} seconds to {types.EVERY_SECONDS_MAX // 86400} days",
         ),
-        ("Name of a schedule", f"at most {schedules.NAME_CHARACTERS_MAX} characters"),
+        ("Name of a schedule", f"at most {SCHEDULE_NAME_CHARACTERS_MAX} characters"),
         ("Backups that a schedule keeps", f"at most {types.BACKUPS_KEPT_MAX:,}"),
-        ("Volumes that are being loaded", f"at most {loads.LOADS_MAX}"),
+        ("Volumes that are being loaded", f"at most {LOADS_MAX}"),
         ("Rate limit of a backup or load", f"at least {format_size(types.TRANSFER_RATE_MIN)}/s"),
         ("URL of a repository or image", f"at most {types.URL_CHARACTERS_MAX:,} characters"),
-        ("Nodes of a cluster", f"at most {publications.NODES_MAX:,}"),
+    )
+
+
+def _services() -> Rows:
+    return (
+        ("Nodes of a cluster", f"at most {NODES_MAX:,}"),
         ("Shares of a cluster", f"at most {len(types.SHARE_PORTS):,}"),
         ("Size of a share", f"at least {format_size(types.SHARE_BYTES_MIN)}"),
-        ("Directories (claims) of a share", f"at most {shares.DIRECTORIES_MAX:,}"),
-        ("Publications of a share and its directories", f"at most {shares.CLIENTS_MAX:,}"),
-        ("Addresses and networks that a share allows", f"at most {shares.NETWORKS_MAX}"),
-        ("NVMe/TCP gateways of a cluster", f"at most {gateways.GATEWAYS_MAX}"),
-        ("Exports of a gateway, active and standby", f"at most {gateways.EXPORTS_MAX}"),
-        ("Gateways of an export", f"at most {gateways.PATHS_MAX}"),
+        ("Directories (claims) of a share", f"at most {DIRECTORIES_MAX:,}"),
+        ("Publications of a share and its directories", f"at most {CLIENTS_MAX:,}"),
+        ("Addresses and networks that a share allows", f"at most {NETWORKS_MAX}"),
+        ("NVMe/TCP gateways of a cluster", f"at most {GATEWAYS_MAX}"),
+        ("Exports of a gateway, active and standby", f"at most {EXPORTS_MAX}"),
+        ("Gateways of an export", f"at most {PATHS_MAX}"),
         ("Hosts that an NVMe/TCP export names", f"at most {nvme.HOSTS_MAX:,}"),
     )
-    return {"limits": table(("quantity", "limit"), rows)}

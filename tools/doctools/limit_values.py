@@ -1,0 +1,178 @@
+"""The limits that sentences and hand-written tables of the manual state.
+
+Each value comes from the constant that enforces it. A page asks for one by its name in `values`;
+generate.py describes the marker. Some of the constants are private to their modules, and are
+imported all the same, because a copy could go stale.
+"""
+
+from __future__ import annotations
+
+from chunkserver.store import _DATA_BYTES_MAX, _DATA_BYTES_MIN, _WAL_BYTES_MIN
+from csi_driver import capacity, mkfs_options
+from csi_driver.mounter import xfs
+from csi_driver.share_server import floating, ganesha_config, share
+from csi_driver.share_server.helper import directories, ganesha
+from csi_driver.snapshots.metadata import RANGES_MAX
+from curve_py import kernel_ublk, types, user_files
+from curve_py.access import certificates
+from curve_py.cli.cluster.dashboard import _VALID_SECONDS_MAX as TOKEN_SECONDS_MAX
+from curve_py.cli.metadata.restore import _BACKUP_BYTES_MAX as COMPRESSED_BYTES_MAX
+from curve_py.client.findings import NEARLY_FULL_PERCENT
+from curve_py.host.disks import _DEVICE_BYTES_MIN
+from curve_py.host.layout import DISKS_MAX
+from curve_py.luks import header, passphrase
+from curve_py.service.auth import WINDOW_MS
+from curve_py.sizes import format_size
+from metaserver.domain.backup_notes import DAMAGED_MAX
+from metaserver.domain.commands import NODE_CHARACTERS_MAX_FORMERLY, PUBLICATIONS_MAX_FORMERLY
+from metaserver.domain.event_records import EVENTS_PER_KIND_MAX, TEXT_CHARACTERS_MAX
+from metaserver.domain.fencing import REVOKED_MAX
+from metaserver.domain.growth import COPYSETS_DEFAULT_MIN, REPLICAS_PER_DISK_MAX
+from metaserver.domain.image_copies import CLONES_PER_PLACEMENT
+from metaserver.domain.keys import KEYS_MAX, PUBLIC_KEYS_MAX
+from metaserver.domain.keys import NAME_CHARACTERS_MAX as KEY_NAME_CHARACTERS_MAX
+from metaserver.domain.limits import TRASH_SECONDS_MAX
+from metaserver.domain.publications import PUBLICATIONS_MAX
+from metaserver.domain.restore.layouts import RIVALS_MAX
+from metaserver.domain.transfer_records import ENDED_MAX
+from metaserver.entrypoints.convert_transfers import _TROUBLES_MAX
+from metaserver.entrypoints.rest.backups import _REPOSITORIES_MAX
+from metaserver.entrypoints.rest.guard import BODY_BYTES_MAX
+from metaserver.entrypoints.rest.shapes import PAGE_DEFAULT, PAGE_MAX
+from metaserver.entrypoints.trash_servicer import _PAGE_MAX as TRASH_PAGE_MAX
+from metaserver.service.audit import SORTS_MAX
+from metaserver.service.backup_notes import _SHOWN_MS
+from metaserver.service.metadata_restore import BACKUP_BYTES_MAX, DIFFERENCES_MAX
+from node_agent.io_threads import _AUTOMATIC_MAX, _MEMORY_BYTES_PER_THREAD, THREADS_MAX
+
+from doctools.native_constants import constant
+from doctools.quantities import count, duration
+
+
+def values() -> dict[str, str]:
+    return _stores() | _metaservers() | _access() | _backups() | _exports() | _nodes() | _shares()
+
+
+def _stores() -> dict[str, str]:
+    fences, reconciler = "copyset/space/fence_space.cc", "copyset/scrub/reconciler.cc"
+    area_bytes = constant("chunkstore/layout.h", "kBlobBytesMax")
+    share_bytes = area_bytes // constant(fences, "kAreaShares")
+    return {
+        "device_bytes_min": format_size(_DEVICE_BYTES_MIN),
+        "differing_chunks": count(constant(reconciler, "kDifferencesMax")),
+        "fence_bytes": count(constant("copyset/state/fences.h", "kEncodedBytes")),
+        "fence_space": format_size(share_bytes * constant(fences, "kAdmittedShares")),
+        "host_disks": count(DISKS_MAX),
+        "nearly_full": f"{NEARLY_FULL_PERCENT} %",
+        "region": format_size(types.REGION_CHUNKS * types.CHUNK_BYTES),
+        "repair_attempts": count(constant(reconciler, "kReconcileAttemptsMax")),
+        "settings_file": format_size(user_files.TOML_BYTES_MAX),
+        "store_bytes_max": format_size(_DATA_BYTES_MAX),
+        "store_bytes_min": format_size(_DATA_BYTES_MIN),
+        "wal_bytes_min": format_size(_WAL_BYTES_MIN),
+        "wal_default_max": format_size(types.LOG_BYTES_MAX),
+        "wal_default_min": format_size(types.log_bytes(0)),
+    }
+
+
+def _metaservers() -> dict[str, str]:
+    return {
+        "advised_copysets_min": count(COPYSETS_DEFAULT_MIN),
+        "clones_per_copy": count(CLONES_PER_PLACEMENT),
+        "disk_replicas": count(REPLICAS_PER_DISK_MAX),
+        "ended_attachments": count(REVOKED_MAX),
+        "event_characters": count(TEXT_CHARACTERS_MAX),
+        "events_per_kind": count(EVENTS_PER_KIND_MAX),
+        "headroom_time": duration(types.HEADROOM_SECONDS_MAX),
+        "node_characters_formerly": count(NODE_CHARACTERS_MAX_FORMERLY),
+        "publications": count(PUBLICATIONS_MAX),
+        "publications_formerly": count(PUBLICATIONS_MAX_FORMERLY),
+        "refusals_per_minute": count(SORTS_MAX),
+        "rest_body": format_size(BODY_BYTES_MAX),
+        "rest_page_default": count(PAGE_DEFAULT),
+        "rest_page_max": count(PAGE_MAX),
+        "rest_repositories": count(_REPOSITORIES_MAX),
+        "trash_page": count(TRASH_PAGE_MAX),
+        "trash_time": duration(TRASH_SECONDS_MAX),
+    }
+
+
+def _access() -> dict[str, str]:
+    return {
+        "authority_lifetime": duration(certificates.AUTHORITY_LIFETIME.total_seconds()),
+        "authority_rotations": count(certificates.EARLIER_AUTHORITIES_MAX),
+        "certificate_lifetime": duration(certificates.SERVER_LIFETIME.total_seconds()),
+        "clock_skew": duration(WINDOW_MS / 1000),
+        "key_name_characters": count(KEY_NAME_CHARACTERS_MAX),
+        "key_pairs": count(PUBLIC_KEYS_MAX),
+        "keys": count(KEYS_MAX),
+        "luks_header": format_size(header.HEADER_BYTES),
+        "passphrase_bytes": count(passphrase.BYTES_MAX),
+        "token_lifetime": duration(TOKEN_SECONDS_MAX),
+    }
+
+
+def _backups() -> dict[str, str]:
+    return {
+        "damaged_backups": count(DAMAGED_MAX),
+        "damaged_backups_named": count(_TROUBLES_MAX),
+        "damaged_backups_time": duration(_SHOWN_MS / 1000),
+        "ended_tasks": count(ENDED_MAX),
+        "metadata_compressed": format_size(COMPRESSED_BYTES_MAX),
+        "metadata_uncompressed": format_size(BACKUP_BYTES_MAX),
+        "restore_differences": count(DIFFERENCES_MAX),
+        "restore_placements": count(RIVALS_MAX),
+    }
+
+
+def _exports() -> dict[str, str]:
+    nvme, fuse = "export/nvme/config.h", "export/fuse_export.h"
+    return {
+        "fuse_inflight": count(constant(fuse, "kInflightMax")),
+        "fuse_inflight_bytes": format_size(constant(fuse, "kInflightBytesMax")),
+        "fuse_write": format_size(constant("export/fuse_protocol.h", "kWriteBytesMax")),
+        "io_bytes": format_size(constant("base/types.h", "kIoBytesMax")),
+        "nbd_request": format_size(constant("export/nbd_session.h", "kRequestBytesMax")),
+        "nbd_waiting": count(constant("export/nbd_transmission.cc", "kWaitingRequestsMax")),
+        "nqn_bytes": count(constant("export/nvme/protocol.h", "kNqnBytesMax")),
+        "nvme_admission": duration(constant(nvme, "kAdmissionNs") / 1e9),
+        "nvme_capsule": format_size(constant(nvme, "kCapsuleDataBytesMax")),
+        "nvme_connection_bytes": format_size(constant(nvme, "kConnectionBytesMax")),
+        "nvme_connections": count(constant(nvme, "kConnectionsMax")),
+        "nvme_events": count(constant(nvme, "kEventRequestsMax")),
+        "nvme_queue_entries": count(constant(nvme, "kQueueEntriesMax")),
+        "nvme_queues": count(constant(nvme, "kIoQueuesMax")),
+        "nvme_target_bytes": format_size(constant(nvme, "kTargetBytesMax")),
+        "nvme_transfer": format_size(constant(nvme, "kTransferBytesMax")),
+    }
+
+
+def _nodes() -> dict[str, str]:
+    return {
+        "agent_thread_memory": format_size(_MEMORY_BYTES_PER_THREAD),
+        "agent_threads": count(THREADS_MAX),
+        "agent_threads_automatic": count(_AUTOMATIC_MAX),
+        "changed_ranges": count(RANGES_MAX),
+        "ext4_bytes_min": format_size(capacity._LEAST_BYTES["ext4"]),
+        "mkfs_characters": count(mkfs_options.CHARACTERS_MAX),
+        "ublk_held": format_size(constant("export/ublk_export.h", "kHeldBytesMax")),
+        "ublk_request": format_size(kernel_ublk._REQUEST_BYTES_MAX),
+        "ublk_requests": count(kernel_ublk.QUEUE_DEPTH - 1),  # as node_agent/ublk_kind.py sets it
+        "xfs_bytes_min": format_size(capacity._LEAST_BYTES["xfs"]),
+        "xfs_groups": count(xfs.GROUPS_MAX),
+    }
+
+
+def _shares() -> dict[str, str]:
+    return {
+        "directory_bytes_per_inode": format_size(directories.BYTES_PER_INODE),
+        "directory_inodes_min": count(directories.INODES_MIN),
+        "floating_lifetime": duration(floating.LIFETIME_SECONDS),
+        "ganesha_cached_files": count(ganesha_config._CACHED_FILES_MAX),
+        "ganesha_log_lines": count(ganesha.LINES_PER_MINUTE_MAX),
+        "ganesha_threads": count(ganesha_config._THREADS_MAX),
+        "nfs_io_bytes": format_size(ganesha_config._IO_BYTES_MAX),
+        "share_connections": count(ganesha_config.CONNECTIONS_MAX),
+        "share_faults": count(share.FAULTS_MAX),
+        "share_ports": f"{types.SHARE_PORTS[0]} to {types.SHARE_PORTS[-1]}",
+    }
