@@ -16,6 +16,7 @@ from pathlib import Path
 
 import harness
 from aarch64 import user_actions
+from harness import wait
 from harness.paths import ROOT
 from vm.common import programs, remote
 from vm.common.guest_bed import GUEST, HOST, Host, is_up
@@ -41,7 +42,7 @@ def running_guest(build: Path, shared: Path) -> Iterator[remote.Remote]:
         disk = _create_disk(build, Path(scratch))
         programs.start("guest", _qemu_command(build, disk, shared), str(logs / "console.log"))
         try:
-            remote.until(lambda: is_up(Host(), "guest", guest), "the guest")
+            remote.eventually_in_guest(lambda: is_up(Host(), "guest", guest), "the guest")
             yield guest
             for name, text in guest.call(user_actions.logs).items():
                 (logs / name).write_text(text)
@@ -55,7 +56,7 @@ def _create_disk(build: Path, scratch: Path) -> Path:
     root, disk, venv = scratch / "root", scratch / "disk.raw", build / "guest-venv"
     for source, target in ((build / "root", root), (venv, root / venv.relative_to("/"))):
         shutil.copytree(source, target, symlinks=True, copy_function=os.link)
-    for module in (harness, programs, remote, user_actions):
+    for module in (harness, wait, programs, remote, user_actions):
         copy = root / Path(str(module.__file__)).resolve().relative_to(ROOT)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(str(module.__file__), copy)

@@ -16,7 +16,7 @@ from aarch64.user_actions import create, curve, read, read_device, write, write_
 from harness.clients import nvme_host
 from vm.common.guest_bed import GUEST, HOST
 from vm.common.programs import shell
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 
 BY_HOST, BY_GUEST = sample_writes(1), sample_writes(2)
 MIB = 1 << 20
@@ -94,7 +94,7 @@ def test_the_target_serves_the_guests_kernel(export, guest, access):
         f"--hostnqn={HOST_NQN} --hostid={HOST_ID} --dhchap-secret={KEY} "
         "--hdr-digest --data-digest --keep-alive-tmo=120",
     )
-    until(lambda: guest.call(os.path.exists, "/dev/nvme0n1"), "the namespace")
+    eventually_in_guest(lambda: guest.call(os.path.exists, "/dev/nvme0n1"), "the namespace")
     use_device(guest, "/dev/nvme0n1")
     guest.call(shell, f"nvme disconnect --nqn={export['nqn']}")
     assert wrong_sectors(read(access, "local"), BY_HOST + BY_GUEST) == []

@@ -18,7 +18,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
-from vm.common.remote import SECONDS, until
+from vm.common.remote import SECONDS, eventually_in_guest
 
 from curve_py.client import Cluster
 
@@ -90,7 +90,7 @@ def wait_for_checkpoint(directory: Path) -> None:
         has_flushed = values["background_blocks_total"] > 0 and values["checkpoints_total"] > 0
         return has_flushed and values["wal_undrained_bytes"] == 0
 
-    until(is_flushed, "a checkpoint", pause_seconds=2)
+    eventually_in_guest(is_flushed, "a checkpoint", pause_seconds=2)
 
 
 def write_and_kill(directory: Path, name: str, writes: list[tuple[int, bytes]]) -> None:

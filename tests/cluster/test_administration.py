@@ -6,12 +6,12 @@ import contextlib
 import json
 import random
 import tempfile
-import time
 from pathlib import Path
 
 import httpx
 import pytest
 from harness.cluster import RunningCluster
+from harness.wait import eventually
 
 from chunkserver.disk_class import detect_disk_class
 from csi_driver.operator.first_pool import create_first_pool
@@ -59,13 +59,6 @@ def curve(cluster, capsys):
         return printed.err if fails else printed.out
 
     return run
-
-
-def eventually(condition):
-    deadline = time.monotonic() + BOUND_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
 
 
 def fill(client, name, pool="", data=DATA):

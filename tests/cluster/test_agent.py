@@ -16,7 +16,8 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
-from harness.nodes.agent import Node, fails, fio, shell, until
+from harness.nodes.agent import Node, fails, fio, shell
+from harness.wait import eventually
 
 from curve_py.client import AttachmentInfo, AttachMode, kernel_nbd
 from curve_py.client.agent import AgentClient
@@ -81,7 +82,7 @@ def test_of_two_volumes_with_one_name_the_later_one_is_meant(
 ) -> None:
     old = node.agent.attach(volume_name=volume)
     cluster.curve("volume", "delete", volume, "--force")
-    until(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "it is not lost")
+    eventually(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "it is not lost")
     cluster.curve("volume", "create", volume, "64MiB")
     assert node.agent.attach(volume_name=volume).volume_id != old.volume_id
     assert node.agent.refresh(volume_name=volume).size_bytes == 64 * MIB
@@ -140,7 +141,9 @@ def test_file_systems(cluster: RunningCluster, node: Node, volume: str, kind: st
         node.agent.detach(volume_name=volume)  # it is mounted
     # Grows while it is mounted.
     cluster.curve("volume", "resize", volume, "600MiB")
-    until(lambda: int(shell(f"blockdev --getsize64 {device}")) == 600 * MIB, "it does not grow")
+    eventually(
+        lambda: int(shell(f"blockdev --getsize64 {device}")) == 600 * MIB, "it does not grow"
+    )
     assert node.agent.refresh(volume_name=volume).size_bytes == 600 * MIB
     if kind == "xfs":
         shell(f"xfs_growfs {point}")
@@ -156,7 +159,9 @@ def test_file_systems(cluster: RunningCluster, node: Node, volume: str, kind: st
     assert shell(f"sha256sum <{point}/a") == checksum
     # What is deleted comes back to the cluster, once it was written in the background.
     # All of it: 60 MiB, three times.
-    until(lambda: allocated(cluster, volume) >= 180 * MIB, "it is not written in the background")
+    eventually(
+        lambda: allocated(cluster, volume) >= 180 * MIB, "it is not written in the background"
+    )
     full = allocated(cluster, volume)
     shell(f"rm {point}/a {point}/b; sync -f {point}")
 
@@ -164,11 +169,11 @@ def test_file_systems(cluster: RunningCluster, node: Node, volume: str, kind: st
         shell(f"fstrim {point}")  # again: xfs frees what was deleted later, sync does not wait
         return allocated(cluster, volume) < full - 100 * MIB
 
-    until(given_back, "the space does not come back")
+    eventually(given_back, "the space does not come back")
     node.unmount(point)
     shell(f"e2fsck -f -n {device}" if kind == "ext4" else f"xfs_repair -n {device}")
     shell(f"blkdiscard -f {device}")
-    until(lambda: allocated(cluster, volume) == 0, "not all of the space comes back")
+    eventually(lambda: allocated(cluster, volume) == 0, "not all of the space comes back")
     assert node.agent.detach(volume_name=volume)
 
 
@@ -239,7 +244,7 @@ def test_volumes_are_spread_over_threads(
         idle = counters.read_text()
         with ThreadPoolExecutor() as pool:
             loads = [pool.submit(shell, f"{job} --loops=4 --name={each}") for each in devices]
-            until(lambda: counters.read_text() != idle, "fio does nothing")
+            eventually(lambda: counters.read_text() != idle, "fio does nothing")
             node.kill_worker()
             for load in loads:
                 load.result()
@@ -271,15 +276,15 @@ def test_an_agent_is_killed_while_devices_come_and_go(cluster: RunningCluster, n
             uses = [threads.submit(use, name) for name in names]
             for _ in range(6):
                 before = done.total()
-                until(lambda at=before: done.total() > at + 2, "nothing is done")  # type: ignore[misc]
+                eventually(lambda at=before: done.total() > at + 2, "nothing is done")  # type: ignore[misc]
                 os.kill(node.worker, signal.SIGKILL)
-                until(lambda: node.worker != 0, "no successor")
+                eventually(lambda: node.worker != 0, "no successor")
             ended.set()
             for each in uses:
                 each.result()
         for name in names:
             node.agent.detach(volume_name=name)
-        until(
+        eventually(
             lambda: (
                 not any(
                     a["node_id"] == "node-a"
@@ -289,7 +294,7 @@ def test_an_agent_is_killed_while_devices_come_and_go(cluster: RunningCluster, n
             ),
             "attachments are left",
         )
-        until(lambda: not node.loops(), "loop devices are left")
+        eventually(lambda: not node.loops(), "loop devices are left")
         assert not node.agent.list().devices
         assert not list((node.directory / "records").iterdir())
         assert not list((node.directory / "devices").iterdir())
@@ -304,9 +309,11 @@ def test_a_new_worker_is_put_in_place_by_a_signal(node: Node, volume: str) -> No
     device = node.agent.attach(volume_name=volume).device
     before = node.worker
     node.holder.send_signal(signal.SIGHUP)
-    until(lambda: node.worker not in (0, before), "it is not replaced")
+    eventually(lambda: node.worker not in (0, before), "it is not replaced")
     shell(f"dd if=/dev/urandom of={device} bs=64k count=2 oflag=direct status=none")
-    until(lambda: node.answers() and node.state(volume) == pb.DEVICE_STATE_SERVING, "not served")
+    eventually(
+        lambda: node.answers() and node.state(volume) == pb.DEVICE_STATE_SERVING, "not served"
+    )
     assert node.agent.detach(volume_name=volume)
 
 
@@ -343,7 +350,7 @@ def test_a_device_that_somebody_else_detached_is_lost_and_made_anew(
 ) -> None:
     device = node.agent.attach(volume_name=volume).device
     shell(f"losetup -d {device}")
-    until(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "it is not noticed")
+    eventually(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "it is not noticed")
     # The number may be somebody else's now: nobody is told it as this volume's.
     (lost,) = (d for d in node.agent.list().devices if d.volume_name == volume)
     assert (lost.device, lost.major, lost.minor) == ("", 0, 0)
@@ -375,13 +382,15 @@ def test_who_steals_a_volume_has_it_alone(cluster: RunningCluster, node: Node, v
         theirs = other.agent.attach(volume_name=volume, steal=True)
         assert fails(f"dd if=/dev/zero of={mine.device} bs=4k count=1 oflag=direct")
         assert fails(f"dd if={mine.device} of=/dev/null bs=4k count=1 iflag=direct")
-        until(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "the loss is not seen")
+        eventually(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "the loss is not seen")
         shell(f"dd if={theirs.device} of=/dev/null bs=1M count=4 iflag=direct status=none")
         # A successor of the fenced agent does not take it back.
         before = node.worker
         os.kill(before, signal.SIGKILL)
-        until(lambda: node.worker not in (0, before), "no successor")
-        until(lambda: node.answers() and node.state(volume) == pb.DEVICE_STATE_LOST, "not lost")
+        eventually(lambda: node.worker not in (0, before), "no successor")
+        eventually(
+            lambda: node.answers() and node.state(volume) == pb.DEVICE_STATE_LOST, "not lost"
+        )
         assert other.state(volume) == pb.DEVICE_STATE_SERVING
         assert node.agent.detach(volume_name=volume)
         shell(f"dd if=/dev/urandom of={theirs.device} bs=1M count=4 oflag=direct status=none")
@@ -414,16 +423,18 @@ def test_two_agents_that_call_their_node_the_same(
             request.node_id = "node-a"
             connected.client.call("AttachVolume", request)
         other.kill_worker()
-        until(lambda: not attachments(cluster, f"{volume}-2"), "what it left is not ended")
+        eventually(lambda: not attachments(cluster, f"{volume}-2"), "what it left is not ended")
         assert node.state(volume) == pb.DEVICE_STATE_SERVING
         assert writes.poll() is None
 
         theirs = other.agent.attach(volume_name=volume, steal=True)
-        until(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "the loss is not seen")
+        eventually(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "the loss is not seen")
         before = node.worker
         os.kill(before, signal.SIGKILL)
-        until(lambda: node.worker not in (0, before), "no successor")
-        until(lambda: node.answers() and node.state(volume) == pb.DEVICE_STATE_LOST, "not lost")
+        eventually(lambda: node.worker not in (0, before), "no successor")
+        eventually(
+            lambda: node.answers() and node.state(volume) == pb.DEVICE_STATE_LOST, "not lost"
+        )
         shell(f"dd if=/dev/urandom of={theirs.device} bs=1M count=4 oflag=direct status=none")
         assert other.agent.detach(volume_name=volume)
     finally:
@@ -462,19 +473,19 @@ def test_a_device_that_waits_for_the_cluster_goes_by_force_and_stays_away(
     try:
         before = node.worker
         os.kill(before, signal.SIGKILL)
-        until(lambda: node.worker not in (0, before) and node.answers(), "no successor")
+        eventually(lambda: node.worker not in (0, before) and node.answers(), "no successor")
         assert node.state(volume) == pb.DEVICE_STATE_STARTING
         read = ["dd", f"if={device.device}", "of=/dev/null", "bs=4k", "count=1", "iflag=direct"]
         reader = subprocess.Popen(read, stderr=subprocess.DEVNULL)
         in_flight = Path("/sys/block", Path(device.device).name, "inflight")
-        until(lambda: in_flight.read_text().split() != ["0", "0"], "it does not read")
+        eventually(lambda: in_flight.read_text().split() != ["0", "0"], "it does not read")
         assert node.agent.detach(volume_name=volume, force=True)
         assert not node.agent.list().devices
-        until(lambda: reader.poll() is not None, "its I/O waits on")
+        eventually(lambda: reader.poll() is not None, "its I/O waits on")
         assert reader.returncode != 0
     finally:
         cluster.up()
-    until(lambda: not attachments(cluster, volume), "it is attached")
+    eventually(lambda: not attachments(cluster, volume), "it is attached")
     device = node.agent.attach(volume_name=volume)
     shell(f"dd if=/dev/urandom of={device.device} bs=1M count=1 oflag=direct status=none")
     assert node.agent.detach(volume_name=volume)
@@ -490,12 +501,12 @@ def test_a_device_whose_requests_wait_goes_by_force_only(
         write = ["dd", "if=/dev/zero", f"of={device.device}", "bs=4k", "count=1", "oflag=direct"]
         writer = subprocess.Popen(write, stderr=subprocess.DEVNULL)
         in_flight = Path("/sys/block", Path(device.device).name, "inflight")
-        until(lambda: in_flight.read_text().split() != ["0", "0"], "it does not write")
+        eventually(lambda: in_flight.read_text().split() != ["0", "0"], "it does not write")
         with pytest.raises(ConflictError):
             node.agent.detach(volume_name=volume)
         assert node.state(volume) == pb.DEVICE_STATE_SERVING
         assert node.agent.detach(volume_name=volume, force=True)
-        until(lambda: writer.poll() is not None, "its I/O waits on")
+        eventually(lambda: writer.poll() is not None, "its I/O waits on")
         assert writer.returncode != 0
     finally:
         cluster.up()
@@ -510,7 +521,9 @@ def test_a_request_that_begins_during_a_detach_blocks_neither_it_nor_force(clust
         cluster.kill(*list(cluster.pids("chunkserver"))[:2])
         try:
             detach = pool.submit(node.agent.detach, volume_name=volume)
-            until(lambda: marked_for_removal.read_text() == "1\n" or detach.done(), "no detach")
+            eventually(
+                lambda: marked_for_removal.read_text() == "1\n" or detach.done(), "no detach"
+            )
             writer.stdin.write(bytes(4096))
             writer.stdin.close()
             assert isinstance(detach.exception(), ConflictError)
@@ -518,11 +531,11 @@ def test_a_request_that_begins_during_a_detach_blocks_neither_it_nor_force(clust
                 node.agent.detach(volume_name=volume)
             assert node.state(volume) == pb.DEVICE_STATE_SERVING
             assert node.agent.detach(volume_name=volume, force=True)
-            until(lambda: writer.poll() is not None, "its I/O waits on")
+            eventually(lambda: writer.poll() is not None, "its I/O waits on")
             assert writer.returncode != 0
         finally:
             cluster.up()
-    until(lambda: not marked_for_removal.exists(), "the device stays")
+    eventually(lambda: not marked_for_removal.exists(), "the device stays")
 
 
 def kill_with_holder(node: Node) -> None:
@@ -530,7 +543,7 @@ def kill_with_holder(node: Node) -> None:
     node.holder.kill()
     node.holder.wait()
     os.kill(worker, signal.SIGKILL)
-    until(lambda: not Path(f"/proc/{worker}").exists(), "the worker does not end")
+    eventually(lambda: not Path(f"/proc/{worker}").exists(), "the worker does not end")
 
 
 def test_an_agent_whose_holder_is_killed_too_finds_its_devices_lost(
@@ -542,12 +555,12 @@ def test_an_agent_whose_holder_is_killed_too_finds_its_devices_lost(
         kill_with_holder(node)
         assert fails(f"dd if={device.device} of=/dev/null bs=4k count=1 iflag=direct")
         node.start()
-        until(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "it is not lost")
+        eventually(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "it is not lost")
         made = node.agent.attach(volume_name=volume)  # anew
         shell(f"dd if=/dev/urandom of={made.device} bs=1M count=1 oflag=direct status=none")
         kill_with_holder(node)
         node.start()
-        until(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "it is not lost")
+        eventually(lambda: node.state(volume) == pb.DEVICE_STATE_LOST, "it is not lost")
         assert node.agent.detach(volume_name=volume)
         assert not attachments(cluster, volume)
     finally:
@@ -566,7 +579,7 @@ def test_an_agent_that_is_to_end_waits_for_devices_that_are_open(
         point = node.mount(device.device)
         checksum = shell(write.format(point / "a", point / "a"))
         node.holder.terminate()
-        until(lambda: not makes_devices(node, volume), "it goes on")
+        eventually(lambda: not makes_devices(node, volume), "it goes on")
         assert node.state(volume) == pb.DEVICE_STATE_SERVING
         node.unmount(point)
         assert node.holder.wait(30) == 0
@@ -653,11 +666,11 @@ def test_an_agent_without_its_holder_is_seen_and_used_and_replaced_when_it_has_n
     assert agent()["state"] == "up"
     holder = cluster.pids()["agent"]
     os.kill(holder, signal.SIGKILL)
-    until(lambda: agent()["state"] == "unattended", "it is not seen")
+    eventually(lambda: agent()["state"] == "unattended", "it is not seen")
     assert agent()["pid"] != holder
     shell(f"dd if=/dev/urandom of={device['device']} bs=1M count=1 oflag=direct status=none")
     with AgentClient(cluster.directory / "agent" / "agent.sock") as asked:
-        until(lambda: not asked.doctor().replaceable, "the agent does not know")
+        eventually(lambda: not asked.doctor().replaceable, "the agent does not know")
     assert cluster.curve("volume", "attach", volume)["device"]["device"] == device["device"]
     cluster.curve("volume", "detach", volume)
     cluster.curve("volume", "attach", volume)

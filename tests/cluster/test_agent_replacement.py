@@ -20,8 +20,9 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
-from harness.nodes.agent import fails, shell, until
+from harness.nodes.agent import fails, shell
 from harness.nodes.pod import Pod, PodNode, VerifiedIo, child_of
+from harness.wait import eventually
 
 from curve_py._native import volume as extension
 from curve_py.errors import UnavailableError
@@ -145,7 +146,7 @@ def test_a_rolling_update_and_its_rollback(node: PodNode, workload: Workload) ->
     before = epochs(node)
     old.terminate()
     assert old.exit_code() == 0
-    old = node.agent("old").wait_for(FOLLOWS)  # its container is restarted
+    old = node.agent("old").until_said(FOLLOWS)  # its container is restarted
     workload.goes_on()
     assert epochs(node) == before
     assert not old.ready_file.exists()
@@ -166,7 +167,7 @@ def test_a_new_version_that_cannot_serve_gives_the_devices_back(
         assert new.exit_code() == 1
     assert "The HTTP port" in new.said()
     assert not new.ready_file.exists()
-    old.wait_for(SERVES, times=2)
+    old.until_said(SERVES, times=2)
     workload.check_all()
 
 
@@ -174,7 +175,7 @@ def test_a_new_version_that_cannot_serve_gives_the_devices_back(
 def test_pods_are_killed_and_deleted(node: PodNode, workload: Workload) -> None:
     keeper = node.keeper("keeper-1")
     agent = node.agent("agent-1").wait_ready()
-    keeper.wait_for(FOLLOWS)
+    keeper.until_said(FOLLOWS)
     workload.start()
 
     # The agent crashes, and the keeper is deleted while it alone has the descriptors.
@@ -185,7 +186,7 @@ def test_pods_are_killed_and_deleted(node: PodNode, workload: Workload) -> None:
     workload.goes_on()
 
     # Both Pods are deleted at once.
-    keeper = node.keeper("keeper-2").wait_for(FOLLOWS)
+    keeper = node.keeper("keeper-2").until_said(FOLLOWS)
     agent.terminate()
     keeper.terminate()
     assert keeper.exit_code() == 0
@@ -195,25 +196,25 @@ def test_pods_are_killed_and_deleted(node: PodNode, workload: Workload) -> None:
     workload.goes_on()
 
     # No Pod follows, and the node's own agent is started later.
-    node.keeper("keeper-3").wait_for(FOLLOWS)
+    node.keeper("keeper-3").until_said(FOLLOWS)
     successor.terminate()
     assert successor.exit_code() == 0
-    node.plain_agent("host").wait_for(SERVES)
+    node.plain_agent("host").until_said(SERVES)
     workload.check_all()
 
 
 def test_a_keeper_keeps_no_device_that_was_given_up(node: PodNode, workload: Workload) -> None:
     agent = node.agent("agent").wait_ready()
-    keeper = node.keeper("keeper").wait_for(FOLLOWS)
+    keeper = node.keeper("keeper").until_said(FOLLOWS)
     first = workload.attach()
-    until(lambda: fuse_descriptors(keeper) == 1, "the keeper has no copy")
+    eventually(lambda: fuse_descriptors(keeper) == 1, "the keeper has no copy")
     with open(first.device, "rb"), node.client() as client:
         client.detach(volume_id=first.volume_id, force=True)
         assert not is_readable(first.device)
 
     # Without its holder the worker replaces a device, and the keeper is not told.
     second = workload.attach(first.volume_name)
-    until(lambda: fuse_descriptors(keeper) == 1, "the keeper has no copy")
+    eventually(lambda: fuse_descriptors(keeper) == 1, "the keeper has no copy")
     os.kill(agent.pid, signal.SIGKILL)
     with open(second.device, "rb"), node.client() as client:
         client.detach(volume_id=first.volume_id, force=True)
@@ -226,7 +227,7 @@ def test_a_keeper_keeps_no_device_that_was_given_up(node: PodNode, workload: Wor
 
 def test_uninstalling_leaves_nothing(node: PodNode, workload: Workload) -> None:
     agent = node.agent("idle", "--stop-seconds", "1000").wait_ready()
-    keeper = node.keeper("keeper", "--stop-seconds", "1000").wait_for(FOLLOWS)
+    keeper = node.keeper("keeper", "--stop-seconds", "1000").until_said(FOLLOWS)
     agent.terminate()
     keeper.terminate()
     assert (agent.exit_code(), keeper.exit_code()) == (0, 0)
@@ -242,7 +243,7 @@ def test_uninstalling_leaves_nothing(node: PodNode, workload: Workload) -> None:
 def test_an_upgrade_from_the_last_release(
     node: PodNode, workload: Workload, released: list[str]
 ) -> None:
-    old = node.plain_agent("old", prefix=released).wait_for(SERVES)
+    old = node.plain_agent("old", prefix=released).until_said(SERVES)
     workload.start()
     before = epochs(node)
     assert node.plain_agent("unasked", host_pid=True).exit_code() == 1
@@ -259,7 +260,7 @@ def test_an_upgrade_from_the_last_release(
     assert restarted.exit_code() == 1
     assert "Another agent works" in restarted.said()
     new.resume()
-    new.wait_for(SERVES, times=2)
+    new.until_said(SERVES, times=2)
     workload.check_all()
 
 
@@ -267,9 +268,9 @@ def test_an_upgrade_from_the_last_release(
 def test_on_a_kernel_that_cannot_resend_the_new_agent_waits_for_a_drain(
     node: PodNode, workload: Workload, released: list[str], is_released: bool
 ) -> None:
-    node.plain_agent("old", prefix=OLD_KERNEL + released * is_released).wait_for(SERVES)
+    node.plain_agent("old", prefix=OLD_KERNEL + released * is_released).until_said(SERVES)
     device = workload.attach()
-    new = node.agent("new", prefix=OLD_KERNEL).wait_for("Drain the node")
+    new = node.agent("new", prefix=OLD_KERNEL).until_said("Drain the node")
     assert is_readable(device.device)
     assert epochs(node) == [device.epoch]
     assert not new.ready_file.exists()

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from harness.cluster import RunningCluster
 from harness.models.volume import MIB, Model
-from harness.nodes.agent import until
+from harness.wait import eventually
 
 from csi_driver.backups import remote
 from csi_driver.handle import BackupHandle
@@ -97,7 +97,7 @@ async def test_a_restore_is_protected_before_a_worker_starts(site, monkeypatch):
             await remote.delete(BackupHandle(site.url, "data@a"), None, "", other.client)
     mark.touch()  # no worker is going to remove it
     site.client.volumes().delete("new")
-    until(lambda: site.client.transfers().get(task_id).state == "cancelled", "the load ends")
+    eventually(lambda: site.client.transfers().get(task_id).state == "cancelled", "the load ends")
     BackupCatalog(site.url, site.client).delete("data@a")
     assert BackupCatalog(site.url).list() == []
 
@@ -122,7 +122,7 @@ def await_runs(site, count):
             return sum(t.kind == "backup" and t.state == "done" for t in client.tasks().transfers)
 
         before = done()
-        until(lambda: done() >= before + count, "the schedule runs")
+        eventually(lambda: done() >= before + count, "the schedule runs")
 
 
 @pytest.mark.long
@@ -137,7 +137,7 @@ def test_retention_waits_for_a_restore_without_a_mark(site):
     await_runs(site, 2)
     assert name in stored(site)
     site.client.volumes().delete("new")
-    until(lambda: name not in stored(site), "it expires")
+    eventually(lambda: name not in stored(site), "it expires")
 
 
 @pytest.mark.long
@@ -149,7 +149,7 @@ def test_a_copy_deletes_nothing_and_a_restored_cluster_keeps_its_retention(site)
     try:
         copy.curve("up")
         await_runs(copy, 3)
-        until(lambda: len(stored(site) - originals) == 2, "the copy expires its own")
+        eventually(lambda: len(stored(site) - originals) == 2, "the copy expires its own")
     finally:
         copy.run("down")
     assert originals <= stored(site)
@@ -158,5 +158,5 @@ def test_a_copy_deletes_nothing_and_a_restored_cluster_keeps_its_retention(site)
     assert "copies" in site.run("metadata", "restore", "--from", site.url).stderr
     newest = max(name for name in originals if "@" not in name)
     site.curve("metadata", "restore", newest, "--from", site.url)
-    until(lambda: not originals & stored(site), "the restored cluster takes over")
+    eventually(lambda: not originals & stored(site), "the restored cluster takes over")
     assert copies <= stored(site)

@@ -4,12 +4,12 @@ import json
 import os
 import signal
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness.cluster import RunningCluster
 from harness.models.volume import KIB, MIB, Model
+from harness.wait import eventually
 
 from curve_py.backup import metadata
 from curve_py.backup.catalog import BackupCatalog
@@ -35,7 +35,9 @@ def model(client):
     yield model
     for name in sorted(model.content, key=lambda name: "@" in name):
         (model.snapshots if "@" in name else model.volumes).delete(name, force=True)
-    until(lambda: all(each.state in ("done", "cancelled") for each in client.tasks().transfers))
+    eventually(
+        lambda: all(each.state in ("done", "cancelled") for each in client.tasks().transfers)
+    )
 
 
 @pytest.fixture
@@ -46,14 +48,6 @@ def bucket(minio):
 @pytest.fixture
 def url(minio, bucket):
     return minio.url(bucket)
-
-
-def until(condition):
-    deadline = time.monotonic() + 120
-    while not (result := condition()):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-    return result
 
 
 def filled(model, name, size):
@@ -91,7 +85,7 @@ def saved_bytes(url, name):
 
 
 def kill_worker(client, task_id):
-    worker = until(lambda: client.transfers().get(task_id).worker)
+    worker = eventually(lambda: client.transfers().get(task_id).worker)
     os.kill(int(worker.split()[2]), signal.SIGKILL)
     return worker
 
@@ -121,7 +115,7 @@ def test_a_chain_under_writes_and_discards(client, model, url, tmp_path):
         task_id = restored(client, model, names[number], "link", url)
         model.verify("link")
         client.transfers().wait(task_id)
-        until(lambda: not any("reader-" in key for key in keys(url)))
+        eventually(lambda: not any("reader-" in key for key in keys(url)))
         BackupCatalog(url).delete(names[number])
         model.verify("link")
         model.delete("link")
@@ -155,7 +149,7 @@ def test_an_encrypted_backup_restores_with_nothing_but_the_bucket(
 def test_a_backup_outlives_its_server_its_worker_and_the_leader(cluster, client, model, minio, url):
     name, transfers = filled(model, "tough", 96 * MIB), client.transfers()
     task_id = client.backups().create(name, url, rate="1MiB/s").task_id
-    until(lambda: saved_bytes(url, name))
+    eventually(lambda: saved_bytes(url, name))
     minio.kill()
     with pytest.raises(UnavailableError, match="does not answer"):
         transfers.wait(task_id, patience_seconds=0)
@@ -169,13 +163,13 @@ def test_a_backup_outlives_its_server_its_worker_and_the_leader(cluster, client,
     repository = Repository(url)
     first_packs = repository.manifest(repository.find(name)).open_index.pack_blocks
     dead = kill_worker(client, task_id)
-    until(lambda: transfers.get(task_id).worker not in ("", dead))
+    eventually(lambda: transfers.get(task_id).worker not in ("", dead))
     leader = next(m.grpc_address for m in client.status().metaservers if m.state == "leader")
     described = ClusterDirectory(cluster.directory).load().metaservers
     cluster.kill(next(each.name for each in described if each.grpc_address == leader))
     try:
         before = saved_bytes(url, name)
-        until(lambda: saved_bytes(url, name) > before + 2 * MIB)
+        eventually(lambda: saved_bytes(url, name) > before + 2 * MIB)
         assert back_up(client, name, url).task_id == task_id  # without the limit
     finally:
         cluster.up()
@@ -224,7 +218,9 @@ def test_wrong_credentials_and_places(cluster, client, model, minio, url, monkey
     revoked = pb.TransferSecrets(access_key_id="revoked", secret_access_key="since")
     request = pb.CreateBackupRequest(name=name, target=pb.BackupTarget(url=url, secrets=revoked))
     task_id = client.client.call("CreateBackup", request).id
-    assert f"task retry {task_id}" in until(lambda: findings(client).get("backup_failed")).remedy
+    assert (
+        f"task retry {task_id}" in eventually(lambda: findings(client).get("backup_failed")).remedy
+    )
     assert "InvalidAccessKeyId" in cluster.run("task", "list", json=False).stdout
     cluster.curve("task", "retry", str(task_id))
     assert cluster.curve("task", "wait", str(task_id))["task"]["state"] == "done"
@@ -257,7 +253,7 @@ def test_a_restored_volume_is_usable_before_it_is_loaded(client, model, minio, u
     with client.volumes().open("early") as volume, ThreadPoolExecutor(1) as thread:
         read = thread.submit(volume.read, 60 * MIB, 4 * KIB)
         try:
-            until(lambda: "load_waiting" in findings(client))
+            eventually(lambda: "load_waiting" in findings(client))
             model._write(volume, 61 * MIB, 8 * KIB)
             assert not read.done()
         finally:
@@ -272,7 +268,7 @@ def test_a_restored_volume_is_usable_before_it_is_loaded(client, model, minio, u
     assert client.volumes().get("heir").load_id == task_id
     model.verify("heir")
     model.delete("heir")
-    until(lambda: not any("reader-" in key for key in keys(url)))
+    eventually(lambda: not any("reader-" in key for key in keys(url)))
 
 
 def test_a_corrupt_backup_gives_errors_until_it_is_repaired(client, model, url):
@@ -324,13 +320,13 @@ async def test_schedules_on_a_dedicated_worker(cluster, client, model, minio, ur
                 each for each in tasks if each.name.startswith("timed@10s") and each.state == "done"
             ]
 
-        until(lambda: len(done()) >= 3)
+        eventually(lambda: len(done()) >= 3)
         catalog = BackupCatalog(directory)
-        until(lambda: names(catalog.list()) == ["timed@a", *names(done()[-2:])])
-        until(lambda: names(client.snapshots().list("timed")) == ["timed@a", done()[-1].name])
+        eventually(lambda: names(catalog.list()) == ["timed@a", *names(done()[-2:])])
+        eventually(lambda: names(client.snapshots().list("timed")) == ["timed@a", done()[-1].name])
         late = [each.subject for each in client.health().findings if each.code == "backup_overdue"]
         assert "late" in late
-        assert "mounted" in until(lambda: findings(client).get("backup_failed")).remedy
+        assert "mounted" in eventually(lambda: findings(client).get("backup_failed")).remedy
     finally:
         client.backups().unschedule_metadata()
         for name in [each for each in ("timed", "late") if each in model.content]:
@@ -367,6 +363,6 @@ def test_a_clone_into_another_pool(tmp_path):
             assert client.volumes().clone("now", "near", pool="cold").load_id == 0
             model.copy("now", "near")
             model.clear()
-            until(lambda: client.status().used_bytes == 0)
+            eventually(lambda: client.status().used_bytes == 0)
     finally:
         cluster.run("down")

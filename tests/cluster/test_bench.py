@@ -11,12 +11,11 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster, processes_of
+from harness.wait import eventually
 
 from curve_py.bench.suites import MEASURES, Limit, check_figure, suite_directory
 
@@ -179,13 +178,6 @@ def test_stores_in_memory_write_to_no_disk(tmp_path: Path) -> None:
 HEARS = ["env", "--default-signal=HUP", sys.executable]
 
 
-def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + BOUND_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-
-
 def states(cluster: RunningCluster) -> set[str]:
     stats = [Path(f"/proc/{pid}/stat").read_text() for pid in cluster.pids("chunkserver-").values()]
     return {stat.rpartition(")")[2].split()[0] for stat in stats}
@@ -220,7 +212,7 @@ def test_a_signal_in_mid_run_leaves_nothing(
                 return Path(f"/proc/{pid}")
         return None
 
-    until(fio)
+    eventually(fio)
     process = fio()
     assert process is not None
     work = (process / "cwd").readlink()
@@ -239,7 +231,7 @@ def test_a_signal_does_not_leave_a_chunkserver_stopped(cluster: RunningCluster) 
     )
     command = [*HEARS, "-c", program, "bench", "failover", "--dir", str(cluster.directory)]
     running = subprocess.Popen(command, cwd="/", stderr=subprocess.DEVNULL)
-    until(lambda: "T" in states(cluster))
+    eventually(lambda: "T" in states(cluster))
     running.send_signal(signal.SIGHUP)
     assert running.wait(BOUND_SECONDS) == 128 + signal.SIGHUP
     assert "T" not in states(cluster)
@@ -271,9 +263,9 @@ def test_backups_are_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
 def test_the_floor_ends_as_a_whole(tmp_path: Path) -> None:
     command = [str(FLOOR), "--dir", str(tmp_path), "--op", "writers", "--depth", "3"]
     with subprocess.Popen([*command, "--seconds", "120", "--working-set-mib", "16"]) as floor:
-        until(lambda: len(processes_of(tmp_path)) == 4)
+        eventually(lambda: len(processes_of(tmp_path)) == 4)
         floor.kill()
-    until(lambda: not processes_of(tmp_path))
+    eventually(lambda: not processes_of(tmp_path))
 
 
 @needs_fio

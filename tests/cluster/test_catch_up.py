@@ -1,10 +1,9 @@
 """What the Kubernetes operator sees of a real cluster before it restarts a server."""
 
 import json
-import time
 
 import pytest
-from harness.nodes.agent import until
+from harness.wait import TEST_SECONDS, eventually
 
 from csi_driver.operator.catch_up import NotCaughtUpError, look
 from csi_driver.operator.founding import HAS_LOG, ask_token
@@ -25,31 +24,32 @@ def client(cluster, addresses):
         yield client
 
 
-def wait_until(healthy, client, addresses):
-    while True:
+def view_when(healthy, client, addresses):
+    def view():
         try:
-            view = look(client, addresses)
+            return look(client, addresses)
         except NotCaughtUpError:
-            view = None
-        if (view is not None) == healthy:
-            return view
-        time.sleep(0.2)
+            return None
+
+    return eventually(
+        view, holds=lambda found: (found is not None) == healthy, seconds=TEST_SECONDS
+    )
 
 
 def test_a_cluster_is_healthy_only_with_all_of_its_servers(cluster, client, addresses):
     for name in ("chunkserver-1", "metaserver-1"):
-        view = wait_until(True, client, addresses)
+        view = view_when(True, client, addresses)
         assert len(view.commit_indexes) > 1
         assert {len(indexes) for indexes in view.commit_indexes.values()} == {3}
         cluster.kill(name)
-        wait_until(False, client, addresses)
+        view_when(False, client, addresses)
         cluster.up()
-    wait_until(True, client, addresses)
+    view_when(True, client, addresses)
 
 
 def test_a_metaserver_that_runs_offers_no_founding_token(client, addresses):
     status = client.ask(addresses[0], "GetNodeStatus", pb.GetNodeStatusRequest())
     host, port = status.http_address.rsplit(":", 1)
     # The first request loads the REST API and may time out. The operator asks again, too.
-    until(lambda: ask_token(host, int(port)) is not None, "it does not answer")
+    eventually(lambda: ask_token(host, int(port)) is not None, "it does not answer")
     assert ask_token(host, int(port)) == HAS_LOG

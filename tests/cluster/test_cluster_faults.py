@@ -8,9 +8,9 @@ from __future__ import annotations
 import random
 import struct
 import threading
-import time
 
 import pytest
+from harness.wait import eventually
 
 from curve_py.client import Volume
 from curve_py.errors import FencedError
@@ -56,10 +56,10 @@ class Writer:
 
     def more(self, count: int, seconds: float = 90.0) -> None:
         """Until so many more were acknowledged."""
-        target, deadline = self.count + count, time.monotonic() + seconds
-        while self.count < target and not self.failures:
-            assert time.monotonic() < deadline, "writes stand still"
-            time.sleep(0.01)
+        target = self.count + count
+        eventually(
+            lambda: self.count >= target or self.failures, "writes stand still", seconds=seconds
+        )
         assert not self.failures
 
     def stop_and_check(self) -> None:

@@ -10,8 +10,9 @@ import uuid
 from pathlib import Path
 
 import pytest
-from harness.nodes.agent import Node, shell, until
+from harness.nodes.agent import Node, shell
 from harness.nodes.gateway import paused
+from harness.wait import eventually
 
 from curve_py.client.agent import AgentClient
 from curve_py.client.directory import ClusterDirectory
@@ -49,7 +50,7 @@ def copy_of(source, name, directory_flag, *arguments, other_boot=True):
 def agent_copy(node, *arguments, **how):
     config = f"--config={node.directory / 'agent.toml'}"
     with copy_of(node.directory, "curve-agent", "--directory", config, *arguments, **how) as copy:
-        until((copy / "agent.sock").exists, "the copy does not start")
+        eventually((copy / "agent.sock").exists, "the copy does not start")
         with contextlib.closing(AgentClient(copy / "agent.sock")) as agent:
             yield agent
 
@@ -58,7 +59,7 @@ def agent_copy(node, *arguments, **how):
 def client(cluster):
     with cluster.connect() as connected:
         yield connected
-        until(lambda: not reported(connected), "health still reports a copy that has stopped")
+        eventually(lambda: not reported(connected), "health still reports a copy that has stopped")
 
 
 def reported(client):
@@ -90,27 +91,27 @@ def test_a_copy_of_an_agent_is_refused_and_reported(client, node, other_boot):
         with pytest.raises(ExistsError, match="second copy of agent cloned-node"):
             copy.attach(volume_name="cloned", steal=True)
         assert f"The original is pid {node.worker} " in reported(client)
-        until(lambda: client.events("service.copy").events, "there is no event")
+        eventually(lambda: client.events("service.copy").events, "there is no event")
     check_unharmed(client, node)
 
 
 @pytest.mark.long
 def test_a_clone_with_its_own_node_id_leaves_the_originals_attachment(client, node):
     with agent_copy(node, "--node-id=renamed") as copy:
-        until(lambda: not copy.list().devices, "the clone keeps the original's record")
+        eventually(lambda: not copy.list().devices, "the clone keeps the original's record")
     check_unharmed(client, node)
 
 
 @pytest.mark.long
 def test_a_rebooted_agent_ends_the_attachments_of_its_last_boot(client, node):
     with paused(node.worker), agent_copy(node):
-        until(lambda: not attachment_ids(client), "the attachment stays")
+        eventually(lambda: not attachment_ids(client), "the attachment stays")
 
 
 def test_an_agent_leaves_a_served_socket_alone(client, node):
     flags = f"--config={node.directory}/agent.toml", f"--socket={node.directory}/agent.sock"
     with copy_of(node.directory, "curve-agent", "--directory", *flags) as copy:
-        until(lambda: "Another process serves" in (copy / "log").read_text(), "no refusal")
+        eventually(lambda: "Another process serves" in (copy / "log").read_text(), "no refusal")
     assert (node.directory / "agent.sock").exists()
     check_unharmed(client, node)
 
@@ -118,12 +119,12 @@ def test_an_agent_leaves_a_served_socket_alone(client, node):
 def test_a_copy_of_a_metaserver_does_not_start(cluster, client):
     directory = ClusterDirectory(cluster.directory)
     source = directory.data_dir("metaserver-2")
-    until(lambda: "HOLDER" in (source / "instance.json").read_text(), "it is not confirmed")
+    eventually(lambda: "HOLDER" in (source / "instance.json").read_text(), "it is not confirmed")
     arguments = [f"--config={directory.config_file('metaserver-2')}"]
     for port, address in zip(("grpc", "peer", "http"), free_addresses(3), strict=True):
         arguments.append(f"--{port}-listen={address}")
     with copy_of(source, "curve-metaserver", "--data-dir", *arguments) as copy:
-        until(lambda: "second copy of metaserver" in (copy / "log").read_text(), "no refusal")
+        eventually(lambda: "second copy of metaserver" in (copy / "log").read_text(), "no refusal")
         assert "second copy of metaserver" in reported(client)
         assert '"serving"' not in (copy / "log").read_text()
 
@@ -159,4 +160,4 @@ def test_a_clone_of_a_csi_node_plugin_is_reported(cluster, client, tmp_path):
         )
 
     with plugin("one"), plugin("other"):
-        until(lambda: "second copy of csi-node cloned-node" in reported(client), "no report")
+        eventually(lambda: "second copy of csi-node cloned-node" in reported(client), "no report")

@@ -1,16 +1,18 @@
 """A new cluster turns its features on by itself. tests/long has the upgrade of an old one."""
 
-import time
+from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.version import VERSION
 
 
 def test_a_new_cluster_has_all_features_without_being_asked(cluster):
     with cluster.connect() as connected:
-        while not all("guards" in each.features_enabled for each in connected.chunkservers()):
-            time.sleep(0.1)
-        while "guards" not in connected.status().features_enabled:
-            time.sleep(0.1)
+        eventually(
+            connected.chunkservers,
+            holds=lambda stores: all("guards" in each.features_enabled for each in stores),
+            seconds=TEST_SECONDS,
+        )
+        eventually(lambda: "guards" in connected.status().features_enabled, seconds=TEST_SECONDS)
     assert (
         "\nfeature    layers (snapshots and clones): on\n"
         in cluster.run("status", json=False).stdout

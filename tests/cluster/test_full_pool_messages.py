@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 from harness.clients.nvme_host import CAPACITY_EXCEEDED, Host, NvmeError
 from harness.cluster import RunningCluster
-from harness.nodes.agent import Node, fails, shell, until
+from harness.nodes.agent import Node, fails, shell
+from harness.wait import eventually
 
 from curve_py.client import AsyncCluster
 from curve_py.errors import NoSpaceError, pool_full_error
@@ -74,7 +75,7 @@ def test_the_agent(full):
     try:
         device = node.agent.attach(volume_name="data").device
         assert fails(f"dd if=/dev/urandom of={device} bs=1M count=1 oflag=direct")
-        until(lambda: is_logged(node.directory / "log", FAILING), "the log does not say why")
+        eventually(lambda: is_logged(node.directory / "log", FAILING), "the log does not say why")
         node.agent.detach(volume_name="data")
 
         (node.directory / "log").write_text("")
@@ -91,7 +92,7 @@ def test_the_exporter(full, tmp_path):
     (log,) = full.directory.glob("**/exporter-*.log")
     (tmp_path / "data").write_bytes(b"d" * MIB)
     assert fails(f"nbdcopy {tmp_path}/data 'nbd+unix:///data?socket={tmp_path}/nbd'")
-    until(lambda: is_logged(log, FAILING), "the log does not say why")
+    eventually(lambda: is_logged(log, FAILING), "the log does not say why")
     full.curve("volume", "unexport", "data")
     assert is_logged(log, DETACHED)
 

@@ -9,7 +9,8 @@ import signal
 import pytest
 from harness.clients import nvme_host as nvme
 from harness.clients.nvme_host import BLOCK, HOST_NQN, Host
-from harness.nodes.gateway import Gateway, paused, wait_for
+from harness.nodes.gateway import Gateway, paused
+from harness.wait import eventually
 
 from curve_py.client import NvmeHost
 from curve_py.errors import ConflictError
@@ -32,7 +33,10 @@ def pair(cluster, client):
     yield both
     for gateway in both:
         gateway.stop()
-    wait_for(lambda: all(each.state == "down" for each in client.gateways().list().gateways))
+    eventually(
+        lambda: all(each.state == "down" for each in client.gateways().list().gateways),
+        retry_on=OSError,
+    )
     for gateway in both:
         client.gateways().remove(gateway.name)
         assert "Traceback" not in gateway.log.read_text()
@@ -70,7 +74,7 @@ def disk(client, pair):
 
 
 def optimized(host):
-    wait_for(lambda: host.ana_state() == nvme.OPTIMIZED)
+    eventually(lambda: host.ana_state() == nvme.OPTIMIZED, retry_on=OSError)
     return host
 
 
@@ -114,7 +118,9 @@ def test_either_gateway_may_be_killed_and_comes_back_with_the_export(disk):
     standby.stop(signal.SIGKILL)
     first.write(0, OLD)
     standby.start()
-    second = wait_for(lambda: disk.connect(standby))  # an NVMe refusal would fail the test
+    second = eventually(
+        lambda: disk.connect(standby), retry_on=OSError
+    )  # an NVMe refusal would fail the test
     first.write(0, NEW)
     active.stop(signal.SIGKILL)
     assert second.next_event() == nvme.ANA_LOG
@@ -123,7 +129,9 @@ def test_either_gateway_may_be_killed_and_comes_back_with_the_export(disk):
     assert standby.stop() == 0  # with no gateway left to take over
     assert "None of its gateways is up" in disk.gateways.get(disk.name).problem
     active.start()
-    assert optimized(wait_for(lambda: disk.connect(active))).read(0, BLOCK) == NEW
+    assert (
+        optimized(eventually(lambda: disk.connect(active), retry_on=OSError)).read(0, BLOCK) == NEW
+    )
 
 
 @pytest.mark.parametrize("misses_the_takeover", [False, True])
@@ -142,7 +150,10 @@ def test_a_write_in_the_socket_of_a_paused_gateway_never_lands(disk, misses_the_
         first.io.wait(stale)
     if not misses_the_takeover:
         assert second.read(0, BLOCK) == NEW
-        wait_for(lambda: "standby" in [p.state for p in disk.gateways.get(disk.name).paths])
+        eventually(
+            lambda: "standby" in [p.state for p in disk.gateways.get(disk.name).paths],
+            retry_on=OSError,
+        )
         assert standby.stop() == 0
         assert disk.gateways.get(disk.name).active == active.name  # it has handed over
     assert disk.roles()[0] is active
@@ -161,7 +172,9 @@ def test_a_removed_host_cannot_write_through_a_gateway_that_does_not_know(disk, 
     with pytest.raises((nvme.NvmeError, ConnectionError)):
         removed.io.wait(late)
     assert disk.connect(disk.roles()[0], OTHER_NQN).read(0, BLOCK) == NEW
-    wait_for(lambda: "standby" in [p.state for p in disk.gateways.get(disk.name).paths])
+    eventually(
+        lambda: "standby" in [p.state for p in disk.gateways.get(disk.name).paths], retry_on=OSError
+    )
     assert [status_of(disk.connect, gateway) for gateway in pair] == [nvme.INVALID_HOST] * 2
 
 
@@ -188,7 +201,7 @@ def test_hosts_need_no_metaserver(disk, cluster):
     active, _ = disk.roles()
     seen = len(active.log.read_text())
     with paused(*cluster.pids("meta").values()):
-        wait_for(lambda: "a heartbeat failed" in active.log.read_text()[seen:])
+        eventually(lambda: "a heartbeat failed" in active.log.read_text()[seen:], retry_on=OSError)
         host = disk.connect(active)
         host.write(0, NEW)
         assert host.read(0, BLOCK) == NEW
@@ -199,7 +212,7 @@ def test_a_second_process_gets_a_name_only_from_a_silent_one(disk, cluster, clie
     twin = Gateway(cluster, client, active.name)
     twin.start()
     try:
-        wait_for(lambda: "A second copy of gateway" in twin.log.read_text())
+        eventually(lambda: "A second copy of gateway" in twin.log.read_text(), retry_on=OSError)
         with pytest.raises(ConnectionRefusedError):
             disk.connect(twin)
         with paused(active.process.pid):

@@ -14,7 +14,8 @@ from pathlib import Path
 
 import grpc
 import pytest
-from harness.nodes.agent import Node, fails, shell, until
+from harness.nodes.agent import Node, fails, shell
+from harness.wait import eventually
 
 from csi_driver.failures import of_curve_error
 from csi_driver.mounter.client import Mounter, MountError
@@ -98,7 +99,7 @@ def volume(connection, node):
 
 
 def assert_nothing_is_left(connection, node, volume):
-    until(lambda: not node.loops(), "a loop device is left")
+    eventually(lambda: not node.loops(), "a loop device is left")
     assert not connection.volumes().get(volume).attachments
     assert not node.agent.list().devices
 
@@ -154,8 +155,10 @@ def test_a_device_outlasts_a_host_that_cannot_start_a_worker(node, volume):
         with without_space(disk):
             with descriptors_left(node.holder.pid, 0):
                 os.kill(node.worker, 9)
-                until(lambda: "a worker cannot be started" in node._said(), "the holder is silent")
-            until(lambda: "out of disk space" in node._said(), "the worker is silent")
+                eventually(
+                    lambda: "a worker cannot be started" in node._said(), "the holder is silent"
+                )
+            eventually(lambda: "out of disk space" in node._said(), "the worker is silent")
             node.kill_worker()  # its record names an older attachment
             shell(f"dd if=/dev/urandom of={device.device} bs=4k count=1 oflag=direct")
         assert node.agent.detach(volume_name=volume)

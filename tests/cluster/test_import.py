@@ -12,7 +12,7 @@ from contextlib import suppress
 
 import pytest
 from harness.image_server import MIB, ImageServer, plain_server, write_image
-from harness.nodes.agent import until
+from harness.wait import eventually
 from starlette.responses import Response
 
 from curve_py.errors import CurveIoError, NotFoundError
@@ -107,7 +107,9 @@ def test_a_read_waits_while_the_source_is_away(cluster, client, tmp_path, web):
         assert volume.read(23 * MIB, 4096) == content[23 * MIB :][:4096]
         web.stop()
         read = threads.submit(volume.read, FAR, 4096)
-        until(lambda: client.transfers().get(task).state == "waiting", "the load does not wait")
+        eventually(
+            lambda: client.transfers().get(task).state == "waiting", "the load does not wait"
+        )
         assert web.url in cluster.run("health").stdout
         assert volume.read(23 * MIB, 4096) == content[23 * MIB :][:4096]
         assert not read.done()
@@ -141,7 +143,7 @@ def interrupt_import(cluster, client, path, number) -> None:
         stderr=subprocess.PIPE,
     ) as importing:
         try:
-            until(has_begun, "the load does not begin")
+            eventually(has_begun, "the load does not begin")
             importing.send_signal(number)
             assert b"Traceback" not in importing.communicate(timeout=60)[1]
             assert importing.returncode != 0

@@ -13,7 +13,7 @@ import grpc
 import pytest
 from google.protobuf.message_factory import GetMessageClass
 from harness.keyed_cluster import keyed_cluster
-from harness.nodes.gateway import wait_for
+from harness.wait import eventually
 
 from curve_py import proto
 from curve_py.access.key import Role
@@ -125,7 +125,7 @@ def event(cluster, **fields):
         listed = run(cluster.root.client, events.list_events(fields["action"], "", 0, 0, 1000))
         return [e for e in listed.events if all(getattr(e, f) == fields[f] for f in fields)]
 
-    return wait_for(find)[0]
+    return eventually(find, retry_on=OSError)[0]
 
 
 def outcome_of(channel, method, letter):
@@ -153,7 +153,7 @@ def admitted(clients, find_address, services):
 
     found = {each.name: set() for each in methods}
     for letter in clients:
-        for name, outcome in wait_for(partial(ask_all, letter)).items():
+        for name, outcome in eventually(partial(ask_all, letter), retry_on=OSError).items():
             if outcome not in ("forbidden", "unauthenticated"):
                 assert outcome in ("unsupported", "invalid", "not_found"), name
                 found[name].add(letter)

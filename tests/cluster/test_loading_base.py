@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-import time
 
 import pytest
+from harness.wait import eventually
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import CurveIoError
@@ -32,15 +32,16 @@ def stores(cluster):
 
 def ask_leader(stores, method, request, success):
     """Asks all stores in turn, until an answer has the field `success`."""
-    deadline = time.monotonic() + BOUND_SECONDS
-    while True:
+
+    def ask_all():
         for store_id, stub in stores.items():
             request.store_id = store_id
             answer = getattr(stub, method)(request, timeout=BOUND_SECONDS)
             if getattr(answer, success):
                 return answer
-        assert time.monotonic() < deadline, f"no leader answers {method}"
-        time.sleep(0.05)
+        return None
+
+    return eventually(ask_all, f"no leader answers {method}")
 
 
 def test_reads_of_a_base_without_a_load_fail_until_its_name_is_deleted(cluster, stores):

@@ -12,12 +12,13 @@ import sys
 import threading
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import grpc
 import pytest
+from harness.wait import eventually
 
 from curve_py.client.native import READ, WRITE, start_node
 from curve_py.local.ports import free_addresses
@@ -32,15 +33,6 @@ POOL, COPYSETS, VOLUME = 1, 4, 7
 IDS = [POOL << 32 | index for index in range(COPYSETS)]
 SIZE = 256 << 20
 BOUND_SECONDS = 120.0
-
-
-def eventually(condition: Callable[[], Any], what: str) -> Any:
-    deadline = time.monotonic() + BOUND_SECONDS
-    while True:
-        if found := condition():
-            return found
-        assert time.monotonic() < deadline, f"not in time: {what}"
-        time.sleep(0.05)
 
 
 class Stores:

@@ -16,8 +16,8 @@ from harness.clients.nvme_host import Host
 from harness.cluster import RunningCluster
 from harness.image_server import ImageServer, write_raw
 from harness.models.volume import KIB, MIB, Model
-from harness.nodes.agent import until
-from harness.nodes.gateway import Gateway, wait_for
+from harness.nodes.gateway import Gateway
+from harness.wait import eventually
 
 from curve_py.access.credential import Credential
 from curve_py.client import AttachMode, Cluster
@@ -45,7 +45,7 @@ class Site(RunningCluster):
 
     def crash(self, *names):
         self.kill(*names)
-        until(lambda: not any(map(self.local.processes.pid, names)), "the processes exit")
+        eventually(lambda: not any(map(self.local.processes.pid, names)), "the processes exit")
 
     def lose_metaservers(self):
         names = list(self.pids("metaserver"))
@@ -138,7 +138,7 @@ def test_volumes_come_back_as_they_were_when_the_metaservers_were_lost(site, min
         ids = {n: site.volume(n).id for n in ("kept@later", "clone", "striped", "large", "unused")}
         names = {name: f"recovered-{number}" for name, number in ids.items()}
         names["kept@later"] = f"kept@{names['kept@later']}"
-        until(
+        eventually(
             lambda: (
                 not site.call("GetClusterStatus", pb.GetClusterStatusRequest()).deletions_pending
             ),
@@ -198,7 +198,7 @@ def test_backups_and_clones_have_the_data_that_is_newer_than_the_metadata(site, 
         flat = f"recovered-{volumes.clone('template', 'flat').volume_id}"
         volumes.flatten("flat")
         volumes.delete("template")
-        until(lambda: not client.status().deletions_pending, "the copysets have the deletion")
+        eventually(lambda: not client.status().deletions_pending, "the copysets have the deletion")
         site.lose_metaservers()
 
         report = site.restore()
@@ -251,7 +251,9 @@ def test_the_topology_has_changed_and_a_chunkserver_is_down(site):
         site.back_up()
         site.up("--chunkservers", "5")
         site.curve("chunkserver", "drain", "chunkserver-1")
-        wait_for(lambda: not site.chunkserver(client, "chunkserver-1").assigned_count)
+        eventually(
+            lambda: not site.chunkserver(client, "chunkserver-1").assigned_count, retry_on=OSError
+        )
         site.curve("chunkserver", "remove", "chunkserver-1")
         site.curve("pool", "grow", "default", "--copysets", "128")
         site.curve("pool", "create", "other", "--copysets", "4")
@@ -272,7 +274,7 @@ def test_the_topology_has_changed_and_a_chunkserver_is_down(site):
         assert report["pool_recovered"] == {"recovered-2"}
         for store in report["chunkserver_missing"]:
             site.curve("chunkserver", "remove", store, "--lost")
-        wait_for(site.is_whole)
+        eventually(site.is_whole, retry_on=OSError)
         for name, content in (written | model.content).items():
             assert_content(client, name, content)
         site.curve("pool", "create", "third", "--copysets", "4")
@@ -309,9 +311,11 @@ def test_metaservers_restart_and_lose_their_leader_and_chunkservers_have_new_add
 
         remote = "--metaservers", ",".join(metaservers), "--secret", f"{site.directory}/secret"
         restore = threads.submit(site.restore, *remote)
-        name = metaservers[wait_for(leader)]
+        name = metaservers[eventually(leader, retry_on=OSError)]
         logs = [site.local.directory.log_file(each) for each in metaservers.values()]
-        until(lambda: sum(x.read_text().count("a restore begins") for x in logs) > 1, "it begins")
+        eventually(
+            lambda: sum(x.read_text().count("a restore begins") for x in logs) > 1, "it begins"
+        )
         site.crash(name)
         restore.result()
         model.verify()
@@ -378,7 +382,7 @@ def test_the_copysets_have_lost_their_majority_too(site):
         assert_content(client, f"recovered-{number}", b"n" * MIB)
         model.verify()
         site.up("--chunkservers", "3")
-        wait_for(site.is_whole)
+        eventually(site.is_whole, retry_on=OSError)
 
 
 @pytest.mark.long
@@ -438,14 +442,14 @@ def test_a_second_bootstrap_cannot_harm_a_chunkserver_that_starts_late(site):
         def foreign():
             return [f.subject for f in client.health().findings if f.code == "chunkserver_foreign"]
 
-        wait_for(create_pool)
+        eventually(create_pool, retry_on=OSError)
         site.local.start_missing(both)
-        assert wait_for(foreign) == [late.data_address]
+        assert eventually(foreign, retry_on=OSError) == [late.data_address]
         assert len(client.status().chunkservers) == 1
         assert client.volumes().create("new", MIB).volume_id == number
         assert_content(client, "new", bytes(MIB))
         client.volumes().delete("new")
-        until(lambda: not client.status().deletions_pending, "the copysets have the deletion")
+        eventually(lambda: not client.status().deletions_pending, "the copysets have the deletion")
 
     site.crash(empty.name)
     site.lose_metaservers()

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-import time
 import uuid
 from dataclasses import replace
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.wait import eventually
 
 from curve_py.client import AsyncCluster, Cluster, ListedMetaserver, MetaserverList
 from curve_py.client.directory import ClusterDirectory
@@ -17,14 +17,6 @@ from curve_py.errors import ConflictError
 from curve_py.local.ports import free_addresses
 from curve_py.local.processes import Processes, console_script
 from curve_py.service.secret import create_secret
-
-
-def eventually(condition):
-    deadline = time.monotonic() + 90
-    while not (found := condition()):
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
-    return found
 
 
 class Hosts:

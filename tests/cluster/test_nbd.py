@@ -9,11 +9,12 @@ import subprocess
 import sys
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from harness.wait import TEST_SECONDS, eventually
 
 MIB = 1 << 20
 
@@ -99,7 +100,7 @@ def test_exports_that_begin_together_at_a_new_address(cluster, tmp_path: Path) -
     assert pid in exporters(cluster)
     assert all(done.returncode for done in on_each("delete"))
     assert [done.stderr for done in on_each("unexport") if done.returncode] == []
-    wait_for(lambda: not (tmp_path / "new.sock").exists())
+    eventually(lambda: not (tmp_path / "new.sock").exists())
     assert [done.stderr for done in on_each("delete") if done.returncode] == []
 
 
@@ -130,7 +131,7 @@ def test_an_export_that_has_lost_its_volume_is_shown_so(cluster, tmp_path: Path)
     assert json.loads(client("nbdinfo", "--json", first["uri"]))["exports"][0]["export-size"]
     second = cluster.curve(*export, "tcp:127.0.0.1:0")
     assert [str(first["pid"]) in holder for holder in second["fenced"]] == [True]
-    wait_for(
+    eventually(
         lambda: (
             {(e["pid"], e["fenced"]) for e in cluster.curve("volume", "show", "taken")["exports"]}
             == {(first["pid"], True), (second["export"]["pid"], False)}
@@ -141,7 +142,7 @@ def test_an_export_that_has_lost_its_volume_is_shown_so(cluster, tmp_path: Path)
 
 def test_an_export_in_use_grows_for_new_connections(cluster, uri: str) -> None:  # type: ignore[no-untyped-def]
     cluster.curve("volume", "resize", "disk", "2GiB")
-    wait_for(lambda: int(client("nbdinfo", "--size", uri)) == 2 << 30)
+    eventually(lambda: int(client("nbdinfo", "--size", uri)) == 2 << 30)
 
 
 def exporters(cluster) -> set[int]:  # type: ignore[no-untyped-def]
@@ -149,18 +150,11 @@ def exporters(cluster) -> set[int]:  # type: ignore[no-untyped-def]
     return set(cluster.pids("exporter").values())
 
 
-def wait_for(what: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 60
-    while not what():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-
-
 def test_an_export_that_fails_leaves_no_process(cluster, tmp_path: Path) -> None:  # type: ignore[no-untyped-def]
     before = exporters(cluster)
     done = cluster.run("volume", "export", "nope", "--nbd", f"unix:{tmp_path}/nope.sock")
     assert done.returncode == 1
-    wait_for(lambda: exporters(cluster) == before)
+    eventually(lambda: exporters(cluster) == before)
     assert list(tmp_path.iterdir()) == []
 
 
@@ -178,8 +172,8 @@ def test_an_export_that_was_interrupted_takes_nothing(cluster, tmp_path: Path) -
                 [*command, "--nbd", f"unix:{tmp_path}/late.sock", "--dir", cluster.directory],
                 stderr=subprocess.DEVNULL,
             )
-            wait_for((tmp_path / "late.sock").exists)
-            wait_for(lambda: bool(exporters(cluster) - before))
+            eventually((tmp_path / "late.sock").exists)
+            eventually(lambda: bool(exporters(cluster) - before))
             time.sleep(2)  # it asks, and waits
             assert asker.poll() is None
             asker.send_signal(signal.SIGINT)
@@ -187,7 +181,7 @@ def test_an_export_that_was_interrupted_takes_nothing(cluster, tmp_path: Path) -
         finally:
             for pid in metaservers:
                 os.kill(pid, signal.SIGCONT)
-        wait_for(lambda: exporters(cluster) == before)
+        eventually(lambda: exporters(cluster) == before)
         volume.write(0, b"x" * 4096)
         assert not volume.fenced
     cluster.curve("volume", "delete", "wanted")
@@ -209,12 +203,15 @@ def test_unexport_ends_what_would_never_end(cluster, tmp_path: Path) -> None:  #
             stderr=subprocess.STDOUT,
             text=True,
         )
-        while True:  # until the write is on its way
+
+        def is_on_its_way() -> bool:
             with urllib.request.urlopen(metrics) as answer:
                 if 'curve_client_inflight{volume="stuck"} 1.0' in answer.read().decode():
-                    break
+                    return True
             assert writer.poll() is None
-            time.sleep(0.02)
+            return False
+
+        eventually(is_on_its_way, "the write", seconds=TEST_SECONDS)
         done = cluster.run("volume", "unexport", "stuck", json=False)
         assert done.returncode == 0, done.stderr
         assert "1 requests did not end within 5 s" in " ".join(done.stdout.split())

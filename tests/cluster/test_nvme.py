@@ -7,13 +7,13 @@ import os
 import shlex
 import signal
 import struct
-import time
 import urllib.request
 from uuid import UUID
 
 import pytest
 from harness.clients import nvme_host as nvme
 from harness.clients.nvme_host import BLOCK, HOST_NQN, Host, Queue
+from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.client import AttachMode
 from curve_py.client.directory import ClusterDirectory
@@ -246,8 +246,9 @@ def test_the_recorded_command_restores_a_killed_export(cluster, export):
         host.write(0, data := os.urandom(BLOCK))
     exports = exports_of(cluster)
     os.kill(next(e.pid for e in exports.list() if e.volume == "nvme-killed"), signal.SIGKILL)
-    while not (ended := [e for e in exports.ended() if e.volume == "nvme-killed"]):
-        time.sleep(0.05)
+    ended = eventually(
+        lambda: [e for e in exports.ended() if e.volume == "nvme-killed"], seconds=TEST_SECONDS
+    )
     cluster.curve(*shlex.split(ended[0].command)[1:])
     assert status_of(Host, *where, OTHER_NQN) == nvme.INVALID_HOST
     with Host(*where) as host:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 import socket
-import time
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.wait import eventually
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.cluster import LocalCluster
@@ -34,14 +34,6 @@ def start(local, count, **places):
         local.processes.stop([config.stem])
     local.start_missing(description)
     local.wait_ready(description, lambda *_: None)
-
-
-def wait_for_pool(cluster, is_so):
-    deadline = time.monotonic() + 120
-    while not is_so(pool := cluster.pools()[0]):
-        assert time.monotonic() < deadline, pool
-        time.sleep(0.1)
-    return pool
 
 
 def test_one_server_is_shown_until_added_servers_have_cured_it(local):
@@ -71,7 +63,7 @@ def test_one_server_is_shown_until_added_servers_have_cured_it(local):
         with cluster.volumes().open("v") as volume:
             volume.write(0, content)
             start(local, 5, chunkserver_4=("default", "b"), chunkserver_5=("default", "c"))
-            wait_for_pool(cluster, lambda pool: not pool.placement_warning)
+            eventually(lambda: cluster.pools()[0], holds=lambda pool: not pool.placement_warning)
             assert volume.read(0, MIB) == content
         server_of = {c.store_id: c.server for c in cluster.chunkservers()}
         for copyset in cluster.copysets():
@@ -85,7 +77,7 @@ def test_a_pool_that_was_promised_zones_shows_a_shared_zone(local):
         (pool,) = cluster.pools()
         assert (pool.failure_domain, pool.placement_warning) == ("zone", "")
         start(local, 3, chunkserver_3=("z1", "s3"))
-        pool = wait_for_pool(cluster, lambda pool: pool.copysets_sharing_zone)
+        pool = eventually(lambda: cluster.pools()[0], holds=lambda pool: pool.copysets_sharing_zone)
     assert pool.copysets_sharing_server == 0
     assert pool.placement_warning == (
         "4 of 4 copysets have two or more replicas in one zone (z1), and depend on it. "

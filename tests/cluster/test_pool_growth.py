@@ -1,9 +1,8 @@
 """A pool grows under an open volume, which is then resized, on real stores."""
 
-import time
-
 import pytest
 from harness.cluster import RunningCluster
+from harness.wait import eventually
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import FencedError
@@ -25,13 +24,6 @@ def running(tmp_path):
         yield made
     finally:
         made.run("down")
-
-
-def eventually(condition):
-    deadline = time.monotonic() + 120
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
 
 
 def fill(volume):

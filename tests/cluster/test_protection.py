@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 from harness.cluster import RunningCluster
 from harness.keyed_cluster import keyed_cluster
-from harness.nodes.gateway import wait_for
+from harness.wait import eventually
 from lightkube.models.core_v1 import PodSpec
 from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.resources.core_v1 import Pod
@@ -28,7 +28,7 @@ SMALL = ("--metaservers", "1", "--chunkservers", "1", "--store-size", "64MiB")
 @pytest.fixture(scope="module")
 def cluster():
     with keyed_cluster(*SMALL) as running:
-        wait_for(lambda: "guards" in running.root.status().features_enabled)
+        eventually(lambda: "guards" in running.root.status().features_enabled, retry_on=OSError)
         yield running
 
 
@@ -76,7 +76,7 @@ def test_a_revoked_keys_backups_wait_for_an_admin(cluster, tmp_path):
     leaver.snapshots().schedule("sent", "1d", 1, backup_to=url)
     leaver.backups().schedule_metadata(url, "1d", 1)
     task_id = leaver.backups().create("sent@now", url, rate="64KiB/s").task_id
-    wait_for(lambda: root.snapshots().get("sent@now").attachment_count)
+    eventually(lambda: root.snapshots().get("sent@now").attachment_count, retry_on=OSError)
 
     said = cluster.run("key", "revoke", "leaver", json=False).stdout
     assert f"Schedule '1d' of volume 'sent', to file://{url}: paused" in said
@@ -91,7 +91,7 @@ def test_a_revoked_keys_backups_wait_for_an_admin(cluster, tmp_path):
     answer = cluster.api(cluster.client("heir", "admin"))("POST /backups/adopt", {"volume": "sent"})
     assert [each["task_id"] for each in answer.json()["orders"]] == [0, task_id]
     assert (plan(cluster, "sent").owner, plan(cluster, "sent").paused) == ("heir", False)
-    wait_for(lambda: root.snapshots().get("sent@now").attachment_count)
+    eventually(lambda: root.snapshots().get("sent@now").attachment_count, retry_on=OSError)
     assert root.backups().metadata_schedule().paused
     cluster.curve("backup", "adopt", "--key", "leaver")
     cluster.curve("key", "revoke", "heir", "--adopt")

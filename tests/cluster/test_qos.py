@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.wait import eventually
 
 from curve_py.client import Cluster, QosLimits, Volume
 from curve_py.errors import CurveError, FencedError
@@ -26,10 +26,7 @@ def client(cluster: RunningCluster) -> Iterator[Cluster]:
 
 
 def wait_throttled(volume: Volume) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not volume.stats()["throttled"]:
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
+    eventually(lambda: volume.stats()["throttled"])
 
 
 def test_the_command_sets_keeps_and_removes(cluster: RunningCluster, client: Cluster) -> None:

@@ -14,12 +14,13 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.wait import eventually
 
 from curve_py.bench.load import Ledger, Reader, Writer
 from curve_py.cli.main import main
@@ -73,13 +74,6 @@ def uneven() -> Iterator[Four]:
     finally:
         made.run("down")
         shutil.rmtree(made.directory, ignore_errors=True)
-
-
-def eventually(condition: Callable[[], bool], what: str, cluster: Cluster) -> None:
-    deadline = time.monotonic() + BOUND_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"not {what}: {cluster.tasks()}"
-        time.sleep(0.2)
 
 
 def is_whole(cluster: Cluster, without: str = "") -> bool:
@@ -165,7 +159,9 @@ def test_a_killed_chunkserver_is_replaced_without_an_operator(four: Four) -> Non
     with Cluster.connect(four.directory) as cluster, checked_load(cluster, "killed"):
         # A metaserver that has just begun to lead has not heard of everybody yet.
         eventually(
-            lambda: four.chunkserver(cluster, "chunkserver-2").replica_count == 48, "full", cluster
+            lambda: four.chunkserver(cluster, "chunkserver-2").replica_count == 48,
+            "full",
+            explain=cluster.tasks,
         )
         victim = four.chunkserver(cluster, "chunkserver-2")
         four.kill("chunkserver-2")
@@ -173,15 +169,17 @@ def test_a_killed_chunkserver_is_replaced_without_an_operator(four: Four) -> Non
         eventually(
             lambda: any("is gone" in line for p in cluster.tasks().passes for line in p.decisions),
             "decided",
-            cluster,
+            explain=cluster.tasks,
         )
-        eventually(lambda: is_whole(cluster, victim.store_id), "replaced", cluster)
+        eventually(lambda: is_whole(cluster, victim.store_id), "replaced", explain=cluster.tasks)
         assert any(task.reason == "replace" for task in cluster.tasks().ended)
         eventually(
-            lambda: four.chunkserver(cluster, "chunkserver-2").state == "gone", "gone", cluster
+            lambda: four.chunkserver(cluster, "chunkserver-2").state == "gone",
+            "gone",
+            explain=cluster.tasks,
         )
         assert four.up()["started"] == ["chunkserver-2"]
-        eventually(lambda: is_even(cluster), "even again", cluster)
+        eventually(lambda: is_even(cluster), "even again", explain=cluster.tasks)
 
 
 def test_a_drained_chunkserver_is_empty_and_is_filled_when_it_is_undrained(four: Four) -> None:
@@ -193,38 +191,40 @@ def test_a_drained_chunkserver_is_empty_and_is_filled_when_it_is_undrained(four:
             found = four.chunkserver(cluster, "chunkserver-1")
             return not found.assigned_count and not found.replica_count
 
-        eventually(is_empty, "drained", cluster)
-        eventually(lambda: is_whole(cluster, drained), "whole without it", cluster)
+        eventually(is_empty, "drained", explain=cluster.tasks)
+        eventually(lambda: is_whole(cluster, drained), "whole without it", explain=cluster.tasks)
         assert four.chunkserver(cluster, "chunkserver-1").condition == "drained"
         refused = four.run("chunkserver", "drain", "chunkserver-3")
         assert refused.returncode == 1
         assert "only 2 are in service" in refused.stderr
         four.curve("chunkserver", "undrain", drained[:8])
-        eventually(lambda: is_even(cluster), "filled again", cluster)
+        eventually(lambda: is_even(cluster), "filled again", explain=cluster.tasks)
 
 
 @pytest.mark.long
 def test_a_chunkserver_that_is_added_is_filled_and_one_that_is_gone_is_removed(four: Four) -> None:
     with Cluster.connect(four.directory) as cluster, checked_load(cluster, "added"):
         assert four.up("--chunkservers", "5")["started"] == ["chunkserver-5"]
-        eventually(lambda: is_even(cluster), "filled", cluster)
+        eventually(lambda: is_even(cluster), "filled", explain=cluster.tasks)
         added = four.chunkserver(cluster, "chunkserver-5")
         assert added.replica_count >= 38
         assert added.used_bytes > 5 * MIB
         eventually(
-            lambda: four.chunkserver(cluster, "chunkserver-5").leader_count >= 10, "led", cluster
+            lambda: four.chunkserver(cluster, "chunkserver-5").leader_count >= 10,
+            "led",
+            explain=cluster.tasks,
         )
         gone = four.chunkserver(cluster, "chunkserver-3")
         refused = four.run("chunkserver", "remove", "chunkserver-3")
         assert "still holds replicas" in refused.stderr
         four.kill("chunkserver-3")
-        eventually(lambda: is_whole(cluster, gone.store_id), "replaced", cluster)
+        eventually(lambda: is_whole(cluster, gone.store_id), "replaced", explain=cluster.tasks)
         removed = four.curve("chunkserver", "remove", "chunkserver-3")
         assert removed["chunkserver"]["life"] == "removed"
         assert four.up()["started"] == []  # nobody misses it
         names = [s["name"] for s in four.curve("status")["services"]]
         assert "chunkserver-3" not in names
-        eventually(lambda: is_even(cluster), "even", cluster)
+        eventually(lambda: is_even(cluster), "even", explain=cluster.tasks)
 
 
 def lose_the_first_answer_to_accept_loss(monkeypatch):
@@ -234,7 +234,7 @@ def lose_the_first_answer_to_accept_loss(monkeypatch):
     def retried(cluster, copyset_ids=(), *, accept_loss=False):
         if accept_loss:
             recover(cluster, copyset_ids, accept_loss=True)
-            eventually(lambda: not recover(cluster), "recovered", cluster)
+            eventually(lambda: not recover(cluster), "recovered", explain=cluster.tasks)
         return recover(cluster, copyset_ids, accept_loss=accept_loss)
 
     monkeypatch.setattr(Cluster, "recover_copysets", retried)
@@ -252,7 +252,11 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
             for offset, data in pieces(3):
                 volume.write(offset, data)
             # What only the two had would be lost with them.
-            eventually(lambda: not any(c.lag_entries for c in cluster.copysets()), "even", cluster)
+            eventually(
+                lambda: not any(c.lag_entries for c in cluster.copysets()),
+                "even",
+                explain=cluster.tasks,
+            )
             lost = ["chunkserver-1", "chunkserver-2"]
             refused = four.run("chunkserver", "remove", lost[0], "--lost")
             assert "is up" in refused.stderr
@@ -265,14 +269,16 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
             writes = writer.submit(lambda: [volume.write(*each) for each in later.items()])
             for name in lost:
                 eventually(
-                    lambda name=name: four.chunkserver(cluster, name).state != "up", "down", cluster
+                    lambda name=name: four.chunkserver(cluster, name).state != "up",
+                    "down",
+                    explain=cluster.tasks,
                 )
                 eventually(
                     lambda name=name: (
                         not four.run("chunkserver", "remove", name, "--lost").returncode
                     ),
                     "removed",
-                    cluster,
+                    explain=cluster.tasks,
                 )
             listed = four.run("copyset", "recover")
             assert listed.returncode == 3
@@ -312,7 +318,7 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
                 assert back.returncode == 1
                 assert "was removed from" in back.stderr
             assert len(four.up("--chunkservers", "4")["started"]) == 2
-            eventually(lambda: is_even(cluster), "whole again", cluster)
+            eventually(lambda: is_even(cluster), "whole again", explain=cluster.tasks)
         with cluster.volumes().open("bereft", AttachMode.EXCLUSIVE) as volume:
             for offset, data in later.items():
                 assert volume.read(offset, PIECE_BYTES) == data, f"at {offset}"
@@ -324,7 +330,7 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
 def test_copysets_leave_a_store_before_it_is_full(uneven: Four) -> None:
     """All that is written goes to copysets of the small store, in all more than it can hold."""
     with Cluster.connect(uneven.directory) as cluster:
-        eventually(lambda: is_filled(cluster), "filled", cluster)
+        eventually(lambda: is_filled(cluster), "filled", explain=cluster.tasks)
         cluster.volumes().create("wide", STRIPES * CHUNK_BYTES, stripe_count=STRIPES)
         small = min(cluster.chunkservers(), key=lambda c: c.capacity_bytes)
         chunks = chunks_on(cluster, "wide", {small.store_id})
@@ -340,7 +346,9 @@ def test_copysets_leave_a_store_before_it_is_full(uneven: Four) -> None:
                     written += 1
                     if written > 80 and written % 4 == 0:  # from here on it must make room
                         now = time.monotonic()
-                        eventually(lambda now=now: has_room(cluster, now), "room", cluster)
+                        eventually(
+                            lambda now=now: has_room(cluster, now), "room", explain=cluster.tasks
+                        )
             for chunk in chunks:
                 assert volume.read(chunk * CHUNK_BYTES, PIECE_BYTES) == piece
         moved = [task for task in cluster.tasks().ended if task.reason == "space"]

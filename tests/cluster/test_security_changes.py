@@ -11,7 +11,8 @@ from dataclasses import replace
 import pytest
 from harness.cluster import RunningCluster
 from harness.loads.verifying_client import Writer, verified_writes
-from harness.nodes.agent import Node, until
+from harness.nodes.agent import Node
+from harness.wait import eventually
 
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Adoption, Keyring
@@ -58,7 +59,7 @@ def verified_load(volume):
 
     def goes_on():
         goal = writer.writes + 20
-        until(lambda: running.done() or writer.writes >= goal, "I/O has stopped")
+        eventually(lambda: running.done() or writer.writes >= goal, "I/O has stopped")
         assert not running.done(), running.exception()
 
     try:
@@ -127,7 +128,7 @@ def test_a_retried_rotation_does_not_conflict_with_itself(servers):
         assert cluster.client.call("ChangeSecurity", request).trusted == first.trusted
         servers.kill("metaserver-1")  # the next leader has only the log and the keyring
         local = LocalCluster(ClusterDirectory(servers.directory))
-        until(lambda: local.processes.pid("metaserver-1") is None, "its exit")
+        eventually(lambda: local.processes.pid("metaserver-1") is None, "its exit")
         local.start_missing(replace(local.directory.load(), chunkservers=[]))
         assert cluster.client.call("ChangeSecurity", request).trusted == first.trusted
         with pytest.raises(ConflictError, match="being replaced already"):
@@ -179,13 +180,13 @@ def test_a_change_waits_for_clients_and_servers_and_outlives_its_leader(servers)
             app.volumes().create("busy", "64MiB")
             with app.volumes().open("busy") as volume, verified_load(volume):
                 security.configure(strict=True)
-                until(lambda: "bare secret" in str(security.status().waits_for), "no wait")
+                eventually(lambda: "bare secret" in str(security.status().waits_for), "no wait")
                 with pytest.raises(CurveTimeoutError, match="uses the bare secret"):
                     security.wait(patience_seconds=1)
                 assert "security_change_waiting" in [f.code for f in admin.health().findings]
                 leader = admin.status().leader_address
                 servers.kill(f"metaserver-{1 + addresses(servers).index(leader)}")
-        until(lambda: leader in str(security.status().waits_for), "no wait for the server")
+        eventually(lambda: leader in str(security.status().waits_for), "no wait for the server")
         assert not security.status().strict
         servers.up()
         assert security.wait().strict

@@ -17,6 +17,7 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.wait import eventually
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError
@@ -33,14 +34,6 @@ STRIPE = 64 << 10
 STRIPES = 8
 ASKERS = 24
 BOUND_SECONDS = 120.0
-
-
-def eventually(condition, what):
-    deadline = time.monotonic() + BOUND_SECONDS
-    while not (value := condition()):
-        assert time.monotonic() < deadline, f"not {what}"
-        time.sleep(0.1)
-    return value
 
 
 def read(client, name, offset=0, size=SECTOR):

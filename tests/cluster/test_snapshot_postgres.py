@@ -12,7 +12,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from harness.nodes.agent import Node, shell, until
+from harness.nodes.agent import Node, shell
+from harness.wait import eventually
 
 pytestmark = pytest.mark.long
 
@@ -77,7 +78,7 @@ class Postgres:
                 assert server.poll() is None, self.log.read_text()
                 return self.run("pg_isready", check=False).returncode == 0
 
-            until(is_ready, "PostgreSQL does not start")
+            eventually(is_ready, "PostgreSQL does not start")
             yield
 
 
@@ -103,7 +104,7 @@ def test_postgresql_starts_from_a_group_snapshot(cluster, tmp_path):
             with live.started("pgbench", "--no-vacuum", "--client=4", "--time=3600") as load:
                 for number in range(3):
                     least = 200 + int(live.sql(TRANSACTIONS))
-                    until(lambda: int(live.sql(TRANSACTIONS)) >= least, "pgbench is stuck")  # noqa: B023
+                    eventually(lambda: int(live.sql(TRANSACTIONS)) >= least, "pgbench is stuck")  # noqa: B023
                     committed.append(int(live.sql(TRANSACTIONS)))
                     snapshots.create([f"{name}@{number}" for name in names])
                     live.sql("CHECKPOINT")

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from harness.cluster import RunningCluster
 from harness.models.volume import KIB, MIB, Model
-from harness.nodes.agent import until
+from harness.wait import eventually
 
 from curve_py.errors import NoSpaceError
 
@@ -50,7 +50,7 @@ def until_used(client, used_bytes):
         return {(c.used_bytes, c.reserved_bytes) for c in client.chunkservers() if c.state == "up"}
 
     try:
-        until(lambda: used() == {(used_bytes, 0)}, "")
+        eventually(lambda: used() == {(used_bytes, 0)}, "")
     except AssertionError:
         pytest.fail(f"the stores use and reserve {used()} instead of {used_bytes} bytes")
 
@@ -134,14 +134,16 @@ def test_a_replaced_chunkserver_shares_as_the_others_do():
         running.up("--chunkservers", "4")
         lost = running.chunkserver(client, "chunkserver-1").store_id
         running.kill("chunkserver-1")
-        until(lambda: running.chunkserver(client, "chunkserver-1").state != "up", "it stays up")
+        eventually(
+            lambda: running.chunkserver(client, "chunkserver-1").state != "up", "it stays up"
+        )
         client.remove_chunkserver(lost, lost=True)
 
         def is_replaced():
             stores = {r.store_id for copyset in client.copysets() for r in copyset.replicas}
             return lost not in stores and not client.status().copysets_degraded
 
-        until(is_replaced, "the chunkserver is not replaced")
+        eventually(is_replaced, "the chunkserver is not replaced")
         until_used(client, 11 * MIB)
         assert running.curve("volume", "check", "data@1")["chunks"] > 0
         for name in ("data", "clone-0"):

@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 from harness.clients.nvme_host import Host, NvmeError
 from harness.models.volume import KIB, MIB, Model
-from harness.nodes.agent import Node, fails, shell, until
+from harness.nodes.agent import Node, fails, shell
 from harness.nodes.gateway import Gateway
+from harness.wait import eventually
 
 from curve_py.client import AsyncCluster, AttachMode
 from curve_py.errors import (
@@ -191,7 +192,7 @@ def test_an_open_snapshot_is_read_only_and_kept(cluster, model):
         assert "kept@one" in [each["volume"] for each in attachments]
         model.snapshots.delete("kept@one", force=True)
         del model.content["kept@one"]
-        until(lambda: snapshot.fenced, "the reader of a deleted snapshot is not fenced")
+        eventually(lambda: snapshot.fenced, "the reader of a deleted snapshot is not fenced")
         with pytest.raises(FencedError):
             snapshot.read(0, 4096)
 
@@ -227,7 +228,9 @@ def test_a_gateway(cluster, client, image):
         client.gateways().unexport("image@one", force=True)
     finally:
         gateway.stop()
-    until(lambda: all(g.state == "down" for g in client.gateways().list().gateways), "it stays up")
+    eventually(
+        lambda: all(g.state == "down" for g in client.gateways().list().gateways), "it stays up"
+    )
     client.gateways().remove(gateway.name)
 
 
@@ -333,7 +336,7 @@ def test_a_schedule_deletes_only_its_own_oldest(cluster, client, first_run_at_ms
     def has_run_twice():
         return any(s.created_at_ms >= first_run_at_ms + 10_000 for s in snapshots.list("timed"))
 
-    until(has_run_twice, "the schedule takes no snapshots")
+    eventually(has_run_twice, "the schedule takes no snapshots")
     assert [each.schedule for each in snapshots.list("timed")] == ["", "10s"]
     assert cluster.curve("snapshot", "unschedule", "timed")["removed"] == ["10s", "daily"]
     assert snapshots.schedules("timed") == ()

@@ -15,6 +15,7 @@ import pytest
 from harness.clients import wire_peer as wire
 from harness.cluster import RunningCluster
 from harness.paths import module_command
+from harness.wait import eventually
 
 from curve_py import volume_map
 from curve_py.access.credential import RELOAD_SECONDS
@@ -25,14 +26,6 @@ from curve_py.client.calls import run
 from curve_py.client.directory import ClusterDirectory
 
 DATA = b"ticketed" * 512
-
-
-def eventually(condition):
-    deadline = time.monotonic() + 90
-    while not (found := condition()):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-    return found
 
 
 @pytest.fixture(scope="module")

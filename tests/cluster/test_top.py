@@ -4,7 +4,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness.nodes.agent import until
+from harness.wait import eventually
 
 
 def test_each_volume_shows_its_own_io(cluster):
@@ -36,7 +36,9 @@ def test_each_volume_shows_its_own_io(cluster):
             shown = reading("iops", ["top-read", "top-write"])
             chosen = client.activity([ids["top-write"], ids["top-idle"]]).volumes
             # A new leader of the metaservers shows no store until it has heard one.
-            until(lambda: "chunkserver-" in cluster.run("top", json=False).stdout, "no store shows")
+            eventually(
+                lambda: "chunkserver-" in cluster.run("top", json=False).stdout, "no store shows"
+            )
         finally:
             stop.set()
             working.result()

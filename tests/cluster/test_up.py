@@ -8,12 +8,12 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster, processes_of
+from harness.wait import eventually
 
 from curve_py.client.directory import ClusterDirectory
 
@@ -34,18 +34,11 @@ def own() -> Iterator[RunningCluster]:
         shutil.rmtree(running.directory, ignore_errors=True)
 
 
-def wait_for(what: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 60
-    while not what():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
-
-
 def kill(cluster: RunningCluster, name: str) -> None:
     """Returns when it has ended."""
     pid = cluster.pids()[name]
     cluster.kill(name)
-    wait_for(lambda: pid not in processes_of(cluster.directory))
+    eventually(lambda: pid not in processes_of(cluster.directory))
 
 
 def test_up_names_a_metaserver_that_cannot_start(own: RunningCluster, tmp_path: Path) -> None:
@@ -70,7 +63,7 @@ def test_a_cluster_that_is_stopped_is_said_to_be(own: RunningCluster) -> None:
     assert status.returncode == 1
     assert status.stdout.count("down") == 6
     own.curve("up")
-    wait_for(lambda: own.run("health", json=False).stdout.startswith("OK\nNOTE  not_strict"))
+    eventually(lambda: own.run("health", json=False).stdout.startswith("OK\nNOTE  not_strict"))
     for name in ("metaserver-1", "metaserver-2"):
         kill(own, name)
     assert "Only 1 of 3 metaservers" in own.run("volume", "list").stderr
@@ -110,8 +103,8 @@ def test_a_chunkserver_whose_disk_is_lost_is_replaced(own: RunningCluster) -> No
     assert failed.returncode == 1
     assert "chunkserver-2 has ended" in failed.stderr
     with own.connect() as cluster:
-        wait_for(lambda: own.chunkserver(cluster, "chunkserver-2").state != "up")
-    wait_for(lambda: own.run("chunkserver", "remove", "chunkserver-2", "--lost").returncode == 0)
+        eventually(lambda: own.chunkserver(cluster, "chunkserver-2").state != "up")
+    eventually(lambda: own.run("chunkserver", "remove", "chunkserver-2", "--lost").returncode == 0)
     assert own.curve("up")["started"] == []
     sizes = [c["capacity_bytes"] for c in own.curve("chunkserver", "list")["chunkservers"]]
     assert len(sizes) == 4
@@ -133,7 +126,7 @@ def test_removing_a_store_leaves_the_new_one_at_its_address(own: RunningCluster)
         with own.connect() as cluster:
             return any(c.store_id == store_id and c.state != "up" for c in cluster.chunkservers())
 
-    wait_for(is_whole)  # after the loss of the test before: a second one would be a majority
+    eventually(is_whole)  # after the loss of the test before: a second one would be a majority
     before = stores()
     old = next(store_id for store_id, name in before.items() if name == "chunkserver-1")
     kill(own, "chunkserver-1")
@@ -141,15 +134,15 @@ def test_removing_a_store_leaves_the_new_one_at_its_address(own: RunningCluster)
     config = ClusterDirectory(own.directory).config_file("chunkserver-1")
     with subprocess.Popen(["curve-chunkserver", "--config", config, "--format"]) as new:
         try:
-            wait_for(lambda: len(stores()) > len(before))
+            eventually(lambda: len(stores()) > len(before))
         finally:
             new.terminate()
     assert own.curve("up")["started"] == ["chunkserver-1"]
     pid = own.pids()["chunkserver-1"]
-    wait_for(lambda: is_down(old))
-    wait_for(lambda: own.run("chunkserver", "remove", old, "--lost").returncode == 0)
+    eventually(lambda: is_down(old))
+    eventually(lambda: own.run("chunkserver", "remove", old, "--lost").returncode == 0)
     assert own.pids()["chunkserver-1"] == pid
-    wait_for(is_whole)
+    eventually(is_whole)
 
 
 def test_down_deletes_nothing_that_is_not_the_clusters(tmp_path: Path) -> None:

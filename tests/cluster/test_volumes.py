@@ -8,12 +8,11 @@ import re
 import struct
 import subprocess
 import sys
-import time
 import urllib.request
 from collections import Counter
-from collections.abc import Callable
 
 import pytest
+from harness.wait import eventually
 
 from curve_py.client import AsyncCluster, AttachMode
 from curve_py.errors import (
@@ -28,13 +27,6 @@ from curve_py.errors import (
 from curve_py.volume_map import decode
 
 MIB = 1 << 20
-
-
-def wait_for(what: Callable[[], bool], seconds: float = 60.0) -> None:
-    deadline = time.monotonic() + seconds
-    while not what():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
 
 
 def test_a_forked_child_neither_hangs_nor_takes_the_volume_away(cluster) -> None:  # type: ignore[no-untyped-def]
@@ -61,7 +53,7 @@ def test_a_forked_child_neither_hangs_nor_takes_the_volume_away(cluster) -> None
 def test_up_again_starts_nothing_and_status_shows_everything(cluster) -> None:  # type: ignore[no-untyped-def]
     assert cluster.up()["started"] == []
     # While a leadership is handed over, nobody is known to have it for a moment.
-    wait_for(lambda: cluster.curve("status")["copysets_with_leader"] == 64)
+    eventually(lambda: cluster.curve("status")["copysets_with_leader"] == 64)
     status = cluster.curve("status")
     assert status["copysets_total"] == 64
     # (An agent of the node is there when other tests have started it.)
@@ -82,7 +74,7 @@ def test_up_again_starts_nothing_and_status_shows_everything(cluster) -> None:  
         listed = cluster.curve("chunkserver", "list")["chunkservers"]
         return [(each["state"], each["io_path"]) for each in listed]
 
-    wait_for(lambda: stores() == [("up", "file")] * 3)  # a new leader has yet to hear them
+    eventually(lambda: stores() == [("up", "file")] * 3)  # a new leader has yet to hear them
     assert os.stat(cluster.directory / "secret").st_mode & 0o777 == 0o600
 
 
@@ -171,7 +163,7 @@ def test_a_volume_in_use_grows_at_once(cluster) -> None:  # type: ignore[no-unty
         connected.volumes().create("grows", "64MiB")
         with connected.volumes().open("grows") as volume:
             cluster.curve("volume", "resize", "grows", "128MiB")
-            wait_for(lambda: volume.size == 128 * MIB)
+            eventually(lambda: volume.size == 128 * MIB)
             volume.write(100 * MIB, b"n" * 4096)
             assert volume.read(100 * MIB, 4096) == b"n" * 4096
             volume.resize(256 * MIB)
@@ -196,7 +188,7 @@ def test_shared_attachments_keep_both_halves_of_a_sector(cluster) -> None:  # ty
             with pytest.raises(CurveError), two.volumes().open("shared", refuse_when_attached=True):
                 pass
             with two.volumes().open("shared"):
-                wait_for(lambda: left.fenced)
+                eventually(lambda: left.fenced)
                 with pytest.raises(FencedError):
                     left.read(0, 4096)
 
@@ -242,9 +234,9 @@ def test_physical_space_is_that_of_the_data(cluster) -> None:  # type: ignore[no
         for at in (0, 40 * MIB, 100 * MIB):
             volume.write(at, os.urandom(8 * MIB))
         volume.write(200 * MIB + 512, b"x" * 512)
-        wait_for(lambda: on_each_store() == {24 * MIB + 65536})
+        eventually(lambda: on_each_store() == {24 * MIB + 65536})
         volume.discard(40 * MIB, 8 * MIB)
-        wait_for(lambda: on_each_store() == {16 * MIB + 65536})
+        eventually(lambda: on_each_store() == {16 * MIB + 65536})
     cluster.curve("volume", "delete", "space")
 
 

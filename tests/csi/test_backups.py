@@ -16,13 +16,13 @@ from harness.nodes.csi import (
     MIB,
     Mode,
     block_capability,
-    eventually,
     mount_capability,
     refusal,
     remove,
     small_cluster,
     write_synced,
 )
+from harness.wait import eventually
 from starlette.responses import Response
 
 from csi_driver.proto import csi_pb2 as csi

@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from harness.networked_cluster import CLIENTS, Net
-from harness.nodes.csi import APART, MIB, CsiNode, eventually, mount_capability
+from harness.nodes.csi import APART, MIB, CsiNode, mount_capability
+from harness.wait import eventually
 
 from csi_driver.proto import csi_pb2 as csi
 

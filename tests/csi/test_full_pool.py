@@ -12,8 +12,8 @@ from pathlib import Path
 import grpc
 import pytest
 from harness.cluster import RunningCluster
-from harness.nodes.agent import until
 from harness.nodes.csi import GIB, MIB, CsiNode, mount_capability, small_cluster
+from harness.wait import eventually
 
 from curve_py.client import Volume
 from curve_py.errors import NoSpaceError
@@ -88,7 +88,7 @@ def delete_and_wait(path: Path) -> None:
     """XFS frees the blocks of a deleted file in the background, and fstrim finds only free ones."""
     wanted = shutil.disk_usage(path.parent).free + path.stat().st_blocks * 512 * 9 // 10
     path.unlink()
-    until(lambda: shutil.disk_usage(path.parent).free >= wanted, "the file's blocks are free")
+    eventually(lambda: shutil.disk_usage(path.parent).free >= wanted, "the file's blocks are free")
 
 
 def health_codes(cluster: RunningCluster) -> set[str]:
@@ -105,7 +105,7 @@ def test_an_xfs_that_filled_the_pool_can_be_mounted_and_emptied(
     volume = node.create("greedy", xfs, 4 * GIB)
     target = node.use(volume, xfs)
     write_until_refused(target / "first")
-    until(lambda: "pool_full" in health_codes(small), "the pool is reported full")
+    eventually(lambda: "pool_full" in health_codes(small), "the pool is reported full")
 
     late = node.create("late", xfs)
     with pytest.raises(grpc.RpcError) as refused:
@@ -123,7 +123,7 @@ def test_an_xfs_that_filled_the_pool_can_be_mounted_and_emptied(
     target = node.use(volume, xfs)
     delete_and_wait(target / "first")
     node.shell(f"cd {target} && sync -f . && fstrim .")
-    until(lambda: "pool_full" not in health_codes(small), "the pool has space again")
+    eventually(lambda: "pool_full" not in health_codes(small), "the pool has space again")
     with (target / "third").open("wb") as file:
         file.write(b"t" * 64 * MIB)
         file.flush()

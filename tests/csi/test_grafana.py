@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from harness.nodes.csi import eventually
+from harness.wait import eventually
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses

@@ -5,7 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
-from harness.nodes.csi import eventually, mount_capability, remove
+from harness.nodes.csi import mount_capability, remove
+from harness.wait import eventually
 
 MOUNT = mount_capability()
 

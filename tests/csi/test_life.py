@@ -13,17 +13,9 @@ import grpc
 import pytest
 from harness.cluster import RunningCluster
 from harness.nodes.agent import fio
-from harness.nodes.csi import (
-    APART,
-    GIB,
-    CsiNode,
-    Mode,
-    block_capability,
-    eventually,
-    in_turn,
-    mount_capability,
-)
+from harness.nodes.csi import APART, GIB, CsiNode, Mode, block_capability, in_turn, mount_capability
 from harness.nodes.csi_volumes import Writer, expand, expand_here, file_system_bytes
+from harness.wait import eventually
 
 from csi_driver.proto import csi_pb2 as csi
 

@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from harness.nodes.csi import GIB, MIB, CsiNode, block_capability, eventually
+from harness.nodes.csi import GIB, MIB, CsiNode, block_capability
+from harness.wait import eventually
 from prometheus_client.parser import text_string_to_metric_families
 
 from curve_py.client.directory import ClusterDirectory

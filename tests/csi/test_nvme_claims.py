@@ -12,8 +12,9 @@ from pathlib import Path
 import grpc
 import pytest
 from harness.clients.nvme_host import BLOCK, INVALID_HOST, WRITE_PROTECTED, Host, NvmeError
-from harness.nodes.csi import MIB, CsiNode, Mode, block_capability, eventually, mount_capability
+from harness.nodes.csi import MIB, CsiNode, Mode, block_capability, mount_capability
 from harness.nodes.gateway import Gateway
+from harness.wait import eventually
 
 from csi_driver.handle import Handle, Transport
 from csi_driver.nvme.routes import Routes

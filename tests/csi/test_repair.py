@@ -7,13 +7,8 @@ import os
 
 import grpc
 import pytest
-from harness.nodes.csi import (
-    MIB,
-    CsiNode,
-    block_capability,
-    eventually,
-    mount_capability,
-)
+from harness.nodes.csi import MIB, CsiNode, block_capability, mount_capability
+from harness.wait import eventually
 
 from curve_py.client.agent import AgentClient
 from curve_py.errors import ConflictError

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 from harness.clients.nvme_host import HOST_NQN, Host
-from harness.nodes.csi import MIB, Mode, eventually, mount_capability
+from harness.nodes.csi import MIB, Mode, mount_capability
 from harness.nodes.gateway import Gateway
 from harness.nodes.shares import share_cluster
+from harness.wait import eventually
 
 from csi_driver.handle import parse_share_handle
 from csi_driver.proto import csi_pb2 as csi

@@ -12,16 +12,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import pytest
-from harness.nodes.csi import (
-    GIB,
-    MIB,
-    Mode,
-    block_capability,
-    eventually,
-    mount_capability,
-    refusal,
-)
+from harness.nodes.csi import GIB, MIB, Mode, block_capability, mount_capability, refusal
 from harness.nodes.shares import GANESHA, share_cluster
+from harness.wait import eventually
 
 from csi_driver.handle import Handle, ShareHandle, parse_share_handle
 from csi_driver.proto import csi_pb2 as csi

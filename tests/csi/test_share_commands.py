@@ -14,8 +14,9 @@ import pytest
 from harness.clients.nfs_client import NfsClient, NfsError
 from harness.cluster import RunningCluster, processes_of
 from harness.networks import Networks
-from harness.nodes.csi import MIB, end_processes_of, eventually
+from harness.nodes.csi import MIB, end_processes_of
 from harness.nodes.shares import GANESHA
+from harness.wait import eventually
 
 HOME, OTHER = "home", "other"
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from harness.nodes.csi import eventually
 from harness.nodes.shares import OUTSIDER, share_cluster
+from harness.wait import eventually
 
 from curve_py.errors import ConflictError
 

@@ -11,8 +11,9 @@ import urllib.request
 
 import pytest
 from harness.clients import nfs_client as nfs
-from harness.nodes.csi import MIB, eventually
+from harness.nodes.csi import MIB
 from harness.nodes.shares import OUTSIDER, SERVERS, share_cluster
+from harness.wait import eventually
 
 from csi_driver.share_server.helper.volume import RESERVE_BYTES
 from csi_driver.volume_request import LABEL_REQUEST

@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 from harness.clients import nfs_client as nfs
-from harness.nodes.csi import eventually
 from harness.nodes.shares import OUTSIDER, SERVERS, send, share_cluster
+from harness.wait import eventually
 
 from curve_py.client.agent import AgentClient
 from curve_py.errors import ConflictError

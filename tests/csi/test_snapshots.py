@@ -17,12 +17,12 @@ from harness.nodes.csi import (
     Mode,
     block_capability,
     content_source,
-    eventually,
     mount_capability,
     refusal,
     remove,
     write_synced,
 )
+from harness.wait import eventually
 
 from csi_driver.proto import csi_pb2 as csi
 from curve_py.client import Cluster

@@ -11,16 +11,9 @@ from pathlib import Path
 
 import grpc
 import pytest
-from harness.nodes.csi import (
-    GIB,
-    MIB,
-    CsiNode,
-    Mode,
-    block_capability,
-    eventually,
-    mount_capability,
-)
+from harness.nodes.csi import GIB, MIB, CsiNode, Mode, block_capability, mount_capability
 from harness.nodes.csi_volumes import Writer, expand, expand_here, file_system_bytes
+from harness.wait import eventually
 
 from csi_driver.mounter.commands import may_grow_ext4
 from csi_driver.proto import csi_pb2 as csi
@@ -61,7 +54,7 @@ def stage_in_the_end(
         return True
 
     try:
-        eventually(is_staged, 30.0)
+        eventually(is_staged, seconds=30.0)
     except AssertionError:
         raise refusals[-1] from None
 

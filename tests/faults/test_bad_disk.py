@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.faults import MIB, Servers, checked_load, eventually, more
+from harness.faults import MIB, Servers, checked_load, more
+from harness.wait import eventually
 
 POWER_CUTS, ALL_CUTS = 4, 3
 

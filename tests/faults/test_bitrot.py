@@ -13,7 +13,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.faults import BOUND_SECONDS, MIB, Servers, curve, eventually, script
+from harness.faults import BOUND_SECONDS, MIB, Servers, curve, script
+from harness.wait import eventually
 
 from curve_py.client import AttachMode
 from curve_py.client.inspections import ScrubInfo

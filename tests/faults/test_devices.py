@@ -13,15 +13,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.faults import (
-    MIB,
-    Servers,
-    checked_load,
-    eventually,
-    more,
-    refused_start,
-    script,
-)
+from harness.faults import MIB, Servers, checked_load, more, refused_start, script
+from harness.wait import eventually
 
 from curve_py.service.secret import create_secret
 from curve_py.types import new_uuid, uuid_text

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.faults import Servers, checked_load, eventually, more, refused_start
+from harness.faults import Servers, checked_load, more, refused_start
+from harness.wait import eventually
 
 # After the first write to any log: while it is zeroed, while the rest is written, behind it.
 DELAYS_MS = (0, 0, 1, 2, 5, 10, 20, 40, 80, 150, 250, 400)

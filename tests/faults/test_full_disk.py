@@ -13,13 +13,13 @@ import contextlib
 import importlib
 import os
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.faults import BOUND_SECONDS, MIB, Servers, checked_load, eventually, more
+from harness.faults import BOUND_SECONDS, MIB, Servers, checked_load, more
+from harness.wait import eventually, eventually_async
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import (
@@ -169,7 +169,7 @@ class Node:
             if event[0] == "LeaderChanged":
                 self.leads = event[3]
 
-    def wait_for(self, kind: str) -> None:
+    def wait_for_event(self, kind: str) -> None:
 
         def is_there() -> bool:
             self.poll()
@@ -180,16 +180,17 @@ class Node:
     def propose(self, number: int) -> bool:
         """Whether it was committed, else refused."""
         ticket = self._node.propose(number.to_bytes(4, "little") * (COMMAND_BYTES // 4))
-        deadline = time.monotonic() + BOUND_SECONDS
-        while time.monotonic() < deadline:
+
+        def outcome() -> bool | None:
             self.poll()
             for event in self.events:
                 if event[0] == "Committed" and event[4] == ticket:
                     return True
                 if event[0] == "ProposalFailed" and event[1] == ticket:
                     return False
-            time.sleep(0.002)
-        raise AssertionError("a proposal was not answered")
+            return None
+
+        return eventually(outcome, "an answer", holds=lambda x: x is not None, pause_seconds=0.002)
 
     def numbers(self) -> list[int]:
         """What was committed, in order."""
@@ -249,7 +250,7 @@ def test_a_metaserver_whose_file_system_is_full(tmp_path: Path, make_disk: MakeD
             node = Node(folder, members[0][0], members)
             node.until_it_leads()
             node.until_it_has(*range(2, count + 1))  # everything behind the snapshot
-        node.wait_for("SnapshotWanted")
+        node.wait_for_event("SnapshotWanted")
         disk.free()
         node.snapshot()
         eventually(lambda: node.propose(count + 1), "it goes on")
@@ -270,13 +271,6 @@ async def test_a_leader_whose_file_system_is_full_hands_over(
     stop = asyncio.Event()
     running = [asyncio.create_task(replicator.run(stop)) for replicator in replicators]
 
-    async def until(condition: Callable[[], bool]) -> None:
-        async with asyncio.timeout(BOUND_SECONDS):
-            while True:
-                if condition():
-                    return
-                await asyncio.sleep(0.01)
-
     async def change(number: int) -> None:
         """Which the state refuses, and remembers; whoever leads takes it, within the bound."""
         command = cmd.CreateVolume(
@@ -288,16 +282,18 @@ async def test_a_leader_whose_file_system_is_full_hands_over(
             stripe_unit_bytes=1 << 24,
             stripe_count=1,
         )
-        async with asyncio.timeout(BOUND_SECONDS):
-            while True:
-                for replicator in replicators:
-                    with contextlib.suppress(NotLeaderError, UnavailableError, CurveTimeoutError):
-                        await replicator.submit(command)
-                        return
-                await asyncio.sleep(0.02)
+
+        async def is_taken() -> bool:
+            for replicator in replicators:
+                with contextlib.suppress(NotLeaderError, UnavailableError, CurveTimeoutError):
+                    await replicator.submit(command)
+                    return True
+            return False
+
+        await eventually_async(is_taken, seconds=BOUND_SECONDS, pause_seconds=0.02)
 
     try:
-        await until(lambda: replicators[0].is_serving)
+        await eventually_async(lambda: replicators[0].is_serving, seconds=BOUND_SECONDS)
         await change(1)
         disk.fill()
         for number in range(2, 2 + 2 * LOG_BYTES // COMMAND_BYTES):
@@ -307,8 +303,10 @@ async def test_a_leader_whose_file_system_is_full_hands_over(
         last = max(replicator.applied_index for replicator in replicators)
         assert replicators[0].applied_index < last
         disk.free()
-        await until(lambda: replicators[0].applied_index >= last)
-        await until(lambda: replicators[0].is_serving)  # it is preferred
+        await eventually_async(lambda: replicators[0].applied_index >= last, seconds=BOUND_SECONDS)
+        await eventually_async(
+            lambda: replicators[0].is_serving, seconds=BOUND_SECONDS
+        )  # it is preferred
         await change(1000)
     finally:
         stop.set()
@@ -360,7 +358,7 @@ def test_a_metaserver_that_has_no_room_for_the_state(
         assert "No space left on device" in said
         assert not {"InstallSnapshot", "Stopped"} & {event[0] for event in nodes[2].events}
         disk.free()
-        nodes[2].wait_for("InstallSnapshot")
+        nodes[2].wait_for_event("InstallSnapshot")
         propose(nodes, 99)
         nodes[2].until_it_has(99)
     finally:

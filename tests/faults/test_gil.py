@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.faults import Nbd, Servers, curve, eventually
+from harness.faults import Nbd, Servers, curve
+from harness.wait import eventually
 
 HOLD_SECONDS = 10
 # Installed into every Python process by PYTHONPATH. PyDLL keeps the GIL while usleep runs.

@@ -17,16 +17,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.faults import (
-    MIB,
-    VOLUME_BYTES,
-    Load,
-    eventually,
-    more,
-)
+from harness.faults import MIB, VOLUME_BYTES, Load, more
 from harness.loads.history import check
 from harness.networked_cluster import CLIENTS, Net
 from harness.networks import Networks, NotAllowedError, links, namespaces
+from harness.wait import eventually
 
 from curve_py.client import AttachMode
 

@@ -7,7 +7,8 @@ from dataclasses import replace
 
 import pytest
 import zstandard
-from harness.faults import MIB, Servers, curve, eventually
+from harness.faults import MIB, Servers, curve
+from harness.wait import eventually
 
 from curve_py.client import AttachMode
 from curve_py.errors import ConflictError, FencedError

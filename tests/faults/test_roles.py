@@ -7,7 +7,8 @@ import os
 import signal
 
 import pytest
-from harness.faults import Nbd, Servers, checked_load, connect, curve, eventually, more
+from harness.faults import Nbd, Servers, checked_load, connect, curve, more
+from harness.wait import eventually
 
 from curve_py.client import Cluster
 

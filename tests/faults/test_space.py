@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
-from harness.faults import MIB, Servers, eventually
+from harness.faults import MIB, Servers
+from harness.wait import eventually
 
 from curve_py.client import Cluster, Volume
 from curve_py.errors import NoSpaceError
@@ -78,7 +79,7 @@ def test_full_overwritten_discarded_filled_again(small: Servers) -> None:
                     for space in allocated(cluster, "full")
                 ),
                 "every replica has given the discarded blocks back",
-                SPACE_BACK_SECONDS,
+                seconds=SPACE_BACK_SECONDS,
             )
             for number in range(kept):
                 assert volume.read(number * BLOCK, BLOCK) == content(number, 3)
@@ -90,7 +91,9 @@ def test_full_overwritten_discarded_filled_again(small: Servers) -> None:
                 assert volume.read(number * BLOCK, BLOCK) == content(number, 4)
         cluster.volumes().delete("full")
         eventually(
-            lambda: max(used(cluster)) <= BLOCK, "deletion gives all back", SPACE_BACK_SECONDS
+            lambda: max(used(cluster)) <= BLOCK,
+            "deletion gives all back",
+            seconds=SPACE_BACK_SECONDS,
         )
 
 
@@ -122,7 +125,9 @@ def test_every_write_ends_when_many_writers_fill_the_stores_together(small: Serv
             assert sum(end.result() for end in done) * BLOCK > 32 * MIB
         cluster.volumes().delete("crowded")
         eventually(
-            lambda: max(used(cluster)) <= BLOCK, "deletion gives all back", SPACE_BACK_SECONDS
+            lambda: max(used(cluster)) <= BLOCK,
+            "deletion gives all back",
+            seconds=SPACE_BACK_SECONDS,
         )
 
 
@@ -138,5 +143,7 @@ def test_a_volume_is_deleted_while_a_replica_is_down(small: Servers) -> None:
         cluster.volumes().delete("doomed")
         small.restart()
         eventually(
-            lambda: max(used(cluster)) <= BLOCK, "every replica is empty", SPACE_BACK_SECONDS
+            lambda: max(used(cluster)) <= BLOCK,
+            "every replica is empty",
+            seconds=SPACE_BACK_SECONDS,
         )

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.faults import MIB, Servers, checked_load, eventually, more, refused_start, script
+from harness.faults import MIB, Servers, checked_load, more, refused_start, script
+from harness.wait import eventually
 
 from curve_py.local.ports import free_addresses
 from curve_py.service.secret import create_secret

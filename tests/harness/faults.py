@@ -23,17 +23,11 @@ from curve_py.client.directory import ClusterDirectory, LocalChunkserver, LocalM
 from curve_py.local.cluster import LocalCluster, service_names
 from harness.loads.history import NEVER, Operation, check
 from harness.paths import module_command
+from harness.wait import eventually
 
 MIB = 1024**2
 VOLUME_BYTES = 512 * MIB  # of a load
 BOUND_SECONDS = 90.0
-
-
-def eventually(condition: Callable[[], bool], what: str, seconds: float = BOUND_SECONDS) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, f"within {seconds:g} s not: {what}"
-        time.sleep(0.05)
 
 
 class Servers:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import secrets
 import subprocess
-import time
 from pathlib import Path
 
 import boto3
@@ -14,6 +13,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from curve_py.local.ports import free_addresses
 from harness.paths import ROOT
+from harness.wait import eventually
 
 PROGRAM = Path(os.environ.get("CURVE_BUILD", ROOT / "build")) / "bin/minio"
 
@@ -50,15 +50,12 @@ class Minio:
             },
             stdin=subprocess.DEVNULL,
         )
-        deadline = time.monotonic() + 120
-        while True:
-            try:
-                self.client.list_buckets()
-                return
-            except (BotoCoreError, ClientError):
-                if self._process.poll() is not None or time.monotonic() > deadline:
-                    raise
-                time.sleep(0.1)
+
+        def buckets():
+            assert self._process.poll() is None, "MinIO has exited"
+            return self.client.list_buckets()
+
+        eventually(buckets, "MinIO", retry_on=(BotoCoreError, ClientError))
 
     def kill(self):
         if self._process is not None:

@@ -10,16 +10,9 @@ from functools import partial
 from pathlib import Path
 
 from curve_py.local.processes import Processes
-from harness.faults import (
-    MIB,
-    Host,
-    Load,
-    Servers,
-    checked_load,
-    eventually,
-    more,
-)
+from harness.faults import MIB, Host, Load, Servers, checked_load, more
 from harness.networks import Networks
+from harness.wait import eventually
 
 CLIENTS = ("client-1", "client-2")
 

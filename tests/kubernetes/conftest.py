@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from harness.kubernetes.bed.cluster import Bed
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.example_namespace import Namespace
 
 TEST_SECONDS_MAX = 3600  # the first test may have to build the bed
@@ -69,4 +69,4 @@ def example(curve):
         claims = (each["spec"].get("claimRef", {}) for each in curve.get("pv")["items"])
         return all(claim.get("namespace") != namespace.name for claim in claims)
 
-    wait_for("the example's volumes to be deleted", volumes_are_deleted)
+    eventually_on_bed(volumes_are_deleted, "the example's volumes to be deleted")

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from harness.kubernetes.bed.cluster import NAMESPACE
-from harness.kubernetes.bed.commands import run, wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed, run
 from harness.kubernetes.credentials import assert_clients_have_only_keys, in_pod, is_strict, keyring
 from harness.kubernetes.workload import (
     Workload,
@@ -66,7 +66,9 @@ def test_claims_and_shares_work_with_no_secret_on_the_nodes(workload, curve):
     assert is_strict(curve)
     assert_clients_have_only_keys(curve)
     curve.apply(claim("shared", access=["ReadWriteMany"]), workload.namespace)
-    wait_for("the share", lambda: "serving" in curve_command(curve, "share", "list"), 300)
+    eventually_on_bed(
+        lambda: "serving" in curve_command(curve, "share", "list"), "the share", seconds=300
+    )
 
 
 def test_a_node_is_refused_the_volume_of_another(workload, curve):
@@ -105,7 +107,12 @@ def test_replaced_pods_leave_no_keys_behind(workload, curve):
     wait_until_replaced(curve, "agent,worker", old)
     assert in_pod(curve, agent_on(curve, workload.node), "cat", "/run/curve/secret") == key
     (unused,) = (name for name in before if worker["metadata"]["name"] in name)
-    wait_for("the old worker's key to go", lambda: unused not in key_names(curve), 300, 5)
+    eventually_on_bed(
+        lambda: unused not in key_names(curve),
+        "the old worker's key to go",
+        seconds=300,
+        pause_seconds=5,
+    )
     assert len(key_names(curve) - before) == 1
     workload.verify()
 
@@ -118,10 +125,17 @@ def test_revoking_a_nodes_key_bars_all_its_pods_until_it_is_forgotten(workload, 
     (of_pod,) = (each for each in key_names(curve) if name in each)
     curve_command(curve, "key", "revoke", of_node)
     log = ("logs", name, "-c", "login", "-n", NAMESPACE, "--tail=1")
-    wait_for("the refusal", lambda: "none of its Pods" in curve.kubectl(*log), 300, 3)
+    eventually_on_bed(
+        lambda: "none of its Pods" in curve.kubectl(*log),
+        "the refusal",
+        seconds=300,
+        pause_seconds=3,
+    )
     assert of_pod not in key_names(curve)
     curve_command(curve, "key", "revoke", of_node, "--forget")
-    wait_for("new logins", lambda: {of_node, of_pod} <= key_names(curve), 300, 5)
+    eventually_on_bed(
+        lambda: {of_node, of_pod} <= key_names(curve), "new logins", seconds=300, pause_seconds=5
+    )
     workload.verify()
 
 
@@ -148,7 +162,7 @@ def test_a_lost_keyring_is_not_created_again(curve):
     saved = curve.get("secret", "curve-keyring", "-n", NAMESPACE)
     curve.kubectl("delete", "secret", "curve-keyring", "-n", NAMESPACE)
     log = ("logs", "deployment/curve-operator", "-n", NAMESPACE, "--tail=1")
-    wait_for("the complaint", lambda: "curve-keyring is missing" in curve.kubectl(*log))
+    eventually_on_bed(lambda: "curve-keyring is missing" in curve.kubectl(*log), "the complaint")
     saved["metadata"] = {key: saved["metadata"][key] for key in ("name", "labels")}
     curve.kubectl("create", "-n", NAMESPACE, "-f-", stdin=json.dumps(saved))
-    wait_for("the operator to go on", lambda: "current release" in curve.kubectl(*log))
+    eventually_on_bed(lambda: "current release" in curve.kubectl(*log), "the operator to go on")

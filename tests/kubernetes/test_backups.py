@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from harness.kubernetes.bed import network, snapshots
 from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.example_namespace import EXAMPLES
 from harness.kubernetes.workload import claim, curve_command, pod
 from harness.minio_server import PROGRAM
@@ -79,14 +79,16 @@ def apply(example, file, replacements):
 
 def start(example, mounts, devices=()):
     """Returns a function that runs a script in a new Pod with these claims."""
-    wait_for("a service account", lambda: example.get("sa", "default"), 120)
+    eventually_on_bed(lambda: example.get("sa", "default"), "a service account", seconds=120)
     example.bed.apply(pod("user", "sleep 10000", None, mounts, devices), example.name)
     example.kubectl("wait", "--for=condition=Ready", "pod/user", "--timeout=10m")
     return lambda script: example.kubectl("exec", "user", "--", "sh", "-ec", script)
 
 
 def wait_for_event(example, text):
-    wait_for(f"an event about {text}", lambda: text in example.kubectl("get", "events"), 300)
+    eventually_on_bed(
+        lambda: text in example.kubectl("get", "events"), f"an event about {text}", seconds=300
+    )
 
 
 def test_claims_begin_with_the_image_of_their_class(bed, example):
@@ -112,7 +114,9 @@ def test_a_class_uses_its_own_secret_and_deletes_its_backups(bed, example):
     bed.apply(own | {"metadata": {"name": "team"}, "deletionPolicy": "Delete"})
     bed.apply(claim("data"), example.name)
     apply(example, "backup.yaml", {"curve-backup": "team"})
-    wait_for("the error", lambda: "credentials" in str(example.get("volumesnapshots")), 300)
+    eventually_on_bed(
+        lambda: "credentials" in str(example.get("volumesnapshots")), "the error", seconds=300
+    )
     create_secret(bed, "team", AWS, "default")
     example.kubectl("wait", *IS_READY, "volumesnapshot/data-monday")
     assert [each["state"] for each in backups(bed)] == ["complete"]
@@ -133,13 +137,17 @@ def test_a_new_installation_restores_a_claim_from_the_bucket(bed, example):
     example.apply("backup.yaml")
     example.kubectl("wait", *IS_READY, "volumesnapshot/data-monday")
     (content,) = bed.get("volumesnapshotcontents")["items"]
-    assert wait_for("a backup of the metadata", lambda: backups(bed, "metadata"))[0]["encrypted"]
+    assert eventually_on_bed(lambda: backups(bed, "metadata"), "a backup of the metadata")[0][
+        "encrypted"
+    ]
 
     example.kubectl("delete", "pods,volumesnapshots,pvc", "--all", "--timeout=5m")
     bed.kubectl("delete", "volumesnapshotcontents", "--all", "--timeout=5m")
-    wait_for("the volume to go", lambda: example.name not in bed.kubectl("get", "pv"))
+    eventually_on_bed(lambda: example.name not in bed.kubectl("get", "pv"), "the volume to go")
     bed.helm("uninstall", RELEASE, "-n", NAMESPACE)
-    wait_for("the Pods to go", lambda: not bed.get("pods", "-n", NAMESPACE)["items"], 300)
+    eventually_on_bed(
+        lambda: not bed.get("pods", "-n", NAMESPACE)["items"], "the Pods to go", seconds=300
+    )
     for kinds in ("pvc,secret", "pv"):
         bed.kubectl("delete", kinds, "-n", NAMESPACE, "-l", f"app.kubernetes.io/instance={RELEASE}")
     for node in bed.nodes:

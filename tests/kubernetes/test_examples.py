@@ -11,7 +11,7 @@ import secrets
 from pathlib import Path
 
 from harness.kubernetes.bed import example_images
-from harness.kubernetes.bed.commands import HopelessError, wait_for
+from harness.kubernetes.bed.commands import HopelessError, eventually_on_bed
 from harness.kubernetes.example_namespace import EXAMPLES
 
 
@@ -30,12 +30,12 @@ def test_database_keeps_its_rows_on_another_node(example):
 
     example.bed.load(example_images.postgres())
     example.apply("database.yaml")
-    wait_for("PostgreSQL", lambda: sql("SELECT 1"))
+    eventually_on_bed(lambda: sql("SELECT 1"), "PostgreSQL")
     sql("CREATE TABLE numbers AS SELECT generate_series(1, 100000) AS number")
 
     example.move("postgres-0")
 
-    total = wait_for("PostgreSQL", lambda: sql("SELECT sum(number) FROM numbers"))
+    total = eventually_on_bed(lambda: sql("SELECT sum(number) FROM numbers"), "PostgreSQL")
     assert int(total) == sum(range(1, 100_001))
 
 
@@ -52,9 +52,9 @@ def test_deployment_shared_raw_block_shows_each_write_to_all_pods(example):
         example.kubectl("exec", "--stdin", writer, "--", *write, stdin=block)
         digest = hashlib.sha256(block.encode()).hexdigest()
         for reader in pods:
-            wait_for(
-                f"{reader} to read the block of {writer}",
+            eventually_on_bed(
                 lambda pod=reader, text=digest: text in example.kubectl("logs", pod),
+                f"{reader} to read the block of {writer}",
             )
 
 
@@ -62,7 +62,7 @@ def test_statefulset_independent_volumes_stay_with_their_pods(example):
     def fetch(pod, file):
         url = f"http://{pod}.web:8080/{file}"
         command = ["exec", "web-2", "--", "timeout", "20", "wget", "-qO-", url]
-        return wait_for(url, lambda: example.kubectl(*command))
+        return eventually_on_bed(lambda: example.kubectl(*command), url)
 
     example.apply("statefulset-independent-volumes.yaml")
     example.wait_for_rollout("statefulset/web")
@@ -102,21 +102,30 @@ def test_spark_executor_scratch_gives_a_claim_to_the_next_executor(example):
 
     example.bed.load(example_images.spark())
     example.apply("spark-executor-scratch.yaml")
-    wait_for("the shuffle", lambda: driver_says("first count: 320000"), 1800, 10)
+    eventually_on_bed(
+        lambda: driver_says("first count: 320000"), "the shuffle", seconds=1800, pause_seconds=10
+    )
     claims = example.names("pvc")
     assert len(claims) == 2
-    executors = {claim: wait_for(claim, lambda c=claim: executor_of(c)) for claim in claims}
+    executors = {
+        claim: eventually_on_bed(lambda c=claim: executor_of(c), claim) for claim in claims
+    }
     claim = max(claims, key=lambda claim: len(shuffle_files(executors[claim])))
     files = shuffle_files(executors[claim])
     assert files
 
     example.kill(executors[claim])  # on SIGTERM, Spark would delete the files itself
 
-    successor = wait_for("the claim's reuse", lambda: executor_of(claim, executors[claim]))
-    wait_for("the successor to have the files", lambda: files <= shuffle_files(successor))
+    successor = eventually_on_bed(lambda: executor_of(claim, executors[claim]), "the claim's reuse")
+    eventually_on_bed(lambda: files <= shuffle_files(successor), "the successor to have the files")
     assert example.names("pvc") == claims
     (driver,) = example.names("pods", "-l", "spark-role=driver")
     example.kubectl("exec", driver, "--", "touch", "/tmp/again")
-    wait_for("the second count", lambda: driver_says("second count: 320000"), 1800, 10)
+    eventually_on_bed(
+        lambda: driver_says("second count: 320000"),
+        "the second count",
+        seconds=1800,
+        pause_seconds=10,
+    )
     example.kubectl("delete", "pod", "-l", "spark-role=driver")
-    wait_for("the claims to be deleted with the driver", lambda: not example.names("pvc"))
+    eventually_on_bed(lambda: not example.names("pvc"), "the claims to be deleted with the driver")

@@ -6,7 +6,7 @@ import uuid
 
 import pytest
 from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.workload import (
     TARGETS,
     Workload,
@@ -57,7 +57,9 @@ def test_claims_grow_and_move_and_the_system_is_upgraded_under_them(curve, workl
         workload.kubectl("patch", "pvc", name, "-p", larger)
     # A mounted ext4 grows only with CAP_SYS_RESOURCE. Without it, it grows at the next mount.
     for name in ("xfs", "raw"):
-        wait_for(f"{name} to grow", lambda name=name: workload.size_bytes(name) > 1.8 * GIB)
+        eventually_on_bed(
+            lambda name=name: workload.size_bytes(name) > 1.8 * GIB, f"{name} to grow"
+        )
     workload.stop()
     workload.start(curve.nodes[2])
     assert workload.size_bytes("ext4") > 1.8 * GIB
@@ -123,12 +125,14 @@ def test_a_raw_claim_is_read_only_for_a_pod_that_asks_for_it(curve, workload):
 
 def test_claims_that_could_never_work_are_refused_with_the_reason(curve, workload):
     curve.apply(claim("pair", access=["ReadWriteOnce", "ReadOnlyMany"]), workload.namespace)
-    wait_for("the refusal", lambda: "ReadOnlyMany" in events(workload, "pair"), 120)
+    eventually_on_bed(
+        lambda: "ReadOnlyMany" in events(workload, "pair"), "the refusal", seconds=120
+    )
 
     name = "data-curve-chunkserver-7"
     curve.apply(claim(name), NAMESPACE)
     describe = ("describe", "pvc", name, "-n", NAMESPACE)
-    wait_for("the refusal", lambda: "own servers" in curve.kubectl(*describe), 120)
+    eventually_on_bed(lambda: "own servers" in curve.kubectl(*describe), "the refusal", seconds=120)
     curve.kubectl("delete", "pvc", name, "-n", NAMESPACE)
 
 
@@ -140,7 +144,9 @@ def test_a_larger_store_is_refused_before_anything_changes(curve, value):
 
 
 def volume_names(bed):
-    listed = wait_for("the metaservers", lambda: curve_command(bed, "volume", "list", "--json"))
+    listed = eventually_on_bed(
+        lambda: curve_command(bed, "volume", "list", "--json"), "the metaservers"
+    )
     return set(re.findall(r"pvc-[-0-9a-f]+", listed))
 
 
@@ -151,7 +157,7 @@ def lose_disks(bed, *names):
     bed.kubectl("delete", "pod", *names, "-n", NAMESPACE)
     for name in names:
         log = ("logs", name, "-n", NAMESPACE)
-        wait_for(name, lambda log=log: "has lost its store" in bed.kubectl(*log))
+        eventually_on_bed(lambda log=log: "has lost its store" in bed.kubectl(*log), name)
 
 
 def test_a_majority_that_lost_its_disks_forms_no_second_cluster(curve, workload):
@@ -176,17 +182,21 @@ def test_a_metaserver_with_a_new_disk_joins(curve):
         name = f"curve-metaserver-{ordinal}"
         curve.kubectl("delete", "pod", name, "-n", NAMESPACE)
         ready = ("wait", "--for=condition=Ready", f"pod/{name}", "-n", NAMESPACE)
-        wait_for(name, lambda ready=ready: curve.kubectl(*ready))
+        eventually_on_bed(lambda ready=ready: curve.kubectl(*ready), name)
     curve.kubectl(*IN_METASERVER, "python", "/etc/curve/config/whole.py")
 
 
 def test_an_uninstall_leaves_nothing_running_and_keeps_the_data(curve, workload, tmp_path):
     workload.stop()
-    wait_for("the volumes to be detached", lambda: not curve.get("volumeattachments")["items"])
+    eventually_on_bed(
+        lambda: not curve.get("volumeattachments")["items"], "the volumes to be detached"
+    )
     values = tmp_path / "values.yaml"
     values.write_text(curve.helm("get", "values", RELEASE, "-n", NAMESPACE, "-o=yaml"))
     curve.helm("uninstall", RELEASE, "-n", NAMESPACE)
-    wait_for("the Pods to go", lambda: not curve.get("pods,jobs", "-n", NAMESPACE)["items"], 300)
+    eventually_on_bed(
+        lambda: not curve.get("pods,jobs", "-n", NAMESPACE)["items"], "the Pods to go", seconds=300
+    )
     curve.install_chart("-f", values)
     curve.wait_for_chart()
     workload.start(curve.nodes[0])

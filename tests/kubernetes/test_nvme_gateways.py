@@ -9,7 +9,7 @@ import json
 import pytest
 from harness.kubernetes.bed.cache import CHECKOUT
 from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.share_access import events, volume_of
 from harness.kubernetes.workload import curve_command, pods_of, uids
 
@@ -25,7 +25,9 @@ def gateways(curve):
     curve.kubectl("delete", "storageclass", "curve-nvme", "--ignore-not-found")
     curve.helm(*upgrade, "--set=gateways.enabled=false")
     for name in ("curve-gateway-0", "curve-gateway-1"):
-        wait_for(f"{name} to stop", lambda n=name: curve_command(curve, "gateway", "remove", n))
+        eventually_on_bed(
+            lambda n=name: curve_command(curve, "gateway", "remove", n), f"{name} to stop"
+        )
 
 
 def served(bed, volume):
@@ -33,7 +35,7 @@ def served(bed, volume):
         export = json.loads(curve_command(bed, "gateway", "show", volume, "--json"))["export"]
         return sorted(path["state"] for path in export["paths"]) == ["active", "standby"] and export
 
-    return wait_for("an active and a standby gateway", with_standby, 300)
+    return eventually_on_bed(with_standby, "an active and a standby gateway", seconds=300)
 
 
 def as_host(bed, export, statement):
@@ -51,10 +53,12 @@ def test_a_claim_is_served_at_addresses_that_outlive_the_gateways(gateways, exam
     bed = example.bed
     if bed.on_node(bed.nodes[0], "ls -d /sys/module/nvme_tcp", check=False):
         pytest.skip("this machine's kernel would connect, and reconnect from outside the bed")
-    wait_for("a service account", lambda: example.get("sa", "default"), 120)
+    eventually_on_bed(lambda: example.get("sa", "default"), "a service account", seconds=120)
     example.apply("nvme-tcp.yaml")
     volume = volume_of(example, "journal")
-    wait_for("the node's remedy", lambda: "modprobe nvme-tcp" in events(example, "journal"), 300)
+    eventually_on_bed(
+        lambda: "modprobe nvme-tcp" in events(example, "journal"), "the node's remedy", seconds=300
+    )
     as_host(bed, served(bed, volume), "host.write(0, b'data' * 16384)")
 
     old_pods = uids(pods_of(bed, "gateway"))

@@ -2,7 +2,7 @@
 
 import pytest
 from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.example_namespace import Namespace
 from harness.kubernetes.share_access import mount, served, volume_of, wait_for_mount
 from harness.kubernetes.workload import Workload, curve_command, refusal
@@ -27,7 +27,7 @@ def test_the_same_command_works_and_warns(one_node):
     namespace = Namespace(one_node)
     one_node.kubectl("create", "namespace", namespace.name)
     namespace.apply("deployment-shared-volume.yaml")
-    node = wait_for_mount(namespace, wait_for("a Pod", lambda: namespace.names("pods"))[0])
+    node = wait_for_mount(namespace, eventually_on_bed(lambda: namespace.names("pods"), "a Pod")[0])
     with mount(one_node, node, served(one_node, volume_of(namespace, "workspace"))) as client:
         client.write_file("file", b"content")
         assert client.read_file("file") == b"content"
@@ -39,12 +39,14 @@ def test_a_failed_installation_can_be_removed_or_corrected(one_node):
     refusal(bed.install_chart, "--set=image.tag=missing", "--timeout=10s", *APART)
     assert bed.get("jobs", "-n", NAMESPACE)["items"]
     bed.helm("uninstall", RELEASE, "-n", NAMESPACE)
-    wait_for("the Pods to go", lambda: not bed.get("pods,jobs", "-n", NAMESPACE)["items"], 300)
+    eventually_on_bed(
+        lambda: not bed.get("pods,jobs", "-n", NAMESPACE)["items"], "the Pods to go", seconds=300
+    )
 
     # Three chunkservers on one node are not three servers, so the pool is refused.
     refusal(bed.install_chart, "--timeout=10s", *APART)
     log = ("logs", "job/curve-pool", "-n", NAMESPACE)
-    wait_for("the refusal", lambda: "different servers" in bed.kubectl(*log), 300)
+    eventually_on_bed(lambda: "different servers" in bed.kubectl(*log), "the refusal", seconds=300)
 
     corrected = ("--reuse-values", "--set=allowSharedNodes=true")
     bed.helm("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, *corrected)

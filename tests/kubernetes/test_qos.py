@@ -3,7 +3,7 @@
 import json
 
 import pytest
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.share_access import events, volume_of
 from harness.kubernetes.workload import claim, curve_command, pod
 
@@ -45,16 +45,18 @@ def test_a_class_limits_a_new_claim_and_is_changed_while_in_use(bed, example):
     bed.apply(attributes_class("mistyped", iops="plenty"))
     data = claim("data")
     data["spec"]["volumeAttributesClassName"] = "silver"
-    wait_for("a service account", lambda: example.get("sa", "default"), 120)
+    eventually_on_bed(lambda: example.get("sa", "default"), "a service account", seconds=120)
     bed.apply([data, pod("user", "sleep 3600", mounts=["data"])], example.name)
     example.kubectl("wait", "--for=condition=Ready", "pod/user", "--timeout=10m")
     assert limits() == (5000, 200 << 20)
 
     choose("gold")
-    wait_for("the new class", lambda: current_class() == "gold", 300)
+    eventually_on_bed(lambda: current_class() == "gold", "the new class", seconds=300)
     assert limits() == (20000, 0)
 
     choose("mistyped")
-    wait_for("an event that names the value", lambda: "plenty" in events(example, "data"), 300)
+    eventually_on_bed(
+        lambda: "plenty" in events(example, "data"), "an event that names the value", seconds=300
+    )
     assert (current_class(), limits()) == ("gold", (20000, 0))
     example.kubectl("exec", "user", "--", "sh", "-ec", "echo kept >/data/file; sync /data/file")

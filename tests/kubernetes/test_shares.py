@@ -20,7 +20,7 @@ import pytest
 import yaml
 from harness.clients.nfs_client import DENIED, NfsClient, NfsError
 from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.example_namespace import EXAMPLES
 from harness.kubernetes.share_access import (
     address_of,
@@ -62,8 +62,8 @@ def is_refused(namespace, share):
 
 
 def network_of_pod(example, name):
-    wanted = wait_for(
-        name, lambda: example.kubectl("exec", name, "--", "readlink", "/proc/1/ns/net")
+    wanted = eventually_on_bed(
+        lambda: example.kubectl("exec", name, "--", "readlink", "/proc/1/ns/net"), name
     )
     for link in Path("/proc").glob("[0-9]*/ns/net"):
         with contextlib.suppress(OSError):
@@ -97,14 +97,18 @@ def spread_servers(bed):
         up = [each for each in share_command(bed, "list")["servers"] if each["state"] == "up"]
         return len(up) == len(pods_of(bed, SERVERS)) == 3
 
-    wait_for("a share server on each of three nodes", is_spread, 300)
+    eventually_on_bed(is_spread, "a share server on each of three nodes", seconds=300)
 
 
 def wait_until_nothing_is_left(bed):
-    wait_for("the shares to go", lambda: not share_command(bed, "list")["shares"], 300)
+    eventually_on_bed(
+        lambda: not share_command(bed, "list")["shares"], "the shares to go", seconds=300
+    )
     remains = "nft list tables | grep curve_shares; ls /var/lib/curve-share-server/shares"
     for node in bed.nodes:
-        wait_for(node, lambda n=node: not bed.on_node(n, f"set +e; {remains}", check=False), 120)
+        eventually_on_bed(
+            lambda n=node: not bed.on_node(n, f"set +e; {remains}", check=False), node, seconds=120
+        )
 
 
 def test_deployment_shared_volume_is_served_to_the_nodes_of_its_pods(example):
@@ -115,7 +119,7 @@ def test_deployment_shared_volume_is_served_to_the_nodes_of_its_pods(example):
     try:
         example.apply("deployment-shared-volume.yaml")
         example.kubectl("scale", "deployment/workers", "--replicas=4")
-        wait_for("four Pods", lambda: len(example.names("pods")) == 4)
+        eventually_on_bed(lambda: len(example.names("pods")) == 4, "four Pods")
         nodes = {wait_for_mount(example, name) for name in example.names("pods")}
     finally:
         example.kubectl("uncordon", *others)
@@ -137,7 +141,9 @@ def test_deployment_shared_volume_is_served_to_the_nodes_of_its_pods(example):
     with mount(bed, second, share) as reader:  # The lease of an idle client may have expired.
         assert reader.total_bytes() > 19 * GIB
         assert reader.read_file("file") == content
-    metrics = wait_for("the share's metrics", lambda: share_metrics(bed, share["name"]), 120)
+    metrics = eventually_on_bed(
+        lambda: share_metrics(bed, share["name"]), "the share's metrics", seconds=120
+    )
     assert metrics["clients"] == 2
     assert len(content) < metrics["used_bytes"] < metrics["capacity_bytes"]
 
@@ -153,7 +159,9 @@ def test_deployment_shared_volume_is_served_to_the_nodes_of_its_pods(example):
         assert not is_refused(bed.network_namespace(node), share)
 
     example.kubectl("delete", "deployment/workers")
-    wait_for("the nodes to leave", lambda: not served(bed, share["name"])["clients"], 300)
+    eventually_on_bed(
+        lambda: not served(bed, share["name"])["clients"], "the nodes to leave", seconds=300
+    )
     assert is_refused(bed.network_namespace(first), share)
     example.kubectl("delete", "pvc/workspace")
     wait_until_nothing_is_left(bed)
@@ -178,7 +186,11 @@ def homes(example):
     yield
     example.kubectl("delete", "statefulsets,pods,pvc", "--all")
     example.kubectl("delete", "storageclass", *(each["metadata"]["name"] for each in classes))
-    wait_for("the directories to go", lambda: not served(example.bed, "homes")["directories"], 300)
+    eventually_on_bed(
+        lambda: not served(example.bed, "homes")["directories"],
+        "the directories to go",
+        seconds=300,
+    )
     curve_command(example.bed, "share", "delete", "homes")
 
 
@@ -192,7 +204,9 @@ def test_statefulset_share_directories_are_deleted_or_kept(example):
     node, *_ = (wait_for_mount(example, f"notebook-{number}") for number in range(3))
     share = served(bed, "homes")
     if not share["usage"]["enforces_sizes"]:
-        wait_for("the refusal", lambda: "enforceSize" in events(example, "enforced"), 120)
+        eventually_on_bed(
+            lambda: "enforceSize" in events(example, "enforced"), "the refusal", seconds=120
+        )
 
     with mount(bed, node, share) as client:
         for name in (stays, deleted, kept):
@@ -207,7 +221,9 @@ def test_statefulset_share_directories_are_deleted_or_kept(example):
     example.kubectl("delete", "pvc", "home-notebook-2", "kept")
     example.kubectl("wait", "--for=delete", f"pv/{deleted}", f"pv/{kept}", "--timeout=5m")
     with mount(bed, node, share) as client:
-        wait_for("the files to be deleted", lambda: deleted not in client.names(), 120)
+        eventually_on_bed(
+            lambda: deleted not in client.names(), "the files to be deleted", seconds=120
+        )
         for name in (stays, kept):
             assert client.read_file(f"{name}/file") == name.encode()
     sizes = {each["name"]: each["size_bytes"] for each in served(bed, "homes")["directories"]}
@@ -257,10 +273,17 @@ class Writer:
 
     def wait_for_records(self):
         count = len(self.times) + 3
-        wait_for("records", lambda: len(self.times) > count or self._writing.done(), 300, 0.5)
+        eventually_on_bed(
+            lambda: len(self.times) > count or self._writing.done(),
+            "records",
+            seconds=300,
+            pause_seconds=0.5,
+        )
 
     def wait_for_new_server(self):
-        wait_for("a new session", lambda: len(self.client.identities) > 1, 300, 0.5)
+        eventually_on_bed(
+            lambda: len(self.client.identities) > 1, "a new session", seconds=300, pause_seconds=0.5
+        )
         self.wait_for_records()
 
     def verify(self):
@@ -360,14 +383,18 @@ def test_a_share_is_back_after_an_uninstall(example, tmp_path):
             yield client
             client.unmount()
         example.kubectl("delete", "pod", "user")
-        wait_for("the share to be detached", lambda: not bed.get("volumeattachments")["items"])
+        eventually_on_bed(
+            lambda: not bed.get("volumeattachments")["items"], "the share to be detached"
+        )
 
     with mounted(bed.nodes[0]) as client:
         client.write_file("file", b"content")
     values = tmp_path / "values.yaml"
     values.write_text(bed.helm("get", "values", RELEASE, "-n", NAMESPACE, "-o=yaml"))
     bed.helm("uninstall", RELEASE, "-n", NAMESPACE)
-    wait_for("the Pods to go", lambda: not bed.get("pods,jobs", "-n", NAMESPACE)["items"], 300)
+    eventually_on_bed(
+        lambda: not bed.get("pods,jobs", "-n", NAMESPACE)["items"], "the Pods to go", seconds=300
+    )
     bed.install_chart("-f", values)
     bed.wait_for_chart()
     with mounted(bed.nodes[1]) as client:

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from harness.kubernetes.bed import example_images, snapshots
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.share_access import mount, served, volume_of, wait_for_mount
 from harness.kubernetes.workload import claim, curve_command, pod
 
@@ -21,12 +21,14 @@ def example(example):
     """Afterwards, the deleted namespace must have left no snapshot in the cluster."""
     bed = example.bed
     snapshots.enable(bed)
-    wait_for("a service account", lambda: example.get("sa", "default"), 120)
+    eventually_on_bed(lambda: example.get("sa", "default"), "a service account", seconds=120)
     yield example
     print(example.kubectl("get", "volumesnapshots,volumegroupsnapshots"))
     example.kubectl("delete", "volumegroupsnapshots", "--all", "--timeout=5m")
     example.kubectl("delete", "volumesnapshots", "--all", "--timeout=5m")
-    wait_for("the snapshots to be deleted", lambda: not snapshots_of_curve(bed), 300)
+    eventually_on_bed(
+        lambda: not snapshots_of_curve(bed), "the snapshots to be deleted", seconds=300
+    )
 
 
 def snapshots_of_curve(bed):
@@ -146,12 +148,14 @@ def test_database_snapshot_starts_a_second_database(example):
 
     example.bed.load(example_images.postgres())
     example.apply("database.yaml")
-    wait_for("PostgreSQL", lambda: sql("postgres-0", "SELECT 1"))
+    eventually_on_bed(lambda: sql("postgres-0", "SELECT 1"), "PostgreSQL")
     sql("postgres-0", "CREATE TABLE numbers AS SELECT generate_series(1, 100000) AS number")
 
     example.apply("database-snapshot.yaml")
 
-    total = wait_for("the copy", lambda: sql("postgres-copy", "SELECT sum(number) FROM numbers"))
+    total = eventually_on_bed(
+        lambda: sql("postgres-copy", "SELECT sum(number) FROM numbers"), "the copy"
+    )
     assert int(total) == sum(range(1, 100_001))
     sql("postgres-copy", "DROP TABLE numbers")
     assert int(sql("postgres-0", "SELECT count(*) FROM numbers")) == 100_000

@@ -5,7 +5,7 @@ import secrets
 
 import pytest
 from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.credentials import (
     CLIENTS,
     assert_clients_have_only_keys,
@@ -105,7 +105,9 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     bed.wait_for_chart()
     assert sorted(each["spec"]["nodeName"] for each in pods_of(bed, "share-server")) == bed.nodes
     bed.apply(claim("shared", access=["ReadWriteMany"]), workload.namespace)
-    wait_for("the share", lambda: "serving" in curve_command(bed, "share", "list"), 300)
+    eventually_on_bed(
+        lambda: "serving" in curve_command(bed, "share", "list"), "the share", seconds=300
+    )
 
     opened = keyring(bed)
     assert (opened["generation"], is_strict(bed)) == (0, False)

@@ -18,6 +18,7 @@ from harness.cluster import RunningCluster, processes_of
 from harness.loads import verifying_client
 from harness.loads.verifying_client import verified_writes
 from harness.paths import ROOT
+from harness.wait import eventually
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError
@@ -28,13 +29,6 @@ from curve_py.version import VERSION
 BOUND_SECONDS = 120
 
 pytestmark = pytest.mark.timeout(3600)  # the first run builds the release
-
-
-def until(condition, what):
-    deadline = time.monotonic() + BOUND_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.2)
 
 
 class OldClient:
@@ -54,7 +48,7 @@ class OldClient:
 
     def goes_on(self, writes=50):
         goal = self.writes() + writes
-        until(lambda: self.writes() >= goal, "more writes")
+        eventually(lambda: self.writes() >= goal, "more writes")
 
     def finish(self):
         answer, _ = self._process.communicate(timeout=BOUND_SECONDS)
@@ -92,7 +86,7 @@ class MixedCluster(RunningCluster):
         self.local.processes.start(name, self.command(name, old))
         self.local.wait_ready(self.local.directory.load(), lambda *_: None)
         with self.connect() as cluster:
-            until(lambda: not cluster.status().copysets_degraded, "all replicas")
+            eventually(lambda: not cluster.status().copysets_degraded, "all replicas")
 
     def run_old(self, name):
         """Returns what the old program printed before it gave up."""
@@ -226,11 +220,11 @@ def check_an_old_chunkserver_cannot_join(mixed):
     name = mixed.local.describe(None, 4, 64 << 20).chunkservers[-1].name
     mixed.local.processes.start(name, [*mixed.command(name, old=True), "--format-once"])
     log = mixed.local.directory.log_file(name)
-    until(lambda: "is too old for this cluster" in log.read_text(), "the refusal")
+    eventually(lambda: "is too old for this cluster" in log.read_text(), "the refusal")
     with mixed.connect() as cluster:
         assert len(cluster.chunkservers()) == 3
         mixed.restart(name)
-        until(lambda: mixed.chunkserver(cluster, name).replica_count, "a replica")
+        eventually(lambda: mixed.chunkserver(cluster, name).replica_count, "a replica")
         assert mixed.chunkserver(cluster, name).features_enabled == ("layers",)
 
 
@@ -252,7 +246,9 @@ def check_strictness_waits_for_an_old_client(mixed, load):
     with mixed.connect() as cluster:
         security = cluster.security()
         security.configure(strict=True)
-        until(lambda: "'unnamed'" in str(security.status().waits_for), "the wait for the client")
+        eventually(
+            lambda: "'unnamed'" in str(security.status().waits_for), "the wait for the client"
+        )
     mixed.restart("chunkserver-1")
     mixed.old_curve("volume", "list")
     load.goes_on()
@@ -321,7 +317,9 @@ def check_the_schedule_still_backs_up(mixed, url):
     since_ms = 1000 * time.time()
     with mixed.connect() as cluster:
         snapshots = cluster.snapshots()
-        until(lambda: snapshots.schedules("busy")[0].backup.backed_up_at_ms > since_ms, "a backup")
+        eventually(
+            lambda: snapshots.schedules("busy")[0].backup.backed_up_at_ms > since_ms, "a backup"
+        )
         snapshots.unschedule("busy", "10s")
         done = [
             each for each in cluster.tasks().transfers if each.schedule and each.state == "done"

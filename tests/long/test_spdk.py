@@ -12,7 +12,6 @@ import os
 import platform
 import random
 import subprocess
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,6 +21,7 @@ import pytest
 from harness.cluster import RunningCluster
 from harness.nodes.csi import MIB, small_cluster
 from harness.paths import ROOT
+from harness.wait import eventually
 
 from curve_py.client import AttachMode, Volume
 
@@ -82,11 +82,13 @@ class Disk:
         return json.loads(report[report.index("{") :])["jobs"]
 
     def wait_for_size(self, process: subprocess.Popen[bytes], size_bytes: int) -> None:
-        deadline = time.monotonic() + BOUND_SECONDS
-        while f"namespace {self.uuid} has {size_bytes} bytes" not in self.log:
+        def has_noticed():
+            if f"namespace {self.uuid} has {size_bytes} bytes" in self.log:
+                return True
             assert process.poll() is None, self.log
-            assert time.monotonic() < deadline, self.log
-            time.sleep(0.1)
+            return False
+
+        eventually(has_noticed, explain=lambda: self.log)
 
     def differing_blocks(self, expected: bytes | bytearray) -> list[int]:
         found = self.volume.read(0, len(expected))

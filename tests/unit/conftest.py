@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import inspect
 from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -61,32 +60,15 @@ def make_store() -> Callable[[bytes, bytes], FakeStore]:
 
 
 @pytest.fixture
-def eventually() -> Callable[[Callable[[], Any]], Any]:
-    """Waits until a condition (plain or async) holds; the bound only ends a test that hangs."""
-
-    async def wait(condition: Callable[[], Any]) -> Any:
-        async with asyncio.timeout(20):
-            while True:
-                value = condition()
-                if inspect.isawaitable(value):
-                    value = await value
-                if value:
-                    return value
-                await asyncio.sleep(0.01)
-
-    return wait
-
-
-@pytest.fixture
-async def shell(cluster, eventually, tmp_path, monkeypatch, capsys):
-    await cluster.ready(eventually)
+async def shell(cluster, tmp_path, monkeypatch, capsys):
+    await cluster.ready()
     secret = tmp_path / "copy-of-secret"
     secret.write_text(SECRET.hex())
     secret.chmod(0o600)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setenv("CURVE_METASERVERS", ",".join(cluster.addresses))
     monkeypatch.setenv("CURVE_SECRET_FILE", str(secret))
-    made = Shell(cluster, capsys, eventually)
+    made = Shell(cluster, capsys)
     yield made
     for task in made.tasks:
         task.cancel()

@@ -20,6 +20,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from harness.wait import eventually
+
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
 from curve_py.errors import CurveError
@@ -81,23 +83,28 @@ def start_agent() -> AgentClient:
     command = [str(PROGRAMS / "curve-agent"), "--config", str(HOME / "agent.toml")]
     process = subprocess.Popen(command, stderr=log)
     agent = AgentClient(HOME / "agent" / "agent.sock")
-    for _ in range(STEP_SECONDS):
+
+    def answers() -> bool:
         try:
             agent.list()
-            return agent
         except CurveError:
             if process.poll() is not None:
                 raise RuntimeError("it has ended") from None
-        time.sleep(1)
-    raise RuntimeError("it does not answer")
+            return False
+        return True
+
+    eventually(answers, "it does not answer", seconds=2 * STEP_SECONDS, pause_seconds=1)
+    return agent
 
 
 def wait_for_size(device: str, size_bytes: int) -> None:
-    for _ in range(STEP_SECONDS):
-        if int(run("blockdev", "--getsize64", device)) == size_bytes:
-            return
-        time.sleep(1)
-    raise RuntimeError("the device does not grow")
+    eventually(
+        lambda: int(run("blockdev", "--getsize64", device)),
+        "the device does not grow",
+        holds=lambda size: size == size_bytes,
+        seconds=2 * STEP_SECONDS,
+        pause_seconds=1,
+    )
 
 
 def memory() -> dict[str, int]:

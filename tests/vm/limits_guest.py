@@ -17,8 +17,9 @@ import sys
 import time
 from pathlib import Path
 
+from harness.wait import eventually
 from vm.agent_guest import HOME, PROGRAMS, STEP_SECONDS, say, start_agent, start_cluster, step
-from vm.nbd_guest import MIB, holder_pid, load_module, serves, until, worker_pid
+from vm.nbd_guest import MIB, holder_pid, load_module, serves, worker_pid
 
 from curve_py.client import Cluster, kernel_nbd
 from curve_py.client.agent import AgentClient
@@ -40,7 +41,12 @@ def start_unanswered_read(device: pb.Device) -> subprocess.Popen[bytes]:
     """Returns when the kernel has sent the request. The caller has stopped its server."""
     reader = start_read(device)
     in_flight = Path("/sys/block", Path(device.device).name, "inflight")
-    until(lambda: in_flight.read_text().split() != ["0", "0"], "the read is not sent")
+    eventually(
+        lambda: in_flight.read_text().split() != ["0", "0"],
+        "the read is not sent",
+        seconds=STEP_SECONDS,
+        pause_seconds=0.5,
+    )
     return reader
 
 
@@ -66,16 +72,23 @@ def die_during_growth(cluster: Cluster, device: pb.Device, holder: int) -> None:
     try:
         reader = start_unanswered_read(device)
         cluster.volumes().resize("nbd", 2 * device.size_bytes)
-        until(
+        eventually(
             lambda: any(map(waits_for_requests, [worker, *children(worker)])),
             "the growth does not wait for the read",
+            seconds=STEP_SECONDS,
+            pause_seconds=0.5,
         )
         assert not waits_for_requests(worker), "the worker itself waits in the kernel"
         os.kill(worker, signal.SIGKILL)
     finally:
         os.kill(chunkserver, signal.SIGCONT)
     assert reader.wait(STEP_SECONDS) == 0
-    until(lambda: kernel_nbd.size_bytes(number_of(device)) > device.size_bytes, "it does not grow")
+    eventually(
+        lambda: kernel_nbd.size_bytes(number_of(device)) > device.size_bytes,
+        "it does not grow",
+        seconds=STEP_SECONDS,
+        pause_seconds=0.5,
+    )
 
 
 def start_successor(name: str) -> int:
@@ -84,7 +97,12 @@ def start_successor(name: str) -> int:
     flags = ["--config", HOME / "agent.toml", "--take-over-as", name, "--ready-file", ready]
     with open(HOME / "c" / "log" / "agent.log", "ab") as log:
         process = subprocess.Popen([PROGRAMS / "curve-agent", *flags], stderr=log)
-    until(lambda: ready.exists() or process.poll() is not None, "it does not take over")
+    eventually(
+        lambda: ready.exists() or process.poll() is not None,
+        "it does not take over",
+        seconds=STEP_SECONDS,
+        pause_seconds=0.5,
+    )
     assert ready.exists(), "it has exited"
     return process.pid
 
@@ -95,7 +113,7 @@ def adopt(agent: AgentClient, devices: list[pb.Device], holder: int) -> int:
     os.kill(holder, signal.SIGKILL)
     successor = start_successor("first")
     assert not Path(f"/proc/{worker}/fd/0").exists()
-    until(lambda: serves(agent), "a device is lost")
+    eventually(lambda: serves(agent), "a device is lost", seconds=STEP_SECONDS, pause_seconds=0.5)
     assert [start_read(device).wait(STEP_SECONDS) for device in devices] == [0, 0]
     return successor
 
@@ -123,7 +141,12 @@ def outlast_the_dead_time(device: pb.Device, holder: int) -> int:
     sent = start_unanswered_read(device)
     os.kill(holder, signal.SIGKILL)
     os.kill(worker, signal.SIGKILL)
-    until(lambda: not Path(f"/proc/{worker}/fd/0").exists(), "the worker does not exit")
+    eventually(
+        lambda: not Path(f"/proc/{worker}/fd/0").exists(),
+        "the worker does not exit",
+        seconds=STEP_SECONDS,
+        pause_seconds=0.5,
+    )
     time.sleep(DEAD_SECONDS)  # for the kernel to see that the connection has ended
     assert start_read(device).wait(STEP_SECONDS) != 0
     time.sleep(5 * DEAD_SECONDS)
@@ -150,12 +173,22 @@ def die_within_the_resize_call(device: pb.Device, holder: int) -> None:
     os.kill(worker, signal.SIGSTOP)
     reader = start_unanswered_read(device)
     resize = call(f"resize({named}, {4 * device.size_bytes})")
-    until(lambda: waits_for_requests(resize.pid), "the resize does not wait for the read")
+    eventually(
+        lambda: waits_for_requests(resize.pid),
+        "the resize does not wait for the read",
+        seconds=STEP_SECONDS,
+        pause_seconds=0.5,
+    )
     os.kill(holder, signal.SIGKILL)
     os.kill(worker, signal.SIGKILL)
     reconnect = call(f"reconnect({named})")
     stack = Path(f"/proc/{reconnect.pid}/stack")
-    until(lambda: reconnect.poll() is not None or "genl" in stack.read_text(), "no reconnect")
+    eventually(
+        lambda: reconnect.poll() is not None or "genl" in stack.read_text(),
+        "no reconnect",
+        seconds=STEP_SECONDS,
+        pause_seconds=0.5,
+    )
     time.sleep(10)
     assert [each.poll() for each in (reader, resize, reconnect)] == [None, None, None]
     say(f"NOTE the reconnect waits in {stack.read_text().split()[1]}")

@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from harness.wait import eventually
 from vm.agent_guest import HOME, MOUNT, STEP_SECONDS, run, say, start_agent, start_cluster, step
 
 from curve_py.client import Cluster
@@ -27,14 +28,6 @@ MIB = 1 << 20
 MODULES = Path("/run/modules")
 _FINIT_MODULE = 313  # x86-64
 KILLS = 2
-
-
-def until(condition: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + STEP_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise RuntimeError(what)
-        time.sleep(0.2)
 
 
 def refused(function: Callable[[], object], error: type[CurveError]) -> str:
@@ -148,7 +141,12 @@ def grow_under_load(cluster: Cluster, device: str) -> None:
     load = start_fio(30)
     try:
         cluster.volumes().resize("v", "512MiB")
-        until(lambda: int(run("blockdev", "--getsize64", device)) == 512 * MIB, "it does not grow")
+        eventually(
+            lambda: int(run("blockdev", "--getsize64", device)) == 512 * MIB,
+            "it does not grow",
+            seconds=STEP_SECONDS,
+            pause_seconds=0.5,
+        )
         say(f"NOTE {run('resize2fs', device).strip().splitlines()[-1]}")
         finish_fio(load)
     finally:
@@ -170,13 +168,28 @@ def kill_under_load(agent: AgentClient, device: str) -> None:
     try:
         for _ in range(KILLS):
             done = requests(device)
-            until(lambda at=done: requests(device) > at + 50, "fio does nothing")  # type: ignore[misc]
+            eventually(
+                lambda at=done: requests(device) > at + 50,
+                "fio does nothing",
+                seconds=STEP_SECONDS,
+                pause_seconds=0.5,
+            )  # type: ignore[misc]
             time.sleep(3)  # what waited for the last one has been sent again by now
             before = worker_pid(holder)
             os.kill(before, signal.SIGKILL)
             began = time.monotonic()
-            until(lambda old=before: worker_pid(holder) not in (0, old), "no successor")  # type: ignore[misc]
-            until(lambda: serves(agent), "it does not take up its device")
+            eventually(
+                lambda old=before: worker_pid(holder) not in (0, old),
+                "no successor",
+                seconds=STEP_SECONDS,
+                pause_seconds=0.5,
+            )  # type: ignore[misc]
+            eventually(
+                lambda: serves(agent),
+                "it does not take up its device",
+                seconds=STEP_SECONDS,
+                pause_seconds=0.5,
+            )
             say(f"NOTE taken up after {time.monotonic() - began:.1f} s (emulated)")
         finish_fio(load)
     finally:
@@ -190,7 +203,12 @@ def kill_both(agent: AgentClient) -> AgentClient:
     os.kill(worker, signal.SIGKILL)
     agent.close()
     started = start_agent()
-    until(lambda: serves(started), "the next agent does not take up the device")
+    eventually(
+        lambda: serves(started),
+        "the next agent does not take up the device",
+        seconds=STEP_SECONDS,
+        pause_seconds=0.5,
+    )
     run("dd", f"if={MOUNT}/file", "of=/dev/null", "bs=1M", "iflag=direct")
     return started
 
@@ -218,7 +236,12 @@ def stolen(cluster: Cluster, agent: AgentClient) -> None:
     device = agent.attach(volume_name="v", seconds=STEP_SECONDS).device
     with cluster.volumes().open("v") as volume:
         volume.write(0, bytes(4096))
-        until(lambda: agent.list().devices[0].state == pb.DEVICE_STATE_LOST, "it is not lost")
+        eventually(
+            lambda: agent.list().devices[0].state == pb.DEVICE_STATE_LOST,
+            "it is not lost",
+            seconds=STEP_SECONDS,
+            pause_seconds=0.5,
+        )
         for command in (
             ("if=/dev/zero", f"of={device}", "oflag=direct"),
             (f"if={device}", "of=/dev/null", "iflag=direct"),

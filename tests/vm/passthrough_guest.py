@@ -18,15 +18,15 @@ import re
 import secrets
 import sys
 import threading
-import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+from harness.wait import eventually
 from vm.agent_guest import HOME, STEP_SECONDS, run, say, step
 
 from curve_py.client import Cluster
@@ -49,13 +49,6 @@ MAINS = {
     "meta": "metaserver.entrypoints.main",
     "curve": "curve_py.cli.main",
 }
-
-
-def until(condition: Callable[[], object], failure: str) -> None:
-    deadline = time.monotonic() + STEP_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, failure
-        time.sleep(0.5)
 
 
 def become(program: str, arguments: list[str], log: Path) -> None:
@@ -152,7 +145,9 @@ class Store:
                 paths.extend(c.io_path for c in cluster.chunkservers() if c.pid == process.pid)
             return any(paths)
 
-        until(reported, f"{self.serial} does not report")
+        eventually(
+            reported, f"{self.serial} does not report", seconds=STEP_SECONDS, pause_seconds=0.5
+        )
         return paths[-1]
 
     def inspect(self, *, succeeds: bool) -> str:
@@ -197,7 +192,12 @@ class Workload:
 
         def progress() -> None:
             goal = self.writes + 60
-            until(lambda: self.writes >= goal or any(w.done() for w in writers), "writes hang")
+            eventually(
+                lambda: self.writes >= goal or any(w.done() for w in writers),
+                "writes hang",
+                seconds=STEP_SECONDS,
+                pause_seconds=0.5,
+            )
 
         pool = ThreadPoolExecutor(WRITERS)
         writers = [pool.submit(write_share, number * share) for number in range(WRITERS)]
@@ -278,7 +278,12 @@ class Scenario:
         """a write that the controller fails once is retried"""
         self.load = Workload(self.cluster)
         with self.load.running():
-            until(lambda: self.small.program.events("nvme_command_failed"), "no write fails")
+            eventually(
+                lambda: self.small.program.events("nvme_command_failed"),
+                "no write fails",
+                seconds=STEP_SECONDS,
+                pause_seconds=0.5,
+            )
         (event,) = self.small.program.events("nvme_command_failed")
         assert event["status"] == "0x0280", event
         assert "retried" in event["outcome"], event
@@ -296,7 +301,7 @@ class Scenario:
             trace = (TRACING / "trace").read_text()
             return all(store.data.commands(trace, "flush") for store in self.stores)
 
-        until(flushed, "a checkpoint sends no Flush")
+        eventually(flushed, "a checkpoint sends no Flush", seconds=STEP_SECONDS, pause_seconds=0.5)
         self.load.verify()
         (TRACING / "tracing_on").write_text("0")
         trace = (TRACING / "trace").read_text()

@@ -21,8 +21,9 @@ from harness.nodes.csi import (
     refusal,
     write_synced,
 )
+from harness.wait import eventually
 from vm.agent_guest import HOME, MOUNT, PROGRAMS, STEP_SECONDS, run, say, start_cluster, step
-from vm.nbd_guest import load_module, until
+from vm.nbd_guest import load_module
 from vm.ublk_guest import RESIZES, nothing_left, under_load
 
 from csi_driver.proto import csi_pb2 as csi
@@ -54,7 +55,12 @@ class Container:
             self._process = subprocess.Popen(command, stderr=log)
 
     def wait_until_ready(self) -> None:
-        until(lambda: READY.exists() or self._process.poll() is not None, "it does not start")
+        eventually(
+            lambda: READY.exists() or self._process.poll() is not None,
+            "it does not start",
+            seconds=STEP_SECONDS,
+            pause_seconds=0.5,
+        )
         assert READY.exists(), "it has exited"
 
     def restart(self) -> None:

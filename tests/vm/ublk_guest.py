@@ -14,10 +14,11 @@ import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-import nbd_guest as common
+from vm import nbd_guest as common
+from harness.wait import eventually
 from vm.agent_guest import HOME, MOUNT, STEP_SECONDS, run, say, start_agent, start_cluster, step
 from vm.limits_guest import start_read, start_successor, start_unanswered_read
-from vm.nbd_guest import MIB, holder_pid, refused, requests, serves, until, worker_pid
+from vm.nbd_guest import MIB, holder_pid, refused, requests, serves, worker_pid
 
 from curve_py import kernel_ublk
 from curve_py.client import Cluster
@@ -90,7 +91,12 @@ def chunkserver_pid() -> int:
 def under_load(device: pb.Device, action: Callable[[], object]) -> None:
     def wait_for_requests() -> None:
         done = requests(device.device)
-        until(lambda: requests(device.device) > done + 300 or load.poll() is not None, "no I/O")
+        eventually(
+            lambda: requests(device.device) > done + 300 or load.poll() is not None,
+            "no I/O",
+            seconds=STEP_SECONDS,
+            pause_seconds=0.5,
+        )
 
     # fmt: off
     command = [
@@ -117,7 +123,12 @@ def grow(cluster: Cluster, agent: AgentClient, device: pb.Device) -> None:
     if not RESIZES:
         assert "6.16" in refused(lambda: agent.refresh(volume_name="v"), UnsupportedError)
         return
-    until(lambda: int(run("blockdev", "--getsize64", device.device)) == 512 * MIB, "no growth")
+    eventually(
+        lambda: int(run("blockdev", "--getsize64", device.device)) == 512 * MIB,
+        "no growth",
+        seconds=STEP_SECONDS,
+        pause_seconds=0.5,
+    )
     run("resize2fs", device.device)
     size = os.statvfs(MOUNT)
     assert size.f_blocks * size.f_frsize > 400 * MIB
@@ -131,10 +142,17 @@ def kill_with_full_queue(agent: AgentClient) -> None:
     with stopped(chunkserver_pid()):
         load = subprocess.Popen(["fio", *job, "--iodepth=300", *VERIFY], stdout=subprocess.DEVNULL)
         in_flight = entry_of(device) / "inflight"
-        until(lambda: int(in_flight.read_text().split()[1]) >= 255, "the queue does not fill")
+        eventually(
+            lambda: int(in_flight.read_text().split()[1]) >= 255,
+            "the queue does not fill",
+            seconds=STEP_SECONDS,
+            pause_seconds=0.5,
+        )
         os.kill(worker_pid(holder_pid()), signal.SIGKILL)
     assert load.wait(STEP_SECONDS) == 0
-    until(lambda: serves(agent), "a device is not taken up")
+    eventually(
+        lambda: serves(agent), "a device is not taken up", seconds=STEP_SECONDS, pause_seconds=0.5
+    )
     assert attach(agent, "raw").epoch > device.epoch
 
 
@@ -159,10 +177,20 @@ def force_without_record(agent: AgentClient, holder: int) -> None:
     with open(device.device, "rb") as file:
         (HOME / f"agent/records/{device.volume_uuid}.json").unlink()
         os.kill(holder, signal.SIGHUP)
-        until(lambda: is_forgotten() and bool(kernel_ublk.quiesced()), "it is still served")
+        eventually(
+            lambda: is_forgotten() and bool(kernel_ublk.quiesced()),
+            "it is still served",
+            seconds=STEP_SECONDS,
+            pause_seconds=0.5,
+        )
         reader = subprocess.Popen(["head", "-c1"], stdin=file, stderr=subprocess.DEVNULL)
     stack = Path(f"/proc/{reader.pid}/stack")
-    until(lambda: "blkdev_read_iter" in stack.read_text(), "the read does not wait")
+    eventually(
+        lambda: "blkdev_read_iter" in stack.read_text(),
+        "the read does not wait",
+        seconds=STEP_SECONDS,
+        pause_seconds=0.5,
+    )
     assert not agent.detach(volume_name="v", seconds=STEP_SECONDS)
     assert not agent.detach(volume_name="raw", force=True, seconds=STEP_SECONDS)
     assert reader.poll() is None
@@ -187,7 +215,7 @@ def stolen_without_agent(cluster: Cluster, agent: AgentClient, holder: int) -> N
         reader = start_read(device)
         cluster.volumes().open("v").close()
     assert reader.wait(STEP_SECONDS) != 0
-    until(lambda: is_lost(agent), "it is not lost")
+    eventually(lambda: is_lost(agent), "it is not lost", seconds=STEP_SECONDS, pause_seconds=0.5)
     detach(agent)
 
 
@@ -199,7 +227,7 @@ def is_lost(agent: AgentClient) -> bool:
 
 def removed_by_another_program(agent: AgentClient) -> None:
     kernel_ublk.remove(int(attach(agent).device.removeprefix("/dev/ublkb")))
-    until(lambda: is_lost(agent), "it is not lost")
+    eventually(lambda: is_lost(agent), "it is not lost", seconds=STEP_SECONDS, pause_seconds=0.5)
     detach(agent)
 
 

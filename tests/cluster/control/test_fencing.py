@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Any
 
 import grpc
 import pytest
+from harness.wait import eventually_async
 
 from curve_py import volume_map
 from curve_py.errors import FencedError
@@ -20,12 +20,11 @@ CALL_SECONDS = 60.0  # a bound only
 async def make_pool(servers: Any, copysets: int = 16) -> None:
     request = pb.CreatePoolRequest(copyset_count=copysets)
     await servers.client.call("CreatePool", request, CALL_SECONDS)
-    async with asyncio.timeout(CALL_SECONDS):
-        while True:
-            pools = await servers.client.call("ListPools", pb.ListPoolsRequest(), CALL_SECONDS)
-            if pools.pools[0].state == pb.POOL_STATE_READY:
-                return
-            await asyncio.sleep(0.02)
+    await eventually_async(
+        lambda: servers.client.call("ListPools", pb.ListPoolsRequest(), CALL_SECONDS),
+        holds=lambda answer: answer.pools[0].state == pb.POOL_STATE_READY,
+        pause_seconds=0.05,
+    )
 
 
 async def attach(servers: Any, name: str) -> pb.AttachVolumeResponse:
@@ -49,15 +48,16 @@ async def store_status(address: str, secret: bytes) -> chunkserver_pb2.StoreStat
     channel = AsyncSignedChannel(address, secret)
     stub: Any = chunkserver_pb2_grpc.ChunkserverAdminStub(channel)
     request = chunkserver_pb2.GetStoreStatusRequest()
+
+    async def status() -> chunkserver_pb2.StoreStatus | None:
+        try:
+            return await stub.GetStoreStatus(request)
+        except grpc.RpcError as error:
+            assert error.code() is grpc.StatusCode.UNAVAILABLE  # noqa: PT017
+        return None
+
     try:
-        async with asyncio.timeout(CALL_SECONDS):
-            while True:
-                try:
-                    status: chunkserver_pb2.StoreStatus = await stub.GetStoreStatus(request)
-                    return status
-                except grpc.RpcError as error:
-                    assert error.code() is grpc.StatusCode.UNAVAILABLE  # noqa: PT017
-                await asyncio.sleep(0.05)
+        return await eventually_async(status, holds=lambda x: x is not None, pause_seconds=0.05)
     finally:
         await channel.close()
 
@@ -113,12 +113,11 @@ async def test_a_deletion_is_finished_when_chunkservers_come_back(
     servers.kill(await servers.leader())
     chunkservers.start(0)
     chunkservers.start(1)
-    async with asyncio.timeout(CALL_SECONDS):
-        while status.deletions_pending:
-            status = await servers.client.call(
-                "GetClusterStatus", pb.GetClusterStatusRequest(), CALL_SECONDS
-            )
-            await asyncio.sleep(0.05)
+    await eventually_async(
+        lambda: servers.client.call("GetClusterStatus", pb.GetClusterStatusRequest(), CALL_SECONDS),
+        holds=lambda status: not status.deletions_pending,
+        pause_seconds=0.05,
+    )
     assert (await attach(servers, "a")).attachment.volume_id == 2
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import Any
+
+from harness.wait import eventually_async
 
 from curve_py.proto import meta_pb2 as pb
 
@@ -42,12 +43,11 @@ async def test_a_store_that_never_formed_its_copysets_is_replaced(
     )
     await servers.create_pool_with([never], 16)
     assert await holds(servers, never)
-    async with asyncio.timeout(CALL_SECONDS):
-        while True:
-            pools = await client.call("ListPools", pb.ListPoolsRequest(), CALL_SECONDS)
-            if pools.pools[0].state == pb.POOL_STATE_READY:
-                break
-            await asyncio.sleep(0.05)
+    await eventually_async(
+        lambda: client.call("ListPools", pb.ListPoolsRequest(), CALL_SECONDS),
+        holds=lambda answer: answer.pools[0].state == pb.POOL_STATE_READY,
+        pause_seconds=0.05,
+    )
     assert not await holds(servers, never)
     await client.call(
         "CreateVolume", pb.CreateVolumeRequest(name="a", size_bytes=1 << 30), CALL_SECONDS

@@ -4,6 +4,7 @@ import asyncio
 import json
 
 import pytest
+from harness.wait import eventually_async
 
 from curve_py.cli.main import main
 from curve_py.client import AsyncCluster, health
@@ -26,15 +27,15 @@ def curve(servers, tmp_path, monkeypatch, capsys):
     return run
 
 
-async def until(curve, exit_code, *codes):
+async def report_with(curve, exit_code, *codes):
     """Returns the report once it has exactly these findings."""
-    async with asyncio.timeout(60):
-        while True:
-            code, report = await curve("health")
-            if sorted(each["code"] for each in report["findings"]) == sorted(codes):
-                assert (code, report["health"]) == (exit_code, ("OK", "WARN", "ERROR")[exit_code])
-                return report
-            await asyncio.sleep(0.2)
+    code, report = await eventually_async(
+        lambda: curve("health"),
+        holds=lambda said: sorted(each["code"] for each in said[1]["findings"]) == sorted(codes),
+        pause_seconds=0.2,
+    )
+    assert (code, report["health"]) == (exit_code, ("OK", "WARN", "ERROR")[exit_code])
+    return report
 
 
 async def chunkserver_names(curve):
@@ -43,9 +44,9 @@ async def chunkserver_names(curve):
 
 
 async def test_health_follows_the_failures(servers, chunkservers, curve, monkeypatch):
-    await until(curve, 1, "no_pool")
+    await report_with(curve, 1, "no_pool")
     await curve("pool", "create", "--copysets", "4")
-    await until(curve, 0)
+    await report_with(curve, 0)
     _, status = await curve("status")
     assert [each["version"] for each in status["services"]] == [VERSION] * 6
     names = await chunkserver_names(curve)
@@ -53,16 +54,11 @@ async def test_health_follows_the_failures(servers, chunkservers, curve, monkeyp
         assert [each.code for each in (await stranger.health()).findings] == ["metaservers_refuse"]
 
     # A host dies with the leader of the metaservers, so the next one never hears its chunkserver.
-    # It must be the preferred one, which would otherwise take over amid the checks below.
-    async with asyncio.timeout(60):
-        while True:
-            if (leader := await servers.leader()) == 0:
-                break
-            await asyncio.sleep(0.1)
+    leader = await servers.settled()
     chunkservers.kill(0)
     servers.kill(leader)
     degraded = ("metaserver_down", "chunkserver_down", "copysets_at_risk", "copysets_degraded")
-    report = await until(curve, 1, *degraded)
+    report = await report_with(curve, 1, *degraded)
     assert report["findings"][0]["subject"] == servers.addresses[leader]
     code, status = await curve("status")
     assert (code, status["health"], status["findings"]) == (0, "WARN", report["findings"])
@@ -78,12 +74,12 @@ async def test_health_follows_the_failures(servers, chunkservers, curve, monkeyp
     assert answer["chunkserver"]["store_id"] == report["findings"][1]["subject"]
 
     chunkservers.kill(1)
-    await until(curve, 2, "copysets_without_leader", "chunkserver_down", *degraded)
+    await report_with(curve, 2, "copysets_without_leader", "chunkserver_down", *degraded)
     _, listed = await curve("chunkserver", "list")
     assert [each["leader_count"] for each in listed["chunkservers"]] == [0, 0, 0]
 
     monkeypatch.setattr(health, "_ANSWER_SECONDS", 0.5)
     servers.kill(await servers.leader())
-    await until(curve, 2, "metaservers_no_quorum")
+    await report_with(curve, 2, "metaservers_no_quorum")
     servers.kill(next(iter(servers.processes)))
-    await until(curve, 2, "metaservers_unreachable")
+    await report_with(curve, 2, "metaservers_unreachable")

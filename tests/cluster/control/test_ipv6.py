@@ -8,12 +8,12 @@ import os
 import socket
 import subprocess
 import sys
-import time
 import urllib.request
 import uuid
 from pathlib import Path
 
 import pytest
+from harness.wait import eventually
 
 from curve_py.client import Cluster
 from curve_py.local.ports import free_addresses
@@ -28,16 +28,6 @@ def has_ipv6():
         probe.bind(("::1", 0))
         return True
     return False
-
-
-def eventually(what):
-    deadline = time.monotonic() + 90
-    while True:
-        with contextlib.suppress(OSError):
-            if what():
-                return
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
 
 
 def answers(host, port):
@@ -102,18 +92,26 @@ def test_a_cluster_works_over_ipv6(tmp_path, start):
             http_listen=f"[::]:{http[n]}",
         )
     for port in (*grpc, *peer, *data, *admin):
-        eventually(lambda port=port: not socket.create_connection(("127.0.0.1", port)).close())
+        eventually(
+            lambda port=port: not socket.create_connection(("127.0.0.1", port)).close(),
+            retry_on=OSError,
+        )
     assert answers("[::1]", http[0])
     assert answers("127.0.0.1", http[0])
 
     with Cluster.connect(metaservers=metaservers, secret=tmp_path / "secret") as cluster:
-        eventually(lambda: [c.state for c in cluster.chunkservers()] == ["up"] * 3)
+        eventually(
+            lambda: [c.state for c in cluster.chunkservers()] == ["up"] * 3, retry_on=OSError
+        )
         cluster.create_pool(copyset_count=2)
         cluster.volumes().create("v", 64 << 20)
         content = os.urandom(1 << 20)
         with cluster.volumes().open("v") as volume:
             volume.write(0, content)
             assert volume.read(0, len(content)) == content
-        eventually(lambda: not any(c.error or c.differences for c in cluster.volumes().check("v")))
+        eventually(
+            lambda: not any(c.error or c.differences for c in cluster.volumes().check("v")),
+            retry_on=OSError,
+        )
         found = {chunkserver.data_address for chunkserver in cluster.chunkservers()}
         assert found == {f"[::1]:{port}" for port in data}

@@ -11,6 +11,7 @@ import signal
 from typing import Any
 
 import pytest
+from harness.wait import eventually_async
 
 from curve_py.proto import meta_pb2 as pb
 
@@ -41,12 +42,14 @@ class Creators:
     async def more(self, count: int) -> None:
         """Returns when so many more were acknowledged."""
         target = len(self.acknowledged) + count
-        async with asyncio.timeout(CALL_SECONDS):
-            while len(self.acknowledged) < target:
-                for task in self._tasks:
-                    if task.done():
-                        task.result()
-                await asyncio.sleep(0.02)
+
+        def count() -> int:
+            for task in self._tasks:
+                if task.done():
+                    task.result()
+            return len(self.acknowledged)
+
+        await eventually_async(count, holds=lambda count: count >= target)
 
     async def stop(self) -> None:
         self._stop = True

@@ -10,6 +10,7 @@ import uuid
 from typing import Any
 
 import pytest
+from harness.wait import eventually_async
 
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
@@ -31,11 +32,7 @@ async def page(address: str, path: str) -> str:
 
 
 async def until_healthy(servers: Any, number: int) -> None:
-    async with asyncio.timeout(CALL_SECONDS):
-        while True:
-            if await page(servers.http[number], "/healthz"):
-                return
-            await asyncio.sleep(0.1)
+    await eventually_async(lambda: page(servers.http[number], "/healthz"), pause_seconds=0.1)
 
 
 def give_new_id(servers: Any, lost: int) -> None:
@@ -58,12 +55,12 @@ async def replace(servers: Any, lost: int) -> None:
             servers.start(number)
             await until_healthy(servers, number)
     servers.start(lost, "--join")
-    async with asyncio.timeout(CALL_SECONDS):
-        while True:
-            metrics = (await page(servers.http[lost], "/metrics")).splitlines()
-            if {"curve_metaserver_voters 3.0", "curve_metaserver_learners 0.0"} <= set(metrics):
-                return
-            await asyncio.sleep(0.1)
+    voters = {"curve_metaserver_voters 3.0", "curve_metaserver_learners 0.0"}
+    await eventually_async(
+        lambda: page(servers.http[lost], "/metrics"),
+        holds=lambda metrics: voters <= set(metrics.splitlines()),
+        pause_seconds=0.1,
+    )
 
 
 async def create(servers: Any, name: str) -> None:
@@ -125,18 +122,15 @@ async def test_the_leader_says_who_is_joining(servers: Any) -> None:
         servers.kill(number)
         servers.start(number)
         await until_healthy(servers, number)
-    async with asyncio.timeout(CALL_SECONDS):
-        while True:
-            address = servers.addresses[await servers.leader()]
-            try:
-                answer = await servers.client.ask(
-                    address, "GetNodeStatus", pb.GetNodeStatusRequest()
-                )
-            except CurveError:
-                continue
-            states = [member.state for member in answer.members]
-            if answer.role == pb.NODE_ROLE_LEADER:
-                break
+
+    async def status_of_leader() -> pb.NodeStatus:
+        address = servers.addresses[await servers.leader()]
+        return await servers.client.ask(address, "GetNodeStatus", pb.GetNodeStatusRequest())
+
+    answer = await eventually_async(
+        status_of_leader, holds=lambda x: x.role == pb.NODE_ROLE_LEADER, retry_on=CurveError
+    )
+    states = [member.state for member in answer.members]
     voter = pb.MEMBER_STATE_VOTER
     assert states == [voter, voter, pb.MEMBER_STATE_JOINING, pb.MEMBER_STATE_LEAVING]
 
@@ -145,11 +139,11 @@ async def test_what_one_of_three_has_is_enough_for_all(servers: Any) -> None:
     """The steps of "When most metaservers are lost", in any order."""
     await servers.make_pool()
     await create(servers, "kept")
-    async with asyncio.timeout(CALL_SECONDS):  # the other two can commit it without the survivor
-        while True:
-            if "curve_metaserver_volumes 1.0" in await page(servers.http[1], "/metrics"):
-                break
-            await asyncio.sleep(0.1)
+    await eventually_async(  # the other two can commit it without the survivor
+        lambda: page(servers.http[1], "/metrics"),
+        holds=lambda metrics: "curve_metaserver_volumes 1.0" in metrics,
+        pause_seconds=0.1,
+    )
     for number in range(3):
         servers.kill(number)
     for lost in (0, 2):

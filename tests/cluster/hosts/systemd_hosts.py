@@ -7,9 +7,10 @@ import json
 import os
 import subprocess
 import sys
-import time
 import uuid
 from pathlib import Path
+
+from harness.wait import eventually
 
 from curve_py.programs import run_program
 
@@ -18,14 +19,6 @@ ENVIRONMENT = {
     "PYTHONPATH": os.environ.get("PYTHONPATH", ""),
     "HOME": "/var/lib/root",
 }
-
-
-def until(condition):
-    deadline = time.monotonic() + 180
-    while not (value := condition()):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-    return value
 
 
 def own_cgroup():
@@ -49,7 +42,7 @@ class SystemdHost:
         self._process = subprocess.Popen([*enter, *unshare, *boot], stdin=subprocess.DEVNULL)
 
     def connect(self):
-        self.pid = until(self._booted_pid)
+        self.pid = eventually(self._booted_pid)
         self.root = Path(f"/proc/{self.pid}/root")
         if self._switch is self:
             self.run("ip link add eth0 address 02:00:00:00:00:01 type bridge")
@@ -85,7 +78,7 @@ class SystemdHost:
     def close(self):
         self._process.kill()
         self._process.wait()
-        until(self._remove_cgroup)
+        eventually(self._remove_cgroup)
 
     def _remove_cgroup(self):
         with contextlib.suppress(OSError):

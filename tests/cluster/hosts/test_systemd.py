@@ -7,7 +7,8 @@ import os
 import re
 
 import pytest
-from cluster.hosts.systemd_hosts import SystemdHost, own_cgroup, until
+from cluster.hosts.systemd_hosts import SystemdHost, own_cgroup
+from harness.wait import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
@@ -86,7 +87,9 @@ def test_from_bare_hosts_to_a_cluster_that_survives_its_first_host(hosts):
     one.run("systemctl stop 'curve-*' && rm -r /var/lib/curve/meta")
     assert three.run(USE_A_VOLUME) == "4096\n"
     one.run("systemctl start curve-chunkserver@1 curve-agent")
-    until(lambda: {s["state"] for s in one.curve("chunkserver list")["chunkservers"]} == {"up"})
+    eventually(
+        lambda: {s["state"] for s in one.curve("chunkserver list")["chunkservers"]} == {"up"}
+    )
     assert "has lost the log" in one.run("curve init", code=1)
     one.run("curve join --replace-metaserver 10.0.0.1:7101")
 

@@ -25,13 +25,13 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.error
 import urllib.request
 from pathlib import Path
 
 import typer.main
 import yaml
+from harness.wait import eventually
 from prometheus_client.parser import text_string_to_metric_families
 
 import curve_py.client
@@ -240,12 +240,8 @@ class Session:
         self.seen += fields(f"json {verb}: ", answer)
         return answer
 
-    def wait(self, condition, verb, *words):
-        deadline = time.monotonic() + WAIT_SECONDS
-        while not condition(answer := self.ask(verb, *words)[0]):
-            assert time.monotonic() < deadline, (verb, answer)
-            time.sleep(0.1)
-        return answer
+    def answer_when(self, condition, verb, *words):
+        return eventually(lambda: self.ask(verb, *words)[0], verb, holds=condition)
 
     def scrape(self, service, address, routes=("/healthz", "/readyz")):
         for route in (*routes, "/metrics"):
@@ -321,12 +317,12 @@ def use_a_device(session, metaserver):
 def change_servers(session):
     record = session.record
     record("up", "--chunkservers", "2")
-    tasks = session.wait(lambda answer: answer["ended"], "task list")
+    tasks = session.answer_when(lambda answer: answer["ended"], "task list")
     # Which tasks still run is a matter of timing. They have the fields of those that have ended.
     session.seen += fields("json task list: ", tasks | {"running": []})
     for verb in ("drain", "undrain", "drain"):
         record(f"chunkserver {verb}", "chunkserver-2")
-    removed = session.wait(lambda x: "error" not in x, "chunkserver remove", "chunkserver-2")
+    removed = session.answer_when(lambda x: "error" not in x, "chunkserver remove", "chunkserver-2")
     session.seen += fields("json chunkserver remove: ", removed)
 
 
@@ -379,7 +375,7 @@ def use_a_gateway(session, metaserver):
     command += [f"--nvme-listen={free_address()}", f"--http-listen={address}"]
     with subprocess.Popen(command, stdout=sys.stderr) as gateway:
         try:
-            session.wait(lambda answer: "error" not in answer, "gateway export", "v")
+            session.answer_when(lambda answer: "error" not in answer, "gateway export", "v")
             record("gateway export", "v")
             record("gateway allow", "v", "nqn.2026-01.example:host")
             record("gateway show", "v")

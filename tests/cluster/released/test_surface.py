@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness.paths import python_path
+
 HERE = Path(__file__).parent
 
 
@@ -35,7 +37,8 @@ def breaks(released, today):
 def test_the_released_surface_is_still_there():
     done = subprocess.run(
         [sys.executable, "-P", HERE / "record_surface.py", HERE.parents[2]],
-        env={name: value for name, value in os.environ.items() if not name.startswith("CURVE_")},
+        env={name: value for name, value in os.environ.items() if not name.startswith("CURVE_")}
+        | {"PYTHONPATH": python_path()},
         capture_output=True,
         text=True,
         check=False,

@@ -14,13 +14,15 @@ from __future__ import annotations
 
 import contextlib
 import json
+import math
 import os
 import signal
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
+
+from harness.wait import eventually
 
 from curve_py.client import AttachMode, Cluster
 from curve_py.client.directory import ClusterDirectory
@@ -170,8 +172,7 @@ def live_and_die(local, description, model):
     start(local, description)
     cluster = Cluster.connect(directory)
     cluster.create_pool("second", replica_count=3, copyset_count=2)
-    while any(pool.state != "ready" for pool in cluster.pools()):
-        time.sleep(0.1)
+    eventually(lambda: all(pool.state == "ready" for pool in cluster.pools()), seconds=math.inf)
     volumes = cluster.volumes()
     volumes.create("held", 16 * MIB, pool="second")
     write_round(volumes, model, "logged", 64 * KIB)
@@ -185,8 +186,9 @@ def live_and_die(local, description, model):
     model.write(second, "held", MIB, 4 * KIB, "logged-last")
     for pid in [local.processes.pid(name) for name in service_names(description)]:
         os.kill(pid, signal.SIGKILL)
-    while any(local.processes.pid(name) for name in service_names(description)):
-        time.sleep(0.1)
+    eventually(
+        lambda: not any(map(local.processes.pid, service_names(description))), seconds=math.inf
+    )
     return listed, (first, second)  # closing them would wait for the metaservers
 
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+STEP_SECONDS_MAX = 240
+
+
 DECK = []  # the steps of one round
 COMMANDS = set()
 SET_UPS, CHECKS, REPAIRS, CLEAN_UPS = [], [], [], []

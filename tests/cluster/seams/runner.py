@@ -20,11 +20,11 @@ from pathlib import Path
 
 import pytest
 from cluster.seams import registry, verbs
+from cluster.seams.registry import STEP_SECONDS_MAX
 from cluster.seams.servers import Servers
-from cluster.seams.world import World, until
+from cluster.seams.world import World
 from harness.image_server import ImageServer
-
-STEP_SECONDS_MAX = 240
+from harness.wait import eventually
 
 for _module in pkgutil.iter_modules(verbs.__path__):
     importlib.import_module(f"{verbs.__name__}.{_module.name}")
@@ -83,17 +83,20 @@ def _take(step, world):
 
 
 def wait_for_features(world):
-    until(lambda: "guards" in world.client.status().features_enabled)
+    eventually(lambda: "guards" in world.client.status().features_enabled, seconds=STEP_SECONDS_MAX)
 
 
 def delete_everything(world):
     world.empty(world.pools)
-    until(lambda: not world.open_transfers())
+    eventually(lambda: not world.open_transfers(), seconds=STEP_SECONDS_MAX)
 
 
 def space_comes_back(world):
     world.heal()
-    until(lambda: not world.client.status().deletions_pending)
-    until(lambda: not any(c.used_bytes or c.reserved_bytes for c in world.client.chunkservers()))
+    eventually(lambda: not world.client.status().deletions_pending, seconds=STEP_SECONDS_MAX)
+    eventually(
+        lambda: not any(c.used_bytes or c.reserved_bytes for c in world.client.chunkservers()),
+        seconds=STEP_SECONDS_MAX,
+    )
     assert not [*world.client.volumes().list(), *world.client.snapshots().list()]
     assert not any(pool.provisioned_bytes for pool in world.client.pools())

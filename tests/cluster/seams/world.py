@@ -10,12 +10,13 @@ from __future__ import annotations
 import contextlib
 import itertools
 import random
-import time
 
 import pytest
 from cluster.seams.content import BLOCK, SIZES, Content, areas
 from cluster.seams.model import Pool, Snapshot, Volume
+from cluster.seams.registry import STEP_SECONDS_MAX
 from harness.models.volume import KIB
+from harness.wait import eventually
 
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.keys import create_key_file
@@ -23,13 +24,6 @@ from curve_py.backup.repository import Repository
 from curve_py.client import AttachMode
 from curve_py.errors import ConflictError, FencedError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
-
-
-def until(condition):
-    """Returns the first true result. The runner limits the time of each step."""
-    while not (result := condition()):
-        time.sleep(0.1)
-    return result
 
 
 class World:
@@ -227,13 +221,16 @@ class World:
 
     def after_transfers(self, call, *arguments, **options):
         """Repeats a call that the cluster may refuse while a backup or a load runs."""
-        while True:
+
+        def attempt():
             before = self.client.tasks().transfers
             try:
-                return call(*arguments, **options)
+                return [call(*arguments, **options)]
             except ConflictError as error:
                 # A worker may attach once more before it learns that its task was cancelled.
                 is_busy = self.open_transfers() or "attached by task" in error.message
                 if not is_busy and self.client.tasks().transfers == before:
                     raise
-            time.sleep(0.2)
+            return []
+
+        return eventually(attempt, seconds=STEP_SECONDS_MAX, pause_seconds=0.2)[0]

@@ -6,11 +6,12 @@ import json
 from curve_py.cli.main import main
 from curve_py.proto import meta_pb2
 from curve_py.proto import share_pb2 as pb
+from harness.wait import eventually_async
 
 
 class Shell:
-    def __init__(self, cluster, capsys, eventually):
-        self.cluster, self.capsys, self.eventually = cluster, capsys, eventually
+    def __init__(self, cluster, capsys):
+        self.cluster, self.capsys = cluster, capsys
         self.tasks = []
         self.reported = {}  # further fields of each report
 
@@ -30,7 +31,7 @@ class Shell:
         return [[cell.strip() for cell in row.split("│")[1:-1]] for row in lines if "│" in row]
 
     async def codes(self):
-        await self.eventually(self._has_settled)
+        await eventually_async(self._has_settled)
         findings = (await self.json("status"))["findings"]  # the stand-in stores have some too
         return [(each["code"], each["subject"]) for each in findings if "share" in each["code"]]
 
@@ -46,7 +47,7 @@ class Shell:
             answer = await self.cluster.call("ListShares", pb.ListSharesRequest())
             return len(answer.servers) == len(self.tasks)
 
-        await self.eventually(is_heard)
+        await eventually_async(is_heard)
 
     async def _serve(self, node_id, address):
         generations, reports = {}, []

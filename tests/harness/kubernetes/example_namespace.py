@@ -3,7 +3,7 @@
 import secrets
 
 from harness.kubernetes.bed.cache import CHECKOUT
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 
 EXAMPLES = CHECKOUT / "deploy/examples"
 
@@ -42,7 +42,9 @@ class Namespace:
         self.kubectl("cordon", node)
         try:
             self.kubectl("delete", "pod", pod)
-            wait_for(f"a new {pod}", lambda: self.get("pod", pod)["status"]["phase"] == "Running")
+            eventually_on_bed(
+                lambda: self.get("pod", pod)["status"]["phase"] == "Running", f"a new {pod}"
+            )
         finally:
             self.kubectl("uncordon", node)
         assert self.get("pod", pod)["spec"]["nodeName"] != node

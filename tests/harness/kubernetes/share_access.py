@@ -3,12 +3,14 @@
 import json
 
 from harness.clients.nfs_client import NfsClient
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.workload import curve_command
 
 
 def share_command(bed, *words):
-    return wait_for("curve", lambda: json.loads(curve_command(bed, "share", *words, "--json")), 300)
+    return eventually_on_bed(
+        lambda: json.loads(curve_command(bed, "share", *words, "--json")), "curve", seconds=300
+    )
 
 
 def served(bed, name):
@@ -16,12 +18,14 @@ def served(bed, name):
         share = share_command(bed, "show", name)["share"]
         return share if share["settled"] else None
 
-    return wait_for(f"share {name} to be served", settled, 300)
+    return eventually_on_bed(settled, f"share {name} to be served", seconds=300)
 
 
 def volume_of(example, claim_name):
     """The name of the claim's PersistentVolume, which is also that of its share or directory."""
-    return wait_for(claim_name, lambda: example.get("pvc", claim_name)["spec"].get("volumeName"))
+    return eventually_on_bed(
+        lambda: example.get("pvc", claim_name)["spec"].get("volumeName"), claim_name
+    )
 
 
 def events(example, name):
@@ -45,7 +49,7 @@ def wait_for_mount(example, pod_name):
             for each in example.get("events", "--field-selector=reason=FailedMount")["items"]
         )
 
-    wait_for(f"the mount of {pod_name}", has_tried, 300)
+    eventually_on_bed(has_tried, f"the mount of {pod_name}", seconds=300)
     return example.get("pod", pod_name)["spec"]["nodeName"]
 
 

@@ -9,7 +9,7 @@ import json
 from itertools import pairwise
 
 from harness.kubernetes.bed.cluster import NAMESPACE
-from harness.kubernetes.bed.commands import BedError, HopelessError, wait_for
+from harness.kubernetes.bed.commands import BedError, HopelessError, eventually_on_bed
 from harness.kubernetes.bed.images import BUSYBOX
 
 TARGETS = {"ext4": "/ext4/records", "xfs": "/xfs/records", "raw": "/dev/raw"}
@@ -59,7 +59,9 @@ def curve_command(bed, *words):
 
 
 def cluster_status(bed):
-    return wait_for("curve status", lambda: json.loads(curve_command(bed, "status", "--json")), 300)
+    return eventually_on_bed(
+        lambda: json.loads(curve_command(bed, "status", "--json")), "curve status", seconds=300
+    )
 
 
 def pods_of(bed, component):
@@ -80,7 +82,7 @@ def wait_until_replaced(bed, component, old_uids):
         is_ready = all(container.get("ready") for each in states for container in each)
         return is_ready and len(pods) >= len(old_uids) and not uids(pods) & old_uids
 
-    wait_for(f"new Pods of {component}", is_replaced, 900)
+    eventually_on_bed(is_replaced, f"new Pods of {component}", seconds=900)
 
 
 class Workload:
@@ -94,7 +96,9 @@ class Workload:
         bed.kubectl("create", "namespace", namespace)
         claims = [claim("ext4", "64Mi"), claim("xfs", storage_class="curve-xfs")]
         bed.apply([*claims, claim("raw", "64Mi", mode="Block")], namespace)
-        wait_for("a service account", lambda: bed.get("-n", namespace, "sa", "default"), 120)
+        eventually_on_bed(
+            lambda: bed.get("-n", namespace, "sa", "default"), "a service account", seconds=120
+        )
 
     def kubectl(self, *arguments, **options):
         return self.bed.kubectl("-n", self.namespace, *arguments, **options)
@@ -130,7 +134,9 @@ class Workload:
     def verify(self):
         """The Pod still writes, has seen no error, and every acknowledged record is there."""
         count = len(self.read_log())
-        wait_for("more records", lambda: len(self.read_log()) > count + 3, 300, 1)
+        eventually_on_bed(
+            lambda: len(self.read_log()) > count + 3, "more records", seconds=300, pause_seconds=1
+        )
         records = (f"{n:{RECORD_BYTES - 1}}\n".encode() for n in range(self.acknowledged))
         expected = hashlib.sha256(b"".join(records)).hexdigest()
         for target in TARGETS.values():
@@ -155,7 +161,7 @@ class Workload:
             owners = [each["spec"].get("claimRef", {}).get("namespace") for each in volumes]
             return self.namespace not in owners
 
-        wait_for("the volumes to be deleted", volumes_are_gone, 300)
+        eventually_on_bed(volumes_are_gone, "the volumes to be deleted", seconds=300)
 
 
 def refusal(call, *arguments):

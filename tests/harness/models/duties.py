@@ -8,6 +8,7 @@ import time
 from typing import Any
 
 from curve_py.proto import common_pb2 as pb
+from harness.wait import eventually_async
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import Attached, Attachment, AttachMode, FailureDomain, Volume
 from metaserver.domain.ports import CopysetOutcome, Genesis
@@ -79,11 +80,11 @@ class Leader:
     def request(self) -> bytes:
         return next(self._requests).to_bytes(16, "big")
 
-    async def start(self, eventually: Any) -> None:
+    async def start(self) -> None:
         self.replicator.start()
         self._running = asyncio.create_task(self.replicator.run(self._stop))
         self.group.elect(self.node)
-        await eventually(lambda: self.replicator.is_serving)
+        await eventually_async(lambda: self.replicator.is_serving)
         for number, store in enumerate(STORES):
             address = f"10.0.0.{number + 1}:1"
             await self.replicator.submit(

@@ -13,6 +13,7 @@ from curve_py.access.credential import Credential
 from curve_py.local.ports import free_addresses
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
+from harness.wait import eventually_async
 from metaserver.entrypoints.main import serve as serve_metaserver
 from metaserver.entrypoints.settings import MetaserverSettings
 
@@ -115,7 +116,7 @@ class Cluster:
     async def call(self, method: str, request: Any, seconds: float = 20) -> Any:
         return await self.client.call(method, request, seconds)
 
-    async def ready(self, eventually: Any, copysets: int = 8) -> None:
+    async def ready(self, copysets: int = 8) -> None:
         """Three chunkservers and a pool that is formed."""
         await self.start_chunkservers(3)
 
@@ -126,9 +127,9 @@ class Cluster:
         async def pool_ready() -> bool:
             return (await self.pool()).state == pb.POOL_STATE_READY
 
-        await eventually(servers_up)
+        await eventually_async(servers_up)
         await self.call("CreatePool", pb.CreatePoolRequest(copyset_count=copysets))
-        await eventually(pool_ready)
+        await eventually_async(pool_ready)
 
     async def pool(self) -> pb.Pool:
         pools: list[pb.Pool] = (await self.call("ListPools", pb.ListPoolsRequest())).pools

@@ -16,6 +16,7 @@ from typing import Any
 
 from curve_py.proto import common_pb2 as pb
 from harness.models.fences import VolumeFences
+from harness.wait import eventually_async
 from metaserver.domain import commands as cmd
 from metaserver.domain.entities import FailureDomain, Fence
 from metaserver.domain.ports import (
@@ -454,7 +455,7 @@ class Setup:
             replicator.start()
             self._tasks.append(asyncio.create_task(replicator.run(self.stop)))
         self.lead(0)
-        await self.until(lambda: self.leader.is_serving)
+        await self.run_until(lambda: self.leader.is_serving)
         for number, store in enumerate(self.world.stores):
             await self.leader.submit(
                 cmd.RegisterChunkserver(
@@ -480,7 +481,7 @@ class Setup:
         self.world.is_deleted = lambda volume: any(
             volume not in each.state.volumes for each in self.replicators
         )
-        await self.until(lambda: not self.state.pools[1].unformed)
+        await self.run_until(lambda: not self.state.pools[1].unformed)
         self._tasks.append(asyncio.create_task(self._beat()))
 
     def lead(self, number: int) -> None:
@@ -530,11 +531,16 @@ class Setup:
         else:
             self.hear(store)
 
-    async def until(self, condition: Any) -> None:
-        async with asyncio.timeout(60):
-            while not condition():
-                assert not self.world.violations, self.world.violations
-                await asyncio.sleep(0.005)
+    async def run_until(self, condition: Any) -> None:
+        """Fails as soon as the model sees a violation."""
+
+        def holds() -> bool:
+            if condition():
+                return True
+            assert not self.world.violations, self.world.violations
+            return False
+
+        await eventually_async(holds, pause_seconds=0.005)
 
     async def drain(self, store: bytes, drain: bool = True) -> None:
         request_id = next(self._requests).to_bytes(16, "big")

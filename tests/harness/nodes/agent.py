@@ -13,14 +13,13 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 from curve_py.client.agent import AgentClient
 from curve_py.errors import CurveError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.types import uuid_bytes
+from harness.wait import eventually
 
 WAIT_SECONDS = 60.0
 
@@ -37,13 +36,6 @@ def shell(command: str) -> str:
 def fails(command: str) -> bool:
     done = subprocess.run(["bash", "-ec", command], capture_output=True, timeout=200, check=False)
     return done.returncode != 0
-
-
-def until(condition: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, what
-        time.sleep(0.02)
 
 
 def fio() -> str:
@@ -80,7 +72,7 @@ class Node:
             [program, "--config", str(self.directory / "agent.toml")], stderr=self.log, cwd="/"
         )
         self.agent = AgentClient(self.directory / "agent.sock")
-        until(self.answers, "the agent does not start: " + self._said())
+        eventually(self.answers, "the agent does not start: " + self._said())
 
     def answers(self) -> bool:
         try:
@@ -101,7 +93,7 @@ class Node:
         """SIGKILL; returns when the successor has taken up every device."""
         before = self.worker
         os.kill(before, signal.SIGKILL)
-        until(lambda: self.worker not in (0, before) and self._serves(), self._said())
+        eventually(lambda: self.worker not in (0, before) and self._serves(), self._said())
 
     def _serves(self) -> bool:
         try:

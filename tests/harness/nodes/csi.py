@@ -14,7 +14,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -32,6 +31,7 @@ from csi_driver.proto.csi_pb2_grpc import (
 from curve_py.client.agent import AgentClient
 from curve_py.proto import agent_pb2
 from harness.cluster import RunningCluster
+from harness.wait import eventually
 
 GIB = 1 << 30
 MIB = 1 << 20
@@ -90,13 +90,6 @@ def remove(node, *volume_ids):
     for volume_id in volume_ids:
         node.end_use(volume_id)
         node.delete(volume_id)
-
-
-def eventually(what: Callable[[], bool], seconds: float = 60.0) -> None:
-    deadline = time.monotonic() + seconds
-    while not what():
-        assert time.monotonic() < deadline, "it did not come about"
-        time.sleep(0.05)
 
 
 def in_turn(call: Callable[..., object], *arguments: Any) -> None:

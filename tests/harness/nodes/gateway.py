@@ -8,24 +8,13 @@ import os
 import signal
 import subprocess
 import sys
-import time
 import urllib.request
 from pathlib import Path
 
 from curve_py.local.ports import free_addresses
+from harness.wait import eventually
 
 _numbers = itertools.count()
-
-
-def wait_for(condition):
-    """The bound only ends a test that hangs."""
-    deadline = time.monotonic() + 90
-    while True:
-        with contextlib.suppress(OSError):
-            if value := condition():
-                return value
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
 
 
 @contextlib.contextmanager
@@ -40,7 +29,7 @@ def paused(*pids):
     try:
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
-        wait_for(lambda: all(map(has_stopped, pids)))
+        eventually(lambda: all(map(has_stopped, pids)), retry_on=OSError)
         yield
     finally:
         for pid in pids:
@@ -76,4 +65,4 @@ class Gateway:
             return answer.read().decode()
 
     def wait_ready(self):
-        wait_for(lambda: self.page("readyz"))
+        eventually(lambda: self.page("readyz"), retry_on=OSError)

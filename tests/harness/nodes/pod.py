@@ -20,7 +20,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from curve_py.client.agent import AgentClient
-from harness.nodes.agent import WAIT_SECONDS, until
+from harness.nodes.agent import WAIT_SECONDS
+from harness.wait import eventually
 
 _NAMESPACES = ["unshare", "--pid", "--fork", "--mount-proc", "--kill-child"]
 _NODE_INIT = "echo started; exec sleep infinity"
@@ -29,7 +30,7 @@ _BLOCK_BYTES, _BLOCKS = 16384, 256
 
 def child_of(pid: int) -> int:
     children = Path(f"/proc/{pid}/task/{pid}/children")
-    until(lambda: bool(children.read_text()), f"process {pid} starts no child")
+    eventually(lambda: bool(children.read_text()), f"process {pid} starts no child")
     return int(children.read_text().split()[0])
 
 
@@ -53,13 +54,15 @@ class Pod:
     def said(self) -> str:
         return self._log.read_text()
 
-    def wait_for(self, text: str, times: int = 1) -> Pod:
-        until(lambda: self.said().count(text) >= times or not self.runs, f"{self._log}: {text}")
+    def until_said(self, text: str, times: int = 1) -> Pod:
+        eventually(
+            lambda: self.said().count(text) >= times or not self.runs, f"{self._log}: {text}"
+        )
         assert self.said().count(text) >= times, self.said()
         return self
 
     def wait_ready(self) -> Pod:
-        until(lambda: self.ready_file.exists() or not self.runs, f"{self._log}: not ready")
+        eventually(lambda: self.ready_file.exists() or not self.runs, f"{self._log}: not ready")
         assert self.runs, self.said()
         return self
 
@@ -85,7 +88,7 @@ class Pod:
         self.exit_code()
 
     def exit_code(self) -> int:
-        until(lambda: self._wake_nsenter() or not self.runs, f"{self._log}: it does not exit")
+        eventually(lambda: self._wake_nsenter() or not self.runs, f"{self._log}: it does not exit")
         return self._process.returncode
 
 
@@ -160,7 +163,7 @@ class VerifiedIo:
     def goes_on(self) -> None:
         """Returns when more I/O has succeeded, and none has failed."""
         goal = self._rounds + 3
-        until(lambda: self._rounds >= goal or self._error is not None, "I/O stands still")
+        eventually(lambda: self._rounds >= goal or self._error is not None, "I/O stands still")
         assert self._error is None
 
     def check_all(self) -> None:

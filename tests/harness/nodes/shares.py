@@ -34,8 +34,9 @@ from harness.clients.nfs_client import NfsClient
 from harness.cluster import RunningCluster
 from harness.faults import Servers
 from harness.networks import Networks
-from harness.nodes.csi import MIB, CsiNode, end_processes_of, eventually
+from harness.nodes.csi import MIB, CsiNode, end_processes_of
 from harness.paths import ROOT
+from harness.wait import eventually
 
 SERVERS = "servers"
 OUTSIDER = "outsider"

@@ -8,10 +8,10 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
+from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.client import AttachmentInfo, AttachMode
 from curve_py.config import load_settings
@@ -129,13 +129,10 @@ while True:
 
 
 def lines(path: Path, count: int) -> list[list[int]]:
-    deadline = time.monotonic() + 30
-    while True:
-        found = [list(map(int, line.split())) for line in path.read_text().splitlines()]
-        if len(found) >= count:
-            return found
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
+    return eventually(
+        lambda: [list(map(int, line.split())) for line in path.read_text().splitlines()],
+        holds=lambda found: len(found) >= count,
+    )
 
 
 def test_a_worker_that_is_killed_has_a_successor_with_its_descriptors(tmp_path: Path) -> None:
@@ -201,9 +198,14 @@ def test_a_reload_waits_while_the_worker_must_not_die(tmp_path: Path) -> None:
         ((first,),) = lines(log, 1)
         running.send_signal(signal.SIGHUP)
         waits = re.compile(rf"-> FLOCK +ADVISORY +WRITE +{running.pid} ")
-        while not waits.search(Path("/proc/locks").read_text()):
+
+        def is_waiting() -> bool:
+            if waits.search(Path("/proc/locks").read_text()):
+                return True
             assert len(lines(log, 1)) == 1, "the worker was replaced"
-            time.sleep(0.02)
+            return False
+
+        eventually(is_waiting, seconds=TEST_SECONDS)
         os.kill(first, signal.SIGUSR1)
         _, (finished,), (second,) = lines(log, 3)
         assert finished == 0

@@ -11,6 +11,7 @@ import grpc
 import httpx
 import pytest
 from harness.models.metaserver_cluster import CLUSTER, SECRET
+from harness.wait import TEST_SECONDS, eventually_async
 
 from chunkserver import report
 from chunkserver.main import serve
@@ -60,14 +61,16 @@ class Shell:
         self.stub: Any = ChunkserverAdminStub(self._channel)
 
     async def call(self, method: str, request: Any) -> Any:
-        while True:
+        async def answer() -> Any:
             try:
                 return await getattr(self.stub, method)(request, timeout=20)
             except grpc.RpcError as error:
                 failed = from_rpc_error(error, self.admin)
                 if not isinstance(failed, UnavailableError) or self.task.done():
                     raise failed from None
-            await asyncio.sleep(0.02)  # it has not started yet
+            return None  # it has not started yet
+
+        return await eventually_async(answer, seconds=TEST_SECONDS)
 
     async def close(self) -> None:
         self.stop.set()
@@ -97,7 +100,7 @@ async def test_it_serves_without_any_metaserver(shell: Shell) -> None:
     assert 'curve_rpc_calls_total{method="GetStoreStatus",outcome="ok"} 1.0' in text
 
 
-async def test_it_is_ready_from_its_registration_on(cluster, make_store, eventually, tmp_path):
+async def test_it_is_ready_from_its_registration_on(cluster, make_store, tmp_path):
     cluster.group.elect(None)
     shell = Shell(make_store(STORE, CLUSTER), tmp_path, cluster.addresses)
 
@@ -106,7 +109,7 @@ async def test_it_is_ready_from_its_registration_on(cluster, make_store, eventua
             answer = await http.get(f"http://{shell.http}/readyz")
             return (answer.status_code, answer.text) == (status, f"{text}\n")
 
-        await eventually(matches)
+        await eventually_async(matches)
 
     try:
         await shell.call("GetStoreStatus", pb.GetStoreStatusRequest())
@@ -273,15 +276,15 @@ async def test_a_store_out_of_service_is_reported_and_serves_no_order(shell: She
     shell.native._events.append(("Stopped", "The device answered with an error"))
     shell.native._answer("FormDone", [])
     order = pb.FenceVolumeRequest(store_id=STORE, copyset_ids=[1])
-    async with asyncio.timeout(20):
-        while True:
-            try:
-                await shell.stub.FenceVolume(order, timeout=20)
-            except grpc.RpcError as error:
-                failed = from_rpc_error(error, shell.admin)
-                if "The device answered" in failed.message:
-                    break
-            await asyncio.sleep(0.01)
+
+    async def refusal() -> str:
+        try:
+            await shell.stub.FenceVolume(order, timeout=20)
+        except grpc.RpcError as error:
+            return from_rpc_error(error, shell.admin).message
+        return ""
+
+    await eventually_async(refusal, holds=lambda said: "The device answered" in said)
     assert not shell.task.done()  # it goes on, to say why
 
 
@@ -290,9 +293,7 @@ async def test_an_order_that_the_store_refuses_is_an_error(shell: Shell) -> None
     call = asyncio.create_task(
         shell.call("FenceVolume", pb.FenceVolumeRequest(store_id=STORE, copyset_ids=[1]))
     )
-    async with asyncio.timeout(20):
-        while not shell.native.orders:  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
+    await eventually_async(lambda: shell.native.orders)
     shell.native.deaf = False
     shell.native._events.append(("Failed", 1, "busy"))
     shell.native._answer("FormDone", [])

@@ -83,7 +83,7 @@ def test_a_chunkserver_names_the_damage(tmp_path, monkeypatch, capsys, damage, c
     assert stamps(store) == before
 
 
-def wait_for(node, kind):
+def next_event(node, kind):
     while select.select([node.fileno()], [], [], 60)[0]:
         for event in node.poll(1):
             if isinstance(event, kind):
@@ -109,10 +109,10 @@ def metaserver_store(tmp_path_factory) -> Path:
     )
     node.start()
     try:
-        wait_for(node, ports.Committed)
+        next_event(node, ports.Committed)
         for number in range(24):
             node.propose(b"x" * MIB)
-            entry = wait_for(node, ports.Committed)
+            entry = next_event(node, ports.Committed)
             if number == 19:
                 node.snapshot_begin(entry.index, entry.term)
                 node.snapshot_write(b"state" * 100)

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 from harness.models.metaserver_cluster import SECRET
+from harness.wait import eventually_async
 
 from curve_py.client import (
     AsyncCluster,
@@ -86,10 +87,10 @@ async def call_async(method, *arguments, **named):
 
 
 @pytest.fixture(params=[(Cluster, call_blocking), (AsyncCluster, call_async)], ids=["plain", "aio"])
-async def either(request, cluster, eventually):
+async def either(request, cluster):
     """A client of a cluster that has a pool, and a function that calls one of its methods."""
     kind, call = request.param
-    await cluster.ready(eventually)
+    await cluster.ready()
     client = kind.connect(metaservers=cluster.addresses, secret=SECRET)
     yield client, call
     await call(client.close)
@@ -153,7 +154,7 @@ async def test_the_calls_of_volumes(either):
         await call(volumes.get, "a")
 
 
-async def test_an_open_volume_follows_its_map_and_its_loss(either, eventually):
+async def test_an_open_volume_follows_its_map_and_its_loss(either):
     client, call = either
     volumes = client.volumes()
     await call(volumes.create, "a", "1GiB")
@@ -167,10 +168,10 @@ async def test_an_open_volume_follows_its_map_and_its_loss(either, eventually):
     await call(volume.refresh)
     assert volume.size == 3 << 30
     await call(volumes.resize, "a", "4GiB")
-    await eventually(lambda: volume.size == 4 << 30)
+    await eventually_async(lambda: volume.size == 4 << 30)
 
     successor = await call(volumes.open, "a")
-    await eventually(lambda: volume.lost_reason)
+    await eventually_async(lambda: volume.lost_reason)
     assert (volume.fenced, successor.fenced, successor.closed) == (True, False, False)
     await call(successor.close)
     assert successor.closed

@@ -9,6 +9,7 @@ from typing import Any
 import grpc
 import pytest
 from harness.models.metaserver_cluster import CLUSTER, Cluster
+from harness.wait import eventually_async
 
 from csi_driver.controller import Controller
 from csi_driver.failures import CsiError, of_curve_error
@@ -31,12 +32,10 @@ SHARED = csi.VolumeCapability(
 
 
 @pytest.fixture
-async def cluster(
-    group: Any, make_store: Any, tmp_path: Path, eventually: Any
-) -> AsyncIterator[Cluster]:
+async def cluster(group: Any, make_store: Any, tmp_path: Path) -> AsyncIterator[Cluster]:
     made = Cluster(group, make_store, tmp_path)
     await made.start_metaservers(1)
-    await made.ready(eventually)
+    await made.ready()
     for node in ("n1", "n2"):
         await made.call("RegisterNode", pb.RegisterNodeRequest(node_id=node, zone="z"))
     yield made
@@ -143,7 +142,7 @@ async def test_only_a_whole_match_is_a_claim_of_the_servers(cluster: Cluster) ->
 
 
 async def test_a_chunkserver_runs_on_a_node_with_the_longest_name(
-    cluster: Cluster, make_store: Any, eventually: Any
+    cluster: Cluster, make_store: Any
 ) -> None:
     cluster.stores.append(make_store(b"\x77" * 16, CLUSTER))
     cluster.start_chunkserver(cluster.stores[-1], server="n" * 253)
@@ -152,7 +151,7 @@ async def test_a_chunkserver_runs_on_a_node_with_the_longest_name(
         listed = await cluster.call("ListChunkservers", pb.ListChunkserversRequest())
         return "n" * 253 in [each.server for each in listed.chunkservers]
 
-    await eventually(is_registered)
+    await eventually_async(is_registered)
 
 
 async def test_volumes_of_others_are_not_taken(cluster: Cluster, controller: Controller) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 
 import grpc
 import pytest
+from harness.wait import eventually_async
 from prometheus_client import CollectorRegistry
 
 from csi_driver.devices import Devices
@@ -126,23 +127,15 @@ def upkeep(world: StandIns, in_flight: InFlight, monkeypatch: pytest.MonkeyPatch
     return Upkeep(world, devices, world, in_flight, 10.0, CollectorRegistry())  # type: ignore[arg-type]
 
 
-async def until(what: Any) -> None:
-    for _ in range(1000):
-        if what():
-            return
-        await asyncio.sleep(0.01)
-    raise AssertionError("it did not come about")
-
-
 async def test_nobody_waits_for_a_trim(
     world: StandIns, upkeep: Upkeep, in_flight: InFlight
 ) -> None:
     await upkeep.look()
-    await until(lambda: world.trims)
+    await eventually_async(lambda: world.trims)
     world.used = 9 * GIB
     upkeep._cares[2].look_at = 0.0
     await upkeep.look()
-    await until(lambda: world.sizes[2] == 12 * GIB)
+    await eventually_async(lambda: world.sizes[2] == 12 * GIB)
 
     # Between two slices its volume can be had by a call, and the trim waits.
     key = f"curve-1-{UUIDS[1]}"
@@ -151,13 +144,13 @@ async def test_nobody_waits_for_a_trim(
     assert refused.value.status is grpc.StatusCode.ABORTED
     assert world.trims == [(0, 4 * GIB)]
     world.let.release()
-    await until(lambda: key not in in_flight._held)
+    await eventually_async(lambda: key not in in_flight._held)
     with in_flight.holding(key):
         await asyncio.sleep(0.5)
         assert len(world.trims) == 1
     for _ in range(2):
         world.let.release()
-    await until(lambda: not upkeep.tasks())
+    await eventually_async(lambda: not upkeep.tasks())
     assert world.trims == [(0, 4 * GIB), (4 * GIB, 4 * GIB), (8 * GIB, None)]
 
 
@@ -169,23 +162,23 @@ async def test_a_slice_waits_for_a_call(
         await asyncio.sleep(0.3)
         assert world.trims == []
         world.mounts_ = world.mounts_[1:]  # it is unstaged
-    await until(lambda: not upkeep.tasks())
+    await eventually_async(lambda: not upkeep.tasks())
     assert world.trims == []
 
 
 async def test_a_trim_goes_on_where_it_had_to_end(world: StandIns, upkeep: Upkeep) -> None:
     world.let.release()
     await upkeep.look()
-    await until(lambda: len(world.trims) == 2)
+    await eventually_async(lambda: len(world.trims) == 2)
     world.trim_fails = True
     world.let.release()
-    await until(lambda: not upkeep.tasks())
+    await eventually_async(lambda: not upkeep.tasks())
     world.trim_fails = False
     upkeep._cares[1].look_at = upkeep._cares[1].trimmed_at = 0.0
     await upkeep.look()
     for _ in range(2):
         world.let.release()
-    await until(lambda: not upkeep.tasks() and len(world.trims) == 4)
+    await eventually_async(lambda: not upkeep.tasks() and len(world.trims) == 4)
     assert world.trims[2:] == [(4 * GIB, 4 * GIB), (8 * GIB, None)]
 
 
@@ -197,7 +190,7 @@ async def test_who_may_be_full_soon_is_looked_at_more_often(
         for care in upkeep._cares.values():
             care.look_at = 0.0
         await upkeep.look()
-        await until(lambda: not upkeep._tending[2] or upkeep._tending[2].done())
+        await eventually_async(lambda: not upkeep._tending[2] or upkeep._tending[2].done())
         care = upkeep._cares[2]
         return care.look_at - asyncio.get_running_loop().time()
 
@@ -224,7 +217,7 @@ async def test_a_lost_device_goes_when_nobody_has_it(world: StandIns, upkeep: Up
 
     async def look() -> list[tuple[int, bool]]:
         await upkeep.look()
-        await until(lambda: not upkeep.tasks())
+        await eventually_async(lambda: not upkeep.tasks())
         return world.detached
 
     world.lost = {1, 2}
@@ -239,7 +232,7 @@ async def test_what_has_ended_is_not_kept(world: StandIns, upkeep: Upkeep) -> No
     await upkeep.look()
     for _ in range(3):
         world.let.release()
-    await until(lambda: len(world.trims) == 3 and not upkeep.tasks())
+    await eventually_async(lambda: len(world.trims) == 3 and not upkeep.tasks())
     for care in upkeep._cares.values():
         care.look_at = math.inf
     await upkeep.look()

@@ -8,10 +8,10 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
+from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.cli.main import main
 from curve_py.cli.output import Output
@@ -55,8 +55,9 @@ def test_what_an_earlier_start_said_is_not_why_it_was_killed(directory: ClusterD
     pid = processes.start("a", [sys.executable, "-c", "import time; time.sleep(60)"])
     assert processes.ended_with("a") is None
     os.kill(pid, signal.SIGKILL)
-    while (why := processes.ended_with("a")) is None:
-        time.sleep(0.01)
+    why = eventually(
+        lambda: processes.ended_with("a"), holds=lambda x: x is not None, seconds=TEST_SECONDS
+    )
     assert why == "it was killed (SIGKILL)."
 
 
@@ -81,8 +82,9 @@ def test_strays_end_in_order_and_nobody_is_told_twice(tmp_path: Path) -> None:
     command = [sys.executable, str(program), str(log), "--config", config]
 
     def wait_ready(times: int) -> None:
-        while not log.exists() or log.read_text().count("ready") < times:
-            time.sleep(0.01)
+        eventually(
+            lambda: log.exists() and log.read_text().count("ready") >= times, seconds=TEST_SECONDS
+        )
 
     with subprocess.Popen(command) as stray:
         wait_ready(1)
@@ -109,9 +111,9 @@ def test_an_exporter_serves_and_is_found_by_either_command_line(
     exports, address = Exports(directory), "127.0.0.1:0"
     command = [console_script(words[0]), *words[1:], "--dir", directory.path, "--address", address]
     with subprocess.Popen(command) as exporter:
-        while not exports.control_socket(exports.name_of(address)).exists():
-            assert exporter.poll() is None
-            time.sleep(0.01)
+        control = exports.control_socket(exports.name_of(address))
+        eventually(lambda: control.exists() or exporter.poll() is not None, seconds=TEST_SECONDS)
+        assert control.exists()
         assert stop_strays(directory) == ["exporter"]
     assert exporter.returncode == 0
 

@@ -2,6 +2,7 @@
 
 import pytest
 from harness.models.metaserver_cluster import CLUSTER
+from harness.wait import eventually_async
 
 from curve_py.errors import ConflictError, InvalidError, NoPlacementError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
@@ -22,7 +23,7 @@ def upgrade():
         yield patch.undo
 
 
-async def test_disk_classes_enter_the_log_only_after_the_upgrade(upgrade, cluster, eventually):
+async def test_disk_classes_enter_the_log_only_after_the_upgrade(upgrade, cluster):
     for number, disk_class in enumerate(["ssd", "hdd"], 1):
         cluster.stores.append(cluster.make_store(bytes([number]) * 16, CLUSTER))
         cluster.start_chunkserver(cluster.stores[-1], disk_class=disk_class)
@@ -31,7 +32,7 @@ async def test_disk_classes_enter_the_log_only_after_the_upgrade(upgrade, cluste
         stores = (await call(cluster, "ListChunkservers")).chunkservers
         return {c.disk_class for c in stores if c.incarnation} == {"ssd", "hdd"}
 
-    await eventually(are_up)
+    await eventually_async(are_up)
     pool = {"copyset_count": 2, "settings": {"disk_class": "ssd"}}
     with pytest.raises(ConflictError, match="recent version"):
         await call(cluster, "CreatePool", replica_count=1, **pool)
@@ -44,7 +45,7 @@ async def test_disk_classes_enter_the_log_only_after_the_upgrade(upgrade, cluste
     async def is_ready():
         return (await cluster.pool()).state == pb.POOL_STATE_READY
 
-    await eventually(is_ready)
+    await eventually_async(is_ready)
     grown = await call(cluster, "GrowPool", copyset_count=8)
     assert (grown.store_ids, grown.replicas_misplaced) == ([cluster.stores[0].store_id], 0)
     await cluster.stop(2)  # the log has version 9 now, so no metaserver is asked any more
@@ -52,8 +53,8 @@ async def test_disk_classes_enter_the_log_only_after_the_upgrade(upgrade, cluste
     assert (await call(cluster, "CreatePool", replica_count=1, **pool)).id == 2
 
 
-async def test_the_trash_is_paged_and_expires(cluster, eventually):
-    await cluster.ready(eventually)
+async def test_the_trash_is_paged_and_expires(cluster):
+    await cluster.ready()
     await call(cluster, "UpdatePool", settings={"trash_seconds": 3600})
     await call(cluster, "UpdatePool", settings={"quota_bytes": 1 << 30})
     for name in "abc":
@@ -69,7 +70,9 @@ async def test_the_trash_is_paged_and_expires(cluster, eventually):
     pool = await call(cluster, "UpdatePool", settings={"trash_seconds": 1})
     assert (pool.provisioned_bytes, pool.provisionable_bytes, pool.trash_count) == (1 << 30, 0, 1)
     await call(cluster, "DeleteVolume", name="a")
-    await eventually(lambda: any(i == 1 for store in cluster.stores for _, i in store.deleted))
+    await eventually_async(
+        lambda: any(i == 1 for store in cluster.stores for _, i in store.deleted)
+    )
     assert (await call(cluster, "PurgeVolume", name="b")).volume_id == 2
 
 

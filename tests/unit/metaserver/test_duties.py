@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from harness.models.duties import STORES, Leader
+from harness.wait import eventually_async
 
 from curve_py.proto import common_pb2 as pb
 from metaserver.domain import commands as cmd
@@ -19,15 +20,15 @@ from metaserver.service.health import Health
 
 
 @pytest.fixture
-async def leader(group: Any, eventually: Any) -> AsyncIterator[Leader]:
+async def leader(group: Any) -> AsyncIterator[Leader]:
     made = Leader(group)
-    await made.start(eventually)
+    await made.start()
     yield made
     await made.close()
 
 
 async def test_a_leader_that_no_chunkserver_reaches_lets_another_lead(
-    leader: Leader, eventually: Any, monkeypatch: pytest.MonkeyPatch
+    leader: Leader, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("metaserver.service.duties._LOOK_SECONDS", 0.01)
     other = leader.group.node(b"b" * 16)
@@ -36,7 +37,7 @@ async def test_a_leader_that_no_chunkserver_reaches_lets_another_lead(
     await asyncio.sleep(0.1)
     assert leader.group.leader is leader.node
     leader.silent_seconds = 40.0
-    await eventually(lambda: leader.group.leader is other)
+    await eventually_async(lambda: leader.group.leader is other)
 
 
 def test_it_is_cut_off_if_others_are_well_by_what_few_say() -> None:
@@ -59,44 +60,42 @@ def test_it_is_cut_off_if_others_are_well_by_what_few_say() -> None:
     assert not hear(STORES[1], True)
 
 
-async def test_who_has_a_newer_table_than_the_state_is_overtaken(
-    leader: Leader, eventually: Any
-) -> None:
+async def test_who_has_a_newer_table_than_the_state_is_overtaken(leader: Leader) -> None:
     """These metaservers came back from an older state: no order of theirs counts as an old one."""
     state, versions = leader.replicator.state, leader.chunkservers.peers_versions
     for store in STORES:
         leader.health.record(store, 1, 5000, pb.StoreReport(), 1, "host")
     leader.replicator.watches.notify_all()
-    await eventually(lambda: versions.keys() == {*STORES} and min(versions.values()) > 5000)
+    await eventually_async(lambda: versions.keys() == {*STORES} and min(versions.values()) > 5000)
     version = state.counters.topology_version
     assert versions == dict.fromkeys(STORES, version)
     await leader.pool("default")
     assert state.pools[1].version == version + 1
 
 
-async def test_a_leader_that_forms_a_pool_can_step_down(leader: Leader, eventually: Any) -> None:
+async def test_a_leader_that_forms_a_pool_can_step_down(leader: Leader) -> None:
     """One chunkserver is done, which no majority confirms; others are still waited for."""
     slow = leader.chunkservers.slow = {store: asyncio.Event() for store in STORES}
     await leader.pool("default")
     leader.group.holding = True
     slow[STORES[0]].set()
-    await eventually(lambda: leader.group.held)
+    await eventually_async(lambda: leader.group.held)
     leader.group.holding = False
     leader.group.elect(None)
-    await eventually(lambda: not leader.replicator.is_serving)
+    await eventually_async(lambda: not leader.replicator.is_serving)
     leader.group.elect(leader.node)
-    await eventually(lambda: leader.replicator.is_serving)
+    await eventually_async(lambda: leader.replicator.is_serving)
     for answers in slow.values():
         answers.set()
-    await eventually(lambda: not leader.replicator.state.pools[1].unformed)
+    await eventually_async(lambda: not leader.replicator.state.pools[1].unformed)
 
 
-async def test_a_pool_that_is_ill_does_not_hold_up_others(leader: Leader, eventually: Any) -> None:
+async def test_a_pool_that_is_ill_does_not_hold_up_others(leader: Leader) -> None:
     """However many of its volumes wait to be fenced, or to be deleted."""
     state = leader.replicator.state
     await leader.pool("ill")
     await leader.pool("well")
-    await eventually(lambda: not any(pool.unformed for pool in state.pools.values()))
+    await eventually_async(lambda: not any(pool.unformed for pool in state.pools.values()))
     leader.chunkservers.ill.add(1)
     for number in range(40):
         await leader.attach(await leader.volume(f"attached{number}", "ill"))
@@ -105,54 +104,48 @@ async def test_a_pool_that_is_ill_does_not_hold_up_others(leader: Leader, eventu
     attached, deleted = [await leader.volume(name, "well") for name in ("a", "b")]
     await leader.attach(attached)
     await leader.replicator.submit(cmd.DeleteVolume(leader.request(), "", deleted, False))
-    await eventually(lambda: leader.is_fenced(attached) and deleted not in state.deletions)
+    await eventually_async(lambda: leader.is_fenced(attached) and deleted not in state.deletions)
     leader.chunkservers.ill.clear()
-    await eventually(lambda: not state.unfenced_volumes() and not state.deletions)
+    await eventually_async(lambda: not state.unfenced_volumes() and not state.deletions)
 
 
-async def test_a_copyset_that_is_ill_does_not_keep_the_space_of_others(
-    leader: Leader, eventually: Any
-) -> None:
+async def test_a_copyset_that_is_ill_does_not_keep_the_space_of_others(leader: Leader) -> None:
     """Every deletion has its turn, and keeps what was confirmed."""
     await leader.pool("default", copysets=4)
     state, chunkservers = leader.replicator.state, leader.chunkservers
-    await eventually(lambda: not state.pools[1].unformed)
+    await eventually_async(lambda: not state.pools[1].unformed)
     ill = 1 << 32 | 2
     chunkservers.ill.add(ill)
     volumes = [await leader.volume(str(number), "default") for number in range(40)]
     for volume in volumes:
         await leader.replicator.submit(cmd.DeleteVolume(leader.request(), "", volume, False))
     well = {(volume, 1 << 32 | index) for volume in volumes for index in (0, 1, 3)}
-    await eventually(lambda: well <= {*chunkservers.deletions})
+    await eventually_async(lambda: well <= {*chunkservers.deletions})
     assert state.deletions.keys() == {*volumes}
     chunkservers.ill.clear()
-    await eventually(lambda: not state.deletions)
+    await eventually_async(lambda: not state.deletions)
     assert len(chunkservers.deletions) == 4 * len(volumes)  # nobody was asked again
 
 
-async def test_fences_that_are_refused_do_not_hold_up_others(
-    leader: Leader, eventually: Any
-) -> None:
+async def test_fences_that_are_refused_do_not_hold_up_others(leader: Leader) -> None:
     """They are tried again and again, but in turn with those that wait behind them."""
     await leader.pool("default")
-    await eventually(lambda: not leader.replicator.state.pools[1].unformed)
+    await eventually_async(lambda: not leader.replicator.state.pools[1].unformed)
     volumes = [await leader.volume(str(number), "default") for number in range(80)]
     leader.chunkservers.refused.update(volumes[:-1])
     for volume in volumes:
         await leader.attach(volume)
-    await eventually(lambda: leader.is_fenced(volumes[-1]))
+    await eventually_async(lambda: leader.is_fenced(volumes[-1]))
     leader.chunkservers.refused.discard(volumes[60])
-    await eventually(lambda: leader.is_fenced(volumes[60]))
+    await eventually_async(lambda: leader.is_fenced(volumes[60]))
     assert not leader.is_fenced(volumes[0])
 
 
-async def test_attaches_of_a_volume_do_not_keep_each_other_waiting(
-    leader: Leader, eventually: Any
-) -> None:
+async def test_attaches_of_a_volume_do_not_keep_each_other_waiting(leader: Leader) -> None:
     """Each raises the fence once more while the one before is on its way."""
     await leader.pool("default")
     state = leader.replicator.state
-    await eventually(lambda: not state.pools[1].unformed)
+    await eventually_async(lambda: not state.pools[1].unformed)
     volume = await leader.volume("a", "default")
     leader.chunkservers.fence_seconds = 0.1
     attached = [await leader.attach(volume, AttachMode.SHARED)]
@@ -161,11 +154,11 @@ async def test_attaches_of_a_volume_do_not_keep_each_other_waiting(
         await asyncio.sleep(0.05)
         attached.append(await leader.attach(volume, AttachMode.SHARED))
     assert not state.volumes[volume].is_active(attached[-1])
-    await eventually(lambda: state.volumes[volume].is_active(attached[-1]))
+    await eventually_async(lambda: state.volumes[volume].is_active(attached[-1]))
 
 
 async def test_a_removed_chunkserver_gets_no_genesis(
-    leader: Leader, eventually: Any, monkeypatch: pytest.MonkeyPatch
+    leader: Leader, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """R1: it may be there, and its copysets may have other members by the time it answers."""
     asked = []
@@ -178,5 +171,5 @@ async def test_a_removed_chunkserver_gets_no_genesis(
     monkeypatch.setattr(leader.chunkservers, "form_copysets", form_copysets)
     await leader.replicator.submit(cmd.RemoveChunkserver(leader.request(), STORES[2]))
     await leader.pool("default")
-    await eventually(lambda: leader.replicator.state.pools[1].unformed == STORES[2:])
+    await eventually_async(lambda: leader.replicator.state.pools[1].unformed == STORES[2:])
     assert set(asked) == {*STORES[:2]}

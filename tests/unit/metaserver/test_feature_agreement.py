@@ -1,6 +1,7 @@
 """The agreement on features, with real metaservers and chunkserver shells over fake stores."""
 
 import pytest
+from harness.wait import eventually_async
 
 from curve_py.client import feature_operations, health
 from curve_py.client.calls import run_async
@@ -63,9 +64,9 @@ def parts(monkeypatch):
 
 
 @pytest.fixture
-async def upgraded(as_released, parts, cluster, eventually):
+async def upgraded(as_released, parts, cluster):
     """A cluster that version 0.1.0 has founded."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     cluster.require_layers = parts[0].metaserver.features.require_layers
     return cluster
 
@@ -84,7 +85,7 @@ def logged(cluster):
     return [c for c in commands if isinstance(c, cmd.RequireFeatures | cmd.ConfirmFeatures)]
 
 
-async def add_store(cluster, eventually):
+async def add_store(cluster):
     store = cluster.make_store(b"n" * 16, cluster.stores[0].cluster_id)
     cluster.stores.append(store)
     cluster.start_chunkserver(store)
@@ -93,31 +94,31 @@ async def add_store(cluster, eventually):
         answer = await cluster.call("ListChunkservers", pb.ListChunkserversRequest())
         return [c for c in answer.chunkservers if c.store_id == store.store_id and c.incarnation]
 
-    return store, (await eventually(listed))[0]
+    return store, (await eventually_async(listed))[0]
 
 
 async def test_a_new_cluster_agrees_by_itself_once_all_metaservers_answer(
-    parts, cluster, eventually, monkeypatch
+    parts, cluster, monkeypatch
 ):
     with monkeypatch.context() as older:
         older.setattr(log_version, "LOG_VERSION", 0)
-        await eventually(lambda: len(parts) == 3 and parts[0].replicator.state.cluster)
+        await eventually_async(lambda: len(parts) == 3 and parts[0].replicator.state.cluster)
         await cluster.stop(2)
-    await cluster.ready(eventually)
+    await cluster.ready()
     assert not logged(cluster)
 
     cluster.start_metaserver(2)
     cluster.group.elect(cluster.group.nodes[1])  # it has not founded the cluster itself
-    await eventually(lambda: is_on(cluster))
+    await eventually_async(lambda: is_on(cluster))
     assert [store.enabled for store in cluster.stores] == [LAYERS] * 3
 
 
-async def test_a_new_cluster_needs_only_a_majority_of_its_metaservers(parts, cluster, eventually):
-    await eventually(lambda: len(parts) == 3 and parts[1].replicator.state.log_version == 10)
+async def test_a_new_cluster_needs_only_a_majority_of_its_metaservers(parts, cluster):
+    await eventually_async(lambda: len(parts) == 3 and parts[1].replicator.state.log_version == 10)
     await cluster.stop(2)
     cluster.group.elect(cluster.group.nodes[1])
-    await cluster.ready(eventually)
-    await eventually(lambda: is_on(cluster))
+    await cluster.ready()
+    await eventually_async(lambda: is_on(cluster))
 
     await cluster.create("a")
     await cluster.call("SetVolumeQos", SetVolumeQosRequest(name="a", limits={"iops": 5}))
@@ -174,9 +175,7 @@ async def test_a_lost_store_holds_the_agreement_up_until_it_is_removed(upgraded,
     assert [store.enabled for store in upgraded.stores] == [LAYERS, LAYERS, 0]
 
 
-async def test_the_next_leader_finishes_an_agreement_and_no_old_program_enters(
-    upgraded, eventually
-):
+async def test_the_next_leader_finishes_an_agreement_and_no_old_program_enters(upgraded):
     upgraded.stores[1].stalls = True
     with pytest.raises(ConflictError, match="server-1 has not enabled it yet"):
         await upgraded.require_layers()
@@ -189,34 +188,34 @@ async def test_the_next_leader_finishes_an_agreement_and_no_old_program_enters(
     with pytest.raises(ConflictError, match=r"too old .* version 0.1.0 lacks the feature 'layers'"):
         await upgraded.call("RegisterChunkserver", old)
     upgraded.stores[1].stalls = False
-    await eventually(lambda: is_on(upgraded))
+    await eventually_async(lambda: is_on(upgraded))
 
 
 @pytest.mark.parametrize("by_move", [False, True])
-async def test_a_later_store_gets_no_replica_before_it_has_enabled(
-    upgraded, parts, eventually, by_move
-):
+async def test_a_later_store_gets_no_replica_before_it_has_enabled(upgraded, parts, by_move):
     await upgraded.require_layers()
     upgraded.make_store.stalls = True
-    store, _ = await add_store(upgraded, eventually)
+    store, _ = await add_store(upgraded)
     if by_move:
         drain = pb.DrainChunkserverRequest(store_id=upgraded.stores[0].store_id)
         await upgraded.call("DrainChunkserver", drain)
-        await eventually(lambda: "checkpoint" in str(parts[0].recovery.journal.waits))
+        await eventually_async(lambda: "checkpoint" in str(parts[0].recovery.journal.waits))
     else:
         await upgraded.call("CreatePool", pb.CreatePoolRequest(name="b", copyset_count=8))
-        await eventually(lambda: parts[0].replicator.state.pools[2].unformed == (store.store_id,))
+        await eventually_async(
+            lambda: parts[0].replicator.state.pools[2].unformed == (store.store_id,)
+        )
     assert store.enabled_at_first_replica is None
 
     store.stalls = False
-    await eventually(lambda: store.formed or store.joined)
+    await eventually_async(lambda: store.formed or store.joined)
     assert store.enabled_at_first_replica == LAYERS
 
 
-async def test_a_store_that_came_back_from_an_older_copy_enables_again(upgraded, eventually):
+async def test_a_store_that_came_back_from_an_older_copy_enables_again(upgraded):
     await upgraded.require_layers()
     upgraded.stores[0].enabled = 0
-    await eventually(lambda: upgraded.stores[0].enabled)
+    await eventually_async(lambda: upgraded.stores[0].enabled)
 
 
 def test_the_agreement_only_grows_and_is_in_snapshots_only_once_it_has_begun():
@@ -240,7 +239,7 @@ def founded_by_0_2(monkeypatch, make_store):
 
 
 async def test_an_upgrade_from_0_2_leaves_guards_to_the_admin(
-    founded_by_0_2, parts, cluster, eventually, monkeypatch
+    founded_by_0_2, parts, cluster, monkeypatch
 ):
     async def is_noticed():
         report = await run_async(cluster.client, health.check(cluster.addresses))
@@ -249,10 +248,10 @@ async def test_an_upgrade_from_0_2_leaves_guards_to_the_admin(
     async def enable(name):
         await run_async(cluster.client, feature_operations.enable_feature(name))
 
-    await cluster.ready(eventually)
+    await cluster.ready()
     state = parts[0].replicator.state
-    await eventually(lambda: state.agreement.enabled == 3 and state.events.is_recording)
-    await eventually(is_noticed)
+    await eventually_async(lambda: state.agreement.enabled == 3 and state.events.is_recording)
+    await eventually_async(is_noticed)
     with monkeypatch.context() as older:
         older.setattr(log_version, "LOG_VERSION", 9)
         assert not await is_noticed()

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import get_args, get_type_hints
 
 import pytest
+from harness.wait import eventually_async
 
 from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
@@ -46,8 +47,8 @@ async def test_a_silent_metaserver_may_be_an_old_one(cluster):
 
 
 @pytest.mark.usefixtures("as_released")
-async def test_the_version_stays_when_its_last_record_is_gone(cluster, eventually):
-    await cluster.ready(eventually)
+async def test_the_version_stays_when_its_last_record_is_gone(cluster):
+    await cluster.ready()
     await cluster.create("a")
     assert all(version_of(decode_command(data)) == LOG_0_1 for _, data in cluster.group.log)
     for iops in (5, 0):
@@ -59,7 +60,7 @@ async def test_the_version_stays_when_its_last_record_is_gone(cluster, eventuall
             machine.apply(state, data)
         return restore(Capture(state).slices()).log_version
 
-    await eventually(lambda: version_in_a_snapshot() == LOG_0_2)
+    await eventually_async(lambda: version_in_a_snapshot() == LOG_0_2)
     await cluster.stop(2)
     cluster.group.elect(cluster.group.nodes[1])
     await register(cluster, "l" * 193)

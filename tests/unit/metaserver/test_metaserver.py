@@ -12,6 +12,7 @@ from typing import Any
 import httpx
 import pytest
 from harness.models.metaserver_cluster import CLUSTER, Cluster
+from harness.wait import eventually_async
 
 from curve_py.errors import (
     ConflictError,
@@ -64,8 +65,8 @@ async def test_followers_say_who_leads(cluster: Cluster) -> None:
     assert status.leader_address == cluster.addresses[0]
 
 
-async def test_volumes_from_create_to_delete(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_volumes_from_create_to_delete(cluster: Cluster) -> None:
+    await cluster.ready()
     volume = await cluster.create("a")
     assert (volume.name, volume.pool_name, volume.stripe_count) == ("a", "default", 1)
     with pytest.raises(ExistsError):
@@ -84,13 +85,13 @@ async def test_volumes_from_create_to_delete(cluster: Cluster, eventually: Any) 
         done = {copyset for store in cluster.stores for copyset, _ in store.deleted}
         return len(done) == 8
 
-    await eventually(deleted_everywhere)
+    await eventually_async(deleted_everywhere)
     state = await cluster.call("GetClusterStatus", pb.GetClusterStatusRequest())
     assert state.volume_count == 0
 
 
-async def test_usage_is_asked_of_the_chunkservers(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_usage_is_asked_of_the_chunkservers(cluster: Cluster) -> None:
+    await cluster.ready()
     await cluster.create("a")
     usage = await cluster.call("GetVolumeUsage", pb.GetVolumeUsageRequest(name="a"))
     assert (usage.size_bytes, usage.allocated_bytes) == (1 << 30, 3 * 65536)
@@ -100,11 +101,9 @@ async def test_usage_is_asked_of_the_chunkservers(cluster: Cluster, eventually: 
     assert [s.unreachable for s in usage.stores] == [False, True, False]
 
 
-async def test_a_pool_is_committed_first_and_formed_by_its_members_only(
-    cluster: Cluster, eventually: Any
-) -> None:
+async def test_a_pool_is_committed_first_and_formed_by_its_members_only(cluster: Cluster) -> None:
     """R1."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     copysets = (await cluster.call("ListCopysets", pb.ListCopysetsRequest())).copysets
     assert len(copysets) == 8
     for copyset in copysets:
@@ -117,10 +116,8 @@ async def test_a_pool_is_committed_first_and_formed_by_its_members_only(
     assert max(leads) - min(leads) <= 1
 
 
-async def test_volumes_of_a_further_pool_have_ids_of_their_own(
-    cluster: Cluster, eventually: Any
-) -> None:
-    await cluster.ready(eventually)
+async def test_volumes_of_a_further_pool_have_ids_of_their_own(cluster: Cluster) -> None:
+    await cluster.ready()
     await cluster.call("CreatePool", pb.CreatePoolRequest(name="other", copyset_count=1))
     ids = []
     for number in range(4):
@@ -137,9 +134,7 @@ async def test_a_pool_without_enough_chunkservers_is_refused(cluster: Cluster) -
         await cluster.call("CreatePool", pb.CreatePoolRequest(copyset_count=48))
 
 
-async def test_no_pool_is_made_over_that_of_lost_metaservers(
-    cluster: Cluster, eventually: Any
-) -> None:
+async def test_no_pool_is_made_over_that_of_lost_metaservers(cluster: Cluster) -> None:
     """Its copysets would have the same ids; the old ones would count as formed."""
     await cluster.start_chunkservers(3)
     old = cluster.stores[1]
@@ -150,7 +145,7 @@ async def test_no_pool_is_made_over_that_of_lost_metaservers(
         states = [each.state for each in status.chunkservers]
         return states == [pb.CHUNKSERVER_STATE_UP] * 2 and bool(status.foreign_chunkservers)
 
-    await eventually(is_refused)
+    await eventually_async(is_refused)
     with pytest.raises(ConflictError, match=r"127\.0\.0\.1:9001.* never made"):
         await cluster.call("CreatePool", pb.CreatePoolRequest(copyset_count=1))
     old.formed.clear()  # emptied
@@ -162,13 +157,13 @@ async def test_no_pool_is_made_over_that_of_lost_metaservers(
             return False
         return True
 
-    await eventually(made)
+    await eventually_async(made)
 
 
 async def test_a_new_leader_hears_all_chunkservers_before_it_places_a_pool(
-    cluster: Cluster, eventually: Any
+    cluster: Cluster,
 ) -> None:
-    await cluster.ready(eventually)
+    await cluster.ready()
     late = cluster.stores[2]
     await cluster.stop(late)
     cluster.group.elect(cluster.group.nodes[1])
@@ -181,7 +176,7 @@ async def test_a_new_leader_hears_all_chunkservers_before_it_places_a_pool(
 
 
 async def test_a_pool_that_takes_longer_than_a_try_is_placed_once(
-    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Who asks gives up, and asks again with the same request id."""
     placed = 0
@@ -194,12 +189,12 @@ async def test_a_pool_that_takes_longer_than_a_try_is_placed_once(
 
     monkeypatch.setattr(pools, "place", slow)
     monkeypatch.setattr(meta_client, "_SLOW_TRY_SECONDS", 0.3)
-    await cluster.ready(eventually)
+    await cluster.ready()
     assert placed == 1
 
 
-async def test_hints_lead_to_the_leader(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_hints_lead_to_the_leader(cluster: Cluster) -> None:
+    await cluster.ready()
     await cluster.create("a")
     last = cluster.stores[2]
     for store in cluster.stores:
@@ -209,14 +204,12 @@ async def test_hints_lead_to_the_leader(cluster: Cluster, eventually: Any) -> No
     assert len(last.fences) == 8
 
 
-async def test_a_lost_proposal_is_retried_and_applied_once(
-    cluster: Cluster, eventually: Any
-) -> None:
+async def test_a_lost_proposal_is_retried_and_applied_once(cluster: Cluster) -> None:
     """R16: it was proposed twice, and came through twice; there is one volume."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     cluster.group.holding = True
     creating = asyncio.create_task(cluster.create("a"))
-    await eventually(lambda: cluster.group.held)
+    await eventually_async(lambda: cluster.group.held)
     owner, command, _ = cluster.group.held[0]
     cluster.group.holding = False
     cluster.group.elect(cluster.group.nodes[1])
@@ -227,8 +220,8 @@ async def test_a_lost_proposal_is_retried_and_applied_once(
     assert [v.name for v in volumes] == ["a"]
 
 
-async def test_a_full_queue_is_an_error_that_is_retried(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_a_full_queue_is_an_error_that_is_retried(cluster: Cluster) -> None:
+    await cluster.ready()
     node = cluster.group.nodes[0]
     node.busy = True
     creating = asyncio.create_task(cluster.create("a"))
@@ -245,10 +238,8 @@ async def test_requests_that_change_something_need_an_id(cluster: Cluster) -> No
         await cluster.call("CreateVolume", request)
 
 
-async def test_no_version_is_raised_until_it_does_not_fit(
-    cluster: Cluster, eventually: Any
-) -> None:
-    await cluster.ready(eventually)
+async def test_no_version_is_raised_until_it_does_not_fit(cluster: Cluster) -> None:
+    await cluster.ready()
     volume = await cluster.create("a")
     attached = (await cluster.attach("a")).attachment
     watch = pb.WatchVolumeMapRequest(volume_id=volume.id, attachment_id=attached.id)
@@ -273,15 +264,13 @@ async def test_no_version_is_raised_until_it_does_not_fit(
         watch.known_map_version = event.map.map_version
 
 
-async def test_a_snapshot_starts_another_node(
-    cluster: Cluster, eventually: Any, tmp_path: Path
-) -> None:
-    await cluster.ready(eventually)
+async def test_a_snapshot_starts_another_node(cluster: Cluster, tmp_path: Path) -> None:
+    await cluster.ready()
     for number in range(20):
         await cluster.create(f"v{number}")
     leader = cluster.group.nodes[0]
     leader.want_snapshot()
-    await eventually(lambda: leader.snapshots)
+    await eventually_async(lambda: leader.snapshots)
     data = leader.snapshots[0]
     assert b"".join(Capture(restore([data])).slices()) == data
     path = tmp_path / "snapshot"
@@ -299,15 +288,17 @@ async def test_a_snapshot_starts_another_node(
 
 
 async def test_a_snapshot_that_is_wanted_is_written_though_nothing_changed(
-    cluster: Cluster, eventually: Any
+    cluster: Cluster,
 ) -> None:
     """The leader cannot read the one that it has, and somebody needs it."""
-    await eventually(lambda: any(b"metaserver.lead" in entry for _, entry in cluster.group.log))
+    await eventually_async(
+        lambda: any(b"metaserver.lead" in entry for _, entry in cluster.group.log)
+    )
     await cluster.call("GetClusterInfo", pb.GetClusterInfoRequest())
     leader = cluster.group.nodes[0]
     for count in (1, 2):
         leader.want_snapshot()
-        await eventually(lambda count=count: len(leader.snapshots) == count)
+        await eventually_async(lambda count=count: len(leader.snapshots) == count)
     assert leader.snapshots[0] == leader.snapshots[1]
 
 
@@ -332,10 +323,10 @@ async def test_nobody_is_told_to_give_up_a_metaserver_for_a_newer_snapshot(
 
 
 async def test_a_full_disk_is_said_and_waited_for(
-    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("metaserver.service.replicator._SNAPSHOT_RETRY_SECONDS", 0.05)
-    await cluster.ready(eventually)
+    await cluster.ready()
     monkeypatch.setattr("metaserver.service.replicator._HANDING_OVER_SECONDS", 0.05)
     for node in cluster.group.nodes:
         node.full = "Cannot write state-7: No space left on device"
@@ -350,12 +341,12 @@ async def test_a_full_disk_is_said_and_waited_for(
     for node in cluster.group.nodes:
         node.full = ""
     leader = cluster.group.leader
-    await eventually(lambda: leader.snapshots)  # nobody asked for it again
+    await eventually_async(lambda: leader.snapshots)  # nobody asked for it again
     assert (await cluster.create("taken")).name == "taken"
 
 
-async def test_a_leader_whose_log_is_full_hands_over(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_a_leader_whose_log_is_full_hands_over(cluster: Cluster) -> None:
+    await cluster.ready()
     leader = cluster.group.nodes[0]
     leader.full = "Cannot write state-7: No space left on device"
     leader.want_snapshot()
@@ -367,11 +358,11 @@ async def test_a_leader_whose_log_is_full_hands_over(cluster: Cluster, eventuall
 
 
 async def test_who_takes_no_orders_leads_no_copyset(
-    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its heartbeats come; an attach that waits for its fences is answered all the same."""
     monkeypatch.setattr("metaserver.service.health.DEAF_AFTER_SECONDS", 0.5)
-    await cluster.ready(eventually)
+    await cluster.ready()
     await cluster.create("a")
     deaf = cluster.stores[0]
 
@@ -391,7 +382,7 @@ async def test_who_takes_no_orders_leads_no_copyset(
         progress = (await cluster.call("ListTasks", pb.ListTasksRequest())).progress
         return "127.0.0.1:9000 is heard and takes no orders" in str(progress)
 
-    await eventually(is_named)
+    await eventually_async(is_named)
     await cluster.stop(deaf)
     deaf.incarnation += 1
     cluster.start_chunkserver(deaf)
@@ -399,11 +390,11 @@ async def test_who_takes_no_orders_leads_no_copyset(
     async def is_well() -> bool:
         return not await is_named()
 
-    await eventually(is_well)
+    await eventually_async(is_well)
 
 
-async def test_lists_come_in_pages(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_lists_come_in_pages(cluster: Cluster) -> None:
+    await cluster.ready()
     for number in range(7):
         await cluster.create(f"v{number}")
     names, after = [], 0
@@ -418,8 +409,8 @@ async def test_lists_come_in_pages(cluster: Cluster, eventually: Any) -> None:
     assert names == [f"v{n}" for n in range(7)]
 
 
-async def test_metrics_and_health(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_metrics_and_health(cluster: Cluster) -> None:
+    await cluster.ready()
     await cluster.create("a")
     async with httpx.AsyncClient() as http:
         text = (await http.get(f"http://{cluster.http[0]}/metrics")).text
@@ -431,7 +422,7 @@ async def test_metrics_and_health(cluster: Cluster, eventually: Any) -> None:
         async def unwell() -> bool:
             return (await http.get(f"http://{cluster.http[1]}/healthz")).status_code == 503
 
-        await eventually(unwell)
+        await eventually_async(unwell)
 
 
 async def test_without_a_leader_a_call_ends_with_a_sentence(cluster: Cluster) -> None:
@@ -457,9 +448,9 @@ def test_a_round_follows_hints_and_else_goes_round() -> None:
     assert round_.pending == 2
 
 
-async def test_readers_come_and_go_beside_one_that_stays(cluster: Cluster, eventually: Any) -> None:
+async def test_readers_come_and_go_beside_one_that_stays(cluster: Cluster) -> None:
     """Each leaves an epoch that is revoked as long as the oldest attachment is there."""
-    await cluster.ready(eventually, copysets=1)
+    await cluster.ready(copysets=1)
     volume = await cluster.create("a")
     stays = await cluster.attach("a", mode=pb.ATTACH_MODE_READ_ONLY)
     again = await cluster.attach("a", mode=pb.ATTACH_MODE_READ_ONLY)
@@ -474,10 +465,10 @@ async def test_readers_come_and_go_beside_one_that_stays(cluster: Cluster, event
 
 
 async def test_unpublishing_is_answered_once_the_node_is_fenced_everywhere(
-    cluster: Cluster, eventually: Any
+    cluster: Cluster,
 ) -> None:
     """R12: and a retry, which finds nothing left to do, waits for the same fence."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     made = await cluster.call(
         "CreateVolume", pb.CreateVolumeRequest(name="a", size_bytes=1 << 30, labels={"k": "v"})
     )
@@ -508,11 +499,9 @@ async def test_unpublishing_is_answered_once_the_node_is_fenced_everywhere(
     assert revoked == [[1]] * 8
 
 
-async def test_what_was_attached_by_hand_is_not_taken_by_controllers(
-    cluster: Cluster, eventually: Any
-) -> None:
+async def test_what_was_attached_by_hand_is_not_taken_by_controllers(cluster: Cluster) -> None:
     """They ask again for what they were answered, and a repair may have begun since then."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     made = await cluster.create("a")
     await cluster.call("RegisterNode", pb.RegisterNodeRequest(node_id="n1", zone="z"))
     unpublish = pb.UnpublishVolumeRequest(volume_id=made.id, node_id="n1")
@@ -542,8 +531,8 @@ async def test_nodes_come_and_go_without_end(
     assert [node.node_id for node in nodes] == [f"n{number}" for number in range(14, 20)]
 
 
-async def test_content_is_marked(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_content_is_marked(cluster: Cluster) -> None:
+    await cluster.ready()
     made = await cluster.create("a")
     for content in (pb.VOLUME_CONTENT_UNSPECIFIED, pb.VOLUME_CONTENT_NEW):
         with pytest.raises(InvalidError, match="raw, ext4 or xfs"):

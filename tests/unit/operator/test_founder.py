@@ -1,10 +1,10 @@
 """R1: only the volumes that were empty together, before there was a cluster, may form it."""
 
 import socket
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from harness.wait import TEST_SECONDS, eventually
 
 from csi_driver.operator.founder import is_founder
 from csi_driver.operator.founding import HAS_LOG, ask_token, founders
@@ -33,8 +33,9 @@ def test_a_volume_is_a_founder_until_it_is_lost(tmp_path, host, family):
         port = probe.getsockname()[1]
     with ThreadPoolExecutor() as threads:
         waiting = threads.submit(is_founder, token_file, record, host, port)
-        while not (token := ask_token(host, port)) and not waiting.done():
-            time.sleep(0.02)
+        token = eventually(
+            lambda: ask_token(host, port), holds=lambda x: x or waiting.done(), seconds=TEST_SECONDS
+        )
         (tmp_path / "new").write_text(f"other\n{token}")
         (tmp_path / "new").rename(record)
         assert waiting.result()

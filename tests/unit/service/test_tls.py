@@ -9,6 +9,7 @@ from dataclasses import replace
 import grpc
 import httpx
 import pytest
+from harness.wait import eventually_async
 from hypothesis import given
 from hypothesis import strategies as st
 from prometheus_client import CollectorRegistry
@@ -113,12 +114,6 @@ async def failure(call):
     return from_rpc_error(raised.value, "the server")
 
 
-async def until(condition):
-    async with asyncio.timeout(30):
-        while not condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.005)
-
-
 async def certificate_at(address, context, name=SERVER_NAME):
     _, writer = await asyncio.open_connection(
         *split_address(address), ssl=context, server_hostname=name
@@ -197,7 +192,7 @@ async def test_no_call_fails_while_tls_is_adopted_and_everything_is_rotated(bed)
     service, credential = await bed.serve(BARE), Credential(BARE)
     stub, keyring = bed.stub(service, credential), BARE
     slow = asyncio.create_task(stub.GetVolume(pb.GetVolumeRequest(name="slow")))
-    await until(lambda: service.callers)
+    await eventually_async(lambda: service.callers)
     strict, new = steps.Goal(strict=True), steps.Goal(authority=create_authority())
     again = steps.Goal(authority=create_authority(), new_secret=True)
     for goal, order in ((strict, 1), (new, 1), (again, -1)):
@@ -210,7 +205,7 @@ async def test_no_call_fails_while_tls_is_adopted_and_everything_is_rotated(bed)
                 await asyncio.gather(*(stub.GetVolume(REQUEST) for _ in range(3)))
     service.news.set()
     assert (await slow).name == "slow"
-    await until(lambda: not service.server.plain_callers())
+    await eventually_async(lambda: not service.server.plain_callers())
 
 
 @pytest.mark.parametrize("kind", ["idle", "asyncio", "blocking"])
@@ -228,9 +223,9 @@ async def test_a_channel_leaves_its_plain_connection_without_a_call(bed, kind):
         return [event async for event in stub.WatchVolumeMap(WATCH)]
 
     using = asyncio.create_task(use())
-    await until(service.server.plain_callers)
+    await eventually_async(service.server.plain_callers)
     credential.update(KEY)
-    await until(lambda: not service.server.plain_callers())
+    await eventually_async(lambda: not service.server.plain_callers())
     service.news.set()
     assert await using
     assert service.callers[-1].tls == (kind != "idle")

@@ -27,7 +27,7 @@ import grpc
 from harness.paths import module_command
 from vm import agent_run
 from vm.common import programs
-from vm.common.remote import PORT, SECONDS, Remote, until
+from vm.common.remote import PORT, SECONDS, Remote, eventually_in_guest
 
 import csi_driver
 import curve_py
@@ -79,7 +79,7 @@ class CsiClient:
                 print(f"{method} is repeated: {error.details()}")
                 return []
 
-        return until(answer, method)[0]
+        return eventually_in_guest(answer, method)[0]
 
     def close(self) -> None:
         self._channel.close()
@@ -134,7 +134,7 @@ class Bed:
         programs.start("controller", command, str(self.logs / "controller.log"))
         self.controller = CsiClient(endpoint)
         self.controller.call("Probe")
-        until(lambda: is_up(Host(), "guest", self.guest), "the guest")
+        eventually_in_guest(lambda: is_up(Host(), "guest", self.guest), "the guest")
 
     def _start_cluster(self, settings: Settings, metaservers: int) -> None:
         home = self.directory / "cluster"
@@ -226,7 +226,9 @@ class Node:
         command = ["unshare", "--net", str(HERE / "node-init"), self.name, self.address, self._mac]
         command += self._remote_command(PORT)
         self.machine.call(programs.start, self.name, command, str(self.log("node")))
-        until(lambda: is_up(self.machine, self.name, self.remote), f"node {self.name}")
+        eventually_in_guest(
+            lambda: is_up(self.machine, self.name, self.remote), f"node {self.name}"
+        )
         self.shell(f"mkdir -p {self.directory}/pod-root")
         self.is_alive = True
 
@@ -246,7 +248,7 @@ class Node:
             assert self.runs(program), self.log(program).read_text()[-3000:]
             return self.remote.call(Path.exists, ready)
 
-        until(is_ready, f"curve-{program} on {self.name}")
+        eventually_in_guest(is_ready, f"curve-{program} on {self.name}")
 
     def runs(self, program: str) -> bool:
         return self.is_alive and self.remote.call(programs.is_running, program)

@@ -10,16 +10,20 @@ As a program: python -m vm.common.remote ADDRESS PORT
 
 from __future__ import annotations
 
+import functools
 import pickle
 import socket
 import sys
 import threading
-import time
 from collections.abc import Callable
 from typing import Any
 
+from harness.wait import eventually
+
 PORT = 7000
 SECONDS = 600  # the limit of every call and every wait
+
+eventually_in_guest = functools.partial(eventually, seconds=SECONDS, pause_seconds=0.5)
 
 
 class Remote:
@@ -42,16 +46,6 @@ class Remote:
         except OSError:
             return False
         return True
-
-
-def until(condition: Callable[[], Any], what: str, pause_seconds: float = 0.5) -> Any:
-    """Returns the first true value of the condition."""
-    deadline = time.monotonic() + SECONDS
-    while not (value := condition()):
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"waited in vain for {what}")
-        time.sleep(pause_seconds)
-    return value
 
 
 def _answer(connection: socket.socket) -> None:

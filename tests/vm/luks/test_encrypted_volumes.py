@@ -11,7 +11,7 @@ import grpc
 import pytest
 from vm.common import programs
 from vm.common.guest_bed import PROGRAMS
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 from vm.nvme.nvme_claim import Claim
 
 # A signal, unlike the default method, lets the fixtures keep the logs.
@@ -107,7 +107,7 @@ def test_a_file_system_from_an_interrupted_first_use_to_its_copies(bed, node):
         ).snapshot
 
     (bed.directory / "backups").mkdir()
-    until(lambda: take().ready_to_use, "the backup")
+    eventually_in_guest(lambda: take().ready_to_use, "the backup")
     source = {"snapshot": {"snapshot_id": take().snapshot_id}}
     volume.secrets = {}
     volume.expand(160 * MIB)
@@ -189,7 +189,7 @@ def test_volumes_outlive_the_driver_the_agent_and_a_fence(bed, node):
     node.shell(f"fallocate --length 200M {growing.path}/large")
     command = [str(PROGRAMS / "curve-csi"), "--config", f"{node.directory}/csi.toml"]
     node.remote.call(programs.start, "csi", command, str(node.log("csi")))
-    until(lambda: growing.total_bytes() > 500 * MIB, "automatic growth", 2)
+    eventually_in_guest(lambda: growing.total_bytes() > 500 * MIB, "automatic growth", 2)
     assert bed.cluster.volumes().get("xfs").size_bytes == (640 + 16) * MIB
     for volume in volumes:
         verify(node, f"{volume.path}/file")

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from vm.common import programs
-from vm.common.remote import Remote, until
+from vm.common.remote import Remote, eventually_in_guest
 
 from curve_py.nvme import RECONNECT_OPTIONS
 
@@ -106,7 +106,7 @@ class Initiator:
             found = [Path(path).name for path in self.find("/dev/nvme*n1")]
             return [n for n in found if self.read(f"/sys/block/{n}/device/subsysnqn") == nqn]
 
-        (name,) = until(names, f"the disk of {nqn}")
+        (name,) = eventually_in_guest(names, f"the disk of {nqn}")
         return Disk(self, name)
 
     def disconnect_all(self) -> None:
@@ -125,7 +125,9 @@ class Initiator:
 
     def wait_for_line(self, pattern: str, count: int = 1) -> None:
         self.expect(pattern)
-        until(lambda: len(re.findall(pattern, "\n".join(self.kernel_log()))) >= count, pattern)
+        eventually_in_guest(
+            lambda: len(re.findall(pattern, "\n".join(self.kernel_log()))) >= count, pattern
+        )
 
     def complaints(self) -> list[str]:
         lines = filter(_STORAGE.search, self.kernel_log())

@@ -12,7 +12,7 @@ from typing import Any
 
 from vm.common import guest_bed, programs
 from vm.common.guest_bed import HOST, PROGRAMS, Node, is_up
-from vm.common.remote import Remote, until
+from vm.common.remote import Remote, eventually_in_guest
 from vm.nvme.initiator import Target
 
 from curve_py.nvme import subsystem_nqn
@@ -85,7 +85,9 @@ class Gateway(Node):
         command += ["--secret-file", self._bed.access["secret_file"]]
         command += ["--nvme-listen", f"{self.address}:{NVME_PORT}"]
         self.remote.call(programs.start, "gateway", command, str(self.log("gateway")))
-        until(lambda: is_up(self.remote, "gateway", Remote(self.address, NVME_PORT)), self.name)
+        eventually_in_guest(
+            lambda: is_up(self.remote, "gateway", Remote(self.address, NVME_PORT)), self.name
+        )
 
     def unread_bytes(self) -> int:
         """What hosts have sent, and the gateway has not read from its sockets."""

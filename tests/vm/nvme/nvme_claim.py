@@ -6,7 +6,7 @@ from typing import Any
 
 import grpc
 from vm.common.guest_bed import Bed, Node
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 
 from csi_driver.proto import csi_pb2 as csi
 
@@ -88,7 +88,7 @@ class Claim:
                 return False
             return text in found.message and found.abnormal == (text != "in order")
 
-        until(has_it, f"the condition '{text}'", 1)
+        eventually_in_guest(has_it, f"the condition '{text}'", 1)
 
     def expand(self, size_bytes: int) -> None:
         fields = {

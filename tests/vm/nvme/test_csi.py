@@ -10,7 +10,7 @@ import grpc
 import pytest
 from vm.common import programs
 from vm.common.guest_bed import GUEST, PROGRAMS
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 from vm.nvme.nvme_claim import Claim
 
 MIB = 1 << 20
@@ -34,7 +34,9 @@ def claim(bed, gateways, node):
 
     def create(kind, size_bytes=64 * MIB, **parameters):
         up = bed.cluster.gateways()
-        until(lambda: all(each.state == "up" for each in up.list().gateways), "the gateways")
+        eventually_in_guest(
+            lambda: all(each.state == "up" for each in up.list().gateways), "the gateways"
+        )
         created.append(Claim(bed, node, f"claim{next(_numbers)}", kind, size_bytes, **parameters))
         created[-1].publish()
         return created[-1]
@@ -50,7 +52,9 @@ def of_controllers(node, attribute):
 
 
 def wait_for_both_paths(node):
-    until(lambda: of_controllers(node, "nvme*/ana_state") == BOTH_PATHS, "both paths", 1)
+    eventually_in_guest(
+        lambda: of_controllers(node, "nvme*/ana_state") == BOTH_PATHS, "both paths", 1
+    )
 
 
 def write(node, path):
@@ -169,7 +173,7 @@ def test_a_restarted_driver_adds_a_missing_path_and_grows_the_volume(bed, gatewa
         node.shell(f"fallocate --length 200M {volume.path}/large")
         standby.start()
     wait_for_both_paths(node)
-    until(lambda: volume.total_bytes() > 500 * MIB, "automatic growth", 2)
+    eventually_in_guest(lambda: volume.total_bytes() > 500 * MIB, "automatic growth", 2)
     active_first(bed, gateways, volume)[0].kill()
     verify(node, f"{volume.path}/file")
     volume.unpublish()
@@ -211,10 +215,14 @@ def test_a_write_queued_before_a_fence_stays_refused_after_a_new_publication(gat
     write(node, volume.path)
     with without_driver(node):  # which would disconnect the volume by itself
         with cut_off(node, gateways):
-            until(lambda: "live" not in of_controllers(node, "state"), "the paths to break", 1)
+            eventually_in_guest(
+                lambda: "live" not in of_controllers(node, "state"), "the paths to break", 1
+            )
             stale = ["dd", "if=/dev/zero", f"of={volume.path}", "bs=4k", "count=1", "oflag=direct"]
             pid = node.remote.call(programs.start, "stale", stale, str(node.log("stale")))
-            until(lambda: "(dd) D" in node.shell(f"cat /proc/{pid}/stat"), "the write to wait")
+            eventually_in_guest(
+                lambda: "(dd) D" in node.shell(f"cat /proc/{pid}/stat"), "the write to wait"
+            )
             volume.unpublish()
             volume.publish()
         assert node.remote.call(programs.wait, "stale") != 0

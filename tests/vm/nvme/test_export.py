@@ -8,7 +8,7 @@ import re
 import pytest
 from vm.common import programs
 from vm.common.guest_bed import HOST
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 from vm.nvme.initiator import DIGESTS, IDENTITY, KEEP_ALIVE, MIB, MOUNT, RECONNECTION
 from vm.nvme.nvme_bed import VOLUME_BYTES
 from vm.nvme.verified_fio import Fio
@@ -68,10 +68,10 @@ def test_fstrim_returns_space_to_the_pool(bed, volume, host, disk):
 
     host.shell(f"mkfs.ext4 -q {disk.path}; mount {disk.path} {MOUNT}")
     host.shell(f"yes | head -c {96 * MIB} >{MOUNT}/file; sync -f {MOUNT}")
-    until(lambda: allocated_bytes() >= 96 * MIB, "the file's space")
+    eventually_in_guest(lambda: allocated_bytes() >= 96 * MIB, "the file's space")
     before = allocated_bytes()
     host.shell(f"rm {MOUNT}/file; sync -f {MOUNT}; fstrim {MOUNT}")
-    until(lambda: allocated_bytes() <= before - 48 * MIB, "free space")
+    eventually_in_guest(lambda: allocated_bytes() <= before - 48 * MIB, "free space")
 
 
 @pytest.mark.parametrize(
@@ -85,7 +85,7 @@ def test_a_mounted_file_system_grows(bed, volume, host, disk, kind, grow, check)
     fio = Fio(host, f"{MOUNT}/file", 32 * MIB, "--bs=32k")
     for size_bytes in (2 * VOLUME_BYTES, 3 * VOLUME_BYTES):  # the event has to be armed again
         bed.cluster.volumes().resize(volume, size_bytes)
-        until(lambda wanted=size_bytes: disk.size_bytes() == wanted, "the new size")
+        eventually_in_guest(lambda wanted=size_bytes: disk.size_bytes() == wanted, "the new size")
         host.shell(f"{grow} {disk.path}")
     status = host.guest.call(os.statvfs, MOUNT)
     assert status.f_bfree * status.f_frsize > 2 * VOLUME_BYTES
@@ -111,7 +111,7 @@ def test_a_host_waits_for_an_export_to_return(bed, volume, host):
     disk = host.connect(target)
     bed.curve("volume unexport", volume)
     fio = Fio(host, disk.path, MIB)
-    until(lambda: disk.attribute("stat").split()[8] != "0", "a write that waits")
+    eventually_in_guest(lambda: disk.attribute("stat").split()[8] != "0", "a write that waits")
     host.wait_for_line("Failed reconnect attempt", 2)
     bed.export(volume, port=target.port)
     fio.finish()

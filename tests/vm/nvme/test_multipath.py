@@ -7,7 +7,7 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 from vm.nvme.initiator import DIGESTS, KEEP_ALIVE, MIB, RECONNECTION
 from vm.nvme.nvme_bed import VOLUME_BYTES
 from vm.nvme.verified_fio import Fio, write_through
@@ -37,7 +37,7 @@ def roles(disk, gateways):
         found = by_state.get("optimized"), by_state.get("inaccessible")
         return all(found) and found
 
-    return until(settled, "an optimized and an inaccessible path")
+    return eventually_in_guest(settled, "an optimized and an inaccessible path")
 
 
 def test_either_gateway_names_both_paths(gateways, targets, host):
@@ -70,7 +70,7 @@ def test_a_stopping_gateway_hands_over(gateways, host, disk):
     active, standby = roles(disk, gateways)
     write_through(disk, lambda: active.send_signal(signal.SIGTERM), "gateway stopped")
     assert disk.paths()[standby.address] == "optimized"
-    until(lambda: not active.runs("gateway"), "the gateway's exit")
+    eventually_in_guest(lambda: not active.runs("gateway"), "the gateway's exit")
 
 
 def test_a_chunkserver_is_killed(bed, disk):
@@ -89,7 +89,9 @@ def test_writes_outlast_a_stalled_cluster(bed, gateways, host, disk):
     with bed.frozen_chunkservers():
         fio = Fio(host, disk.path, MIB)
         host.wait_for_line(TIMEOUT)
-        until(lambda: set(disk.paths().values()) == {"inaccessible"}, "two inaccessible paths")
+        eventually_in_guest(
+            lambda: set(disk.paths().values()) == {"inaccessible"}, "two inaccessible paths"
+        )
     fio.finish()
 
 
@@ -103,7 +105,9 @@ def test_a_frozen_gateway_cannot_apply_a_retried_write(gateways, host, disk):
     try:
         with ThreadPoolExecutor() as pool:
             written = pool.submit(disk.write, old)
-            until(lambda: active.unread_bytes() > len(old), "the write in the gateway's socket")
+            eventually_in_guest(
+                lambda: active.unread_bytes() > len(old), "the write in the gateway's socket"
+            )
             written.result()
         disk.write(new)
     finally:
@@ -126,7 +130,7 @@ def test_a_new_size_holds_on_both_paths(bed, volume, gateways, host, disk):
     host.expect(RECONNECTION, "rescanning namespaces", "detected capacity change")
     active, _ = roles(disk, gateways)
     bed.cluster.volumes().resize(volume, 2 * VOLUME_BYTES)
-    until(lambda: disk.size_bytes() == 2 * VOLUME_BYTES, "the new size")
+    eventually_in_guest(lambda: disk.size_bytes() == 2 * VOLUME_BYTES, "the new size")
     data = os.urandom(MIB)
     disk.write(data, VOLUME_BYTES)
     active.kill()

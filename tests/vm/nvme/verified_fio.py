@@ -11,7 +11,7 @@ import os
 from collections.abc import Callable
 
 from vm.common import programs
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 from vm.nvme.initiator import MIB, Disk, Initiator
 
 _LOG, _REPORT = "/run/fio.log", "/run/fio.json"
@@ -53,7 +53,9 @@ def write_through(disk: Disk, fault: Callable[[], object], what: str) -> None:
     """Causes a fault while fio writes, and prints the pause."""
     before, size_bytes = disk.written_bytes(), 64 * MIB
     fio = Fio(disk.host, disk.path, size_bytes, "--bssplit=4k/70:16k/15:64k/15")
-    until(lambda: disk.written_bytes() > before + MIB or not fio.is_running(), "writes", 0.1)
+    eventually_in_guest(
+        lambda: disk.written_bytes() > before + MIB or not fio.is_running(), "writes", 0.1
+    )
     fault()
     written_bytes = disk.written_bytes() - before
     print(f"\n{what}: the slowest write took {fio.finish():.1f} s")

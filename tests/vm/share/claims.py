@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 
 import grpc
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 from vm.share.share_bed import Bed, Node, Pod
 
 from csi_driver.proto import csi_pb2 as csi
@@ -49,7 +49,7 @@ class Claim:
                     raise
             return []
 
-        return until(answers, method)[0]
+        return eventually_in_guest(answers, method)[0]
 
     def publish(self, node: Node, read_only: bool = False) -> dict[str, str]:
         """Returns the publish context."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 from vm.share import workloads
 from vm.share.share_bed import Pod
 
@@ -27,7 +27,7 @@ class Load:
     def advance(self) -> None:
         """Waits until both loops have gone on. Raises the error of a loop."""
         before = self.counts()
-        until(
+        eventually_in_guest(
             lambda: all(now >= then + 3 for now, then in zip(self.counts(), before, strict=True)),
             f"the writes of {self.pod.node.name}",
         )

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from vm.common import guest_bed, programs
 from vm.common.guest_bed import CSI_PORT, SUBNET, Settings, is_up
-from vm.common.remote import Remote, until
+from vm.common.remote import Remote, eventually_in_guest
 from vm.share import workloads
 
 from curve_py.proto import share_pb2
@@ -46,7 +46,7 @@ class Bed(guest_bed.Bed):
             is_new = share.generation > after_generation
             return share.server if is_new and share.state == share_pb2.SHARE_STATE_SERVING else ""
 
-        return self.nodes[until(serving, f"a server of {name}")]
+        return self.nodes[eventually_in_guest(serving, f"a server of {name}")]
 
 
 class Node(guest_bed.Node):
@@ -68,7 +68,7 @@ class Node(guest_bed.Node):
             servers = self._bed.cluster.client.call("ListShares", request).servers
             return any(s.node_id == self.name and s.up and not s.leaving for s in servers)
 
-        until(is_heard, f"a heartbeat of {self.name}")
+        eventually_in_guest(is_heard, f"a heartbeat of {self.name}")
 
     def ganesha_pids(self) -> list[int]:
         """In the node's PID namespace."""
@@ -84,7 +84,7 @@ class Node(guest_bed.Node):
         pod = Pod(self, port)
         command = ["unshare", "--mount", *self._remote_command(port)]
         self.remote.call(programs.start, pod.name, command, str(self.log("pods")))
-        until(lambda: is_up(self.remote, pod.name, pod), "a Pod")
+        eventually_in_guest(lambda: is_up(self.remote, pod.name, pod), "a Pod")
         pod.call(workloads.enter, str(self.directory / "pod-root"), str(volume))
         return pod
 

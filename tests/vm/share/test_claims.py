@@ -9,7 +9,7 @@ from pathlib import Path
 import grpc
 import pytest
 from vm.common import programs
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 from vm.share import workloads
 from vm.share.claims import MIB
 from vm.share.workloads import DATA
@@ -47,7 +47,9 @@ def test_two_nodes_share_files(nodes, claim):
     space, inodes = (shared.usage(two)[unit] for unit in (BYTES, INODES))
     assert 400 * MIB < space.total <= 512 * MIB
     assert one.call(workloads.fill, DATA / "large", 16 * MIB) == (16 * MIB, 0)
-    until(lambda: shared.usage(two)[BYTES].used >= space.used + 15 * MIB, "the used bytes")
+    eventually_in_guest(
+        lambda: shared.usage(two)[BYTES].used >= space.used + 15 * MIB, "the used bytes"
+    )
     assert 0 < inodes.used < inodes.total
 
 
@@ -111,4 +113,4 @@ def test_a_share_grows_by_itself(nodes, claim):
     pod = claim("growing", 512 * MIB, **growth).start_pod(nodes[1])
     assert pod.size_bytes() <= 512 * MIB
     assert pod.call(workloads.fill, DATA / "large", 80 * MIB) == (80 * MIB, 0)
-    until(lambda: pod.size_bytes() > 900 * MIB, "growth")
+    eventually_in_guest(lambda: pod.size_bytes() > 900 * MIB, "growth")

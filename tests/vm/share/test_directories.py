@@ -9,7 +9,7 @@ from pathlib import Path
 
 import grpc
 import pytest
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 from vm.share import workloads
 from vm.share.claims import MIB
 from vm.share.workloads import DATA
@@ -43,7 +43,9 @@ def test_a_size_is_enforced_and_can_be_raised(nodes, directory):
     assert 6 * MIB <= written <= 8 * MIB
     assert neighbour.call(workloads.fill, DATA / "file", 12 * MIB) == (12 * MIB, 0)
     assert small.usage(pod)[csi.VolumeUsage.BYTES].total == 8 * MIB
-    until(lambda: small.usage(pod)[csi.VolumeUsage.BYTES].used >= written, "the usage")
+    eventually_in_guest(
+        lambda: small.usage(pod)[csi.VolumeUsage.BYTES].used >= written, "the usage"
+    )
 
     small.expand(16 * MIB)
     assert pod.call(workloads.fill, DATA / "more", 6 * MIB) == (6 * MIB, 0)
@@ -86,7 +88,7 @@ def test_a_directory_is_deleted_or_kept(bed, nodes, directory):
         pod.call(os.symlink, "../kept", DATA / "link")
     for each in reversed(claims):
         each.delete()
-    until(lambda: not bed.share(directory.share).directories, "the removal")
+    eventually_in_guest(lambda: not bed.share(directory.share).directories, "the removal")
     # An operator mounts the whole share.
     bed.curve(f"share update {directory.share} --allow {nodes[1].address}")
     nodes[1].mount(bed.share(directory.share))
@@ -115,7 +117,7 @@ def test_a_full_share_is_taken_over_and_emptied(bed, nodes, directory):
     assert late.call(workloads.lock, DATA / "locked") is None
     assert pod.call(workloads.fill, DATA / "large", 64 * MIB)[1] == errno.ENOSPC
     pod.call(os.unlink, DATA / "large")
-    until(lambda: pod.call(os.statvfs, DATA).f_bavail > 0, "free space")
+    eventually_in_guest(lambda: pod.call(os.statvfs, DATA).f_bavail > 0, "free space")
     pod.call(os.write, held, b"room again")
     pod.call(os.close, held)
     assert late.call(Path.read_text, DATA / "locked") == "room again"

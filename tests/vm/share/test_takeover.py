@@ -7,7 +7,7 @@ import re
 import signal
 from pathlib import Path
 
-from vm.common.remote import until
+from vm.common.remote import eventually_in_guest
 from vm.share import workloads
 from vm.share.claims import MIB
 from vm.share.loads import Load, finish
@@ -76,7 +76,7 @@ def test_a_share_grows_under_writes(host_servers, nodes, claim):
     loads = [Load(shared.start_pod(node)) for node in nodes]
     shared.expand(2048 * MIB)
     for load in loads:
-        until(lambda pod=load.pod: pod.size_bytes() > 1900 * MIB, "the new size")
+        eventually_in_guest(lambda pod=load.pod: pod.size_bytes() > 1900 * MIB, "the new size")
     finish(loads)
 
 
@@ -92,9 +92,11 @@ def test_a_server_that_is_cut_off_gives_up_its_share(bed, host_servers, nodes, c
             load.advance()
     finally:
         server.set_link("master bridge")
-    until(server.remote.answers, "the node's return")
-    until(lambda: not server.ganesha_pids(), "the end of the old Ganesha")
-    until(lambda: "/volume " not in server.shell("cat /proc/mounts"), "the old server's unmount")
+    eventually_in_guest(server.remote.answers, "the node's return")
+    eventually_in_guest(lambda: not server.ganesha_pids(), "the end of the old Ganesha")
+    eventually_in_guest(
+        lambda: "/volume " not in server.shell("cat /proc/mounts"), "the old server's unmount"
+    )
     finish(loads)
 
 
@@ -117,7 +119,7 @@ def test_the_printed_mount_command_follows_a_floating_address(bed, host_servers,
     outsider.shell("umount /mnt/floating /mnt")
     bed.curve("share delete floating")
     for node in host_servers:
-        until(lambda at=node: FLOATING not in at.shell("ip address"), "its release")
+        eventually_in_guest(lambda at=node: FLOATING not in at.shell("ip address"), "its release")
 
 
 def test_a_node_unstages_while_no_server_runs(bed, host_servers, nodes, claim):

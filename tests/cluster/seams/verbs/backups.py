@@ -6,9 +6,9 @@ from dataclasses import dataclass
 
 from cluster.seams.content import Content
 from cluster.seams.model import Snapshot
-from cluster.seams.registry import check, clean_up, verb
-from cluster.seams.world import until
+from cluster.seams.registry import STEP_SECONDS_MAX, check, clean_up, verb
 from harness.models.volume import KIB, MIB
+from harness.wait import eventually
 
 from curve_py.backup.repository import Repository
 from curve_py.errors import CurveError, NotFoundError
@@ -69,7 +69,7 @@ def cancel_backup(world):
     backup = order(world, world.some_snapshot(lambda each: not each.was_backed_up), 64 * KIB)
     world.part(Backups).remove(backup)
     transfers = world.client.transfers()
-    until(lambda: transfers.get(backup.task_id).state != "queued")
+    eventually(lambda: transfers.get(backup.task_id).state != "queued", seconds=STEP_SECONDS_MAX)
     with contextlib.suppress(NotFoundError):
         transfers.cancel(backup.task_id)
     assert transfers.get(backup.task_id).state in ("cancelled", "done")

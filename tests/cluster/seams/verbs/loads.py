@@ -3,11 +3,11 @@
 import os
 
 from cluster.seams.content import AREAS, BLOCK, Content, areas
-from cluster.seams.registry import verb
+from cluster.seams.registry import STEP_SECONDS_MAX, verb
 from cluster.seams.verbs.pools import create_pool
 from cluster.seams.verbs.snapshots import clone
-from cluster.seams.world import until
 from harness.models.volume import MIB
+from harness.wait import eventually
 
 IMAGE_BYTES = AREAS[1][1]
 
@@ -45,7 +45,7 @@ def change_source_and_retry(world):
     path, task_id = import_image(world, world.web.url, 8 * MIB)
     modified_ns = path.stat().st_mtime_ns
     os.utime(path, (0, 0))
-    until(lambda: transfers.get(task_id).state in ("failed", "done"))
+    eventually(lambda: transfers.get(task_id).state in ("failed", "done"), seconds=STEP_SECONDS_MAX)
     os.utime(path, ns=(0, modified_ns))
     if transfers.get(task_id).state == "done":  # a busy machine changed the source too late
         change_source_and_retry(world)

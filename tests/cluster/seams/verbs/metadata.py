@@ -5,10 +5,10 @@ from dataclasses import dataclass
 import pytest
 from cluster.seams import registry
 from cluster.seams.content import BLOCK
-from cluster.seams.registry import verb
+from cluster.seams.registry import STEP_SECONDS_MAX, verb
 from cluster.seams.verbs.loads import import_image
 from cluster.seams.verbs.pools import DAY, set_trash_time
-from cluster.seams.world import until
+from harness.wait import eventually
 
 from curve_py.backup import metadata
 from curve_py.backup.repository import Repository
@@ -42,7 +42,7 @@ def schedule_metadata(world):
     backups, repository = world.client.backups(), Repository(world.url)
     backups.unschedule_metadata()
     backups.schedule_metadata(world.url, DAY, 100, key_file=world.key_file)
-    until(lambda: backups.metadata_schedule().backed_up_at_ms)
+    eventually(lambda: backups.metadata_schedule().backed_up_at_ms, seconds=STEP_SECONDS_MAX)
     note_saved(world, metadata.list_backups(repository)[-1].name)
 
 
@@ -97,10 +97,16 @@ def settle(world, saved):
     client = world.client
     world.heal()
     world.delete_orphans()
-    until(lambda: all(t.schedule or t.task_id in saved.task_ids for t in world.open_transfers()))
-    until(lambda: not client.status().deletions_pending)
+    eventually(
+        lambda: all(t.schedule or t.task_id in saved.task_ids for t in world.open_transfers()),
+        seconds=STEP_SECONDS_MAX,
+    )
+    eventually(lambda: not client.status().deletions_pending, seconds=STEP_SECONDS_MAX)
     copyset_count = sum(pool.copyset_count for pool in world.pools)
-    until(lambda: all(each.replica_count == copyset_count for each in client.chunkservers()))
+    eventually(
+        lambda: all(each.replica_count == copyset_count for each in client.chunkservers()),
+        seconds=STEP_SECONDS_MAX,
+    )
 
 
 def give_up_load(world, volume):
@@ -110,7 +116,10 @@ def give_up_load(world, volume):
     with pytest.raises(CurveIoError):
         world.read(volume.name)
     world.delete(volume)
-    until(lambda: world.client.transfers().get(info.load_id).state == "cancelled")
+    eventually(
+        lambda: world.client.transfers().get(info.load_id).state == "cancelled",
+        seconds=STEP_SECONDS_MAX,
+    )
 
 
 def find_pools(world):

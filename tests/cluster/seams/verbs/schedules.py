@@ -3,10 +3,10 @@
 import contextlib
 
 from cluster.seams.model import Snapshot
-from cluster.seams.registry import after_restore, check, verb
+from cluster.seams.registry import STEP_SECONDS_MAX, after_restore, check, verb
 from cluster.seams.verbs.backups import restore, restored_content
 from cluster.seams.verbs.snapshots import clone
-from cluster.seams.world import until
+from harness.wait import eventually
 
 from curve_py.backup.repository import Repository
 from curve_py.client import Cluster
@@ -69,7 +69,7 @@ def restore_scheduled_backup(world):
         return {b.unique_name: b for b in complete if b.snapshot.startswith(f"{name}-")}
 
     while True:
-        unique_name, stored = min(until(backups).items())
+        unique_name, stored = min(eventually(backups, seconds=STEP_SECONDS_MAX).items())
         try:
             if content := restored_content(world, stored):
                 return restore(world, unique_name, volume.size, content)
@@ -85,7 +85,7 @@ def unschedule_and_clone(world):
     def taken():
         return [each for each in world.unlisted_snapshots() if each.schedule == name]
 
-    until(taken)
+    eventually(taken, seconds=STEP_SECONDS_MAX)
     assert world.client.snapshots().unschedule(volume.name, name) == ()
     del world.part(Schedules)[volume]
     info = taken()[-1]

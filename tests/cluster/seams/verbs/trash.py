@@ -1,8 +1,8 @@
 """The trash."""
 
-from cluster.seams.registry import check, verb
+from cluster.seams.registry import STEP_SECONDS_MAX, check, verb
 from cluster.seams.verbs.pools import DAY, set_trash_time
-from cluster.seams.world import until
+from harness.wait import eventually
 
 
 def listed(world):
@@ -40,7 +40,7 @@ def purge(world):
 def let_expire(world):
     volume = move_to_trash(world, seconds=1)
     set_trash_time(world, volume.pool, 0)
-    until(lambda: volume.id not in listed(world))
+    eventually(lambda: volume.id not in listed(world), seconds=STEP_SECONDS_MAX)
     world.trash.remove(volume)
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 from cluster.seams.content import BLOCK
-from cluster.seams.registry import after_restore, check, verb
-from cluster.seams.world import until
+from cluster.seams.registry import STEP_SECONDS_MAX, after_restore, check, verb
+from harness.wait import eventually
 
 from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
@@ -98,7 +98,7 @@ def compare_replicas(world):
         assert not [each for each in checks if each.differences]
         return not any(each.error for each in checks)
 
-    until(is_compared)
+    eventually(is_compared, seconds=STEP_SECONDS_MAX)
 
 
 @check

@@ -9,7 +9,7 @@ from typing import NoReturn
 
 from harness.kubernetes.bed import e2e, images, network, programs, snapshots
 from harness.kubernetes.bed.cluster import NAMESPACE, NODES_MAX, Bed
-from harness.kubernetes.bed.commands import BedError, note
+from harness.kubernetes.bed.commands import FAILURES, BedError, note
 
 _HOW_TO_USE = f"""\
 Kubernetes {programs.KUBERNETES_VERSION} is up. Its CSI attacher is a stand-in.
@@ -65,7 +65,7 @@ def main() -> None:
 if __name__ == "__main__":
     try:
         main()
-    except BedError as error:
+    except FAILURES as error:
         sys.exit(f"kubernetes: {error}")
     except KeyboardInterrupt:
         sys.exit(130)

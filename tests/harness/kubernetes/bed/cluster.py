@@ -19,7 +19,14 @@ from typing import Any
 
 from harness.kubernetes.bed import cgroups, images, loop_devices, network, oci, programs
 from harness.kubernetes.bed.cache import CACHE, CHECKOUT, locked
-from harness.kubernetes.bed.commands import BedError, HopelessError, Word, note, run, wait_for
+from harness.kubernetes.bed.commands import (
+    BedError,
+    HopelessError,
+    Word,
+    eventually_on_bed,
+    note,
+    run,
+)
 from harness.kubernetes.bed.machine import KUBECONFIG, LOGS, SETTINGS, STATE, Machine
 from harness.kubernetes.bed.node import PRIVATE_DIRECTORIES
 
@@ -170,7 +177,9 @@ class Bed:
                 raise BedError("\n" + self.kubectl("get", "pods", "-n", NAMESPACE, "-o", "wide"))
             return True
 
-        wait_for("the chart's Pods to be ready", all_are_ready, 900, 5)
+        eventually_on_bed(
+            all_are_ready, "the chart's Pods to be ready", seconds=900, pause_seconds=5
+        )
 
     def _nodes(self) -> list[Machine]:
         machines = map(Machine, range(1, NODES_MAX + 1))
@@ -193,7 +202,9 @@ class Bed:
         note("   starting the control plane")
         _CONTROL.start(nodes, ip_family)
         ready = ["get", "--raw=/readyz", "--request-timeout=10s"]
-        wait_for("the API server", lambda: _running(_CONTROL) and self.kubectl(*ready), 300)
+        eventually_on_bed(
+            lambda: _running(_CONTROL) and self.kubectl(*ready), "the API server", seconds=300
+        )
         note("   starting the nodes")
         for node in map(Machine, range(1, nodes + 1)):
             node.start(nodes, ip_family)
@@ -203,12 +214,21 @@ class Bed:
         for node in self._nodes():
             # Until a node has mounted its own /run, ctr would find a containerd of the host.
             started = LOGS / f"{node.name}-containerd.log"
-            wait_for(node.name, lambda n=node, log=started: _running(n) and log.exists(), 120, 0.5)
-            wait_for("containerd", lambda name=node.name: self.on_node(name, "ctr version"), 120)
+            eventually_on_bed(
+                lambda n=node, log=started: _running(n) and log.exists(),
+                node.name,
+                seconds=120,
+                pause_seconds=0.5,
+            )
+            eventually_on_bed(
+                lambda name=node.name: self.on_node(name, "ctr version"), "containerd", seconds=120
+            )
         self.load(*needed)
         ready = ["wait", "--for=condition=Ready", *(f"node/{name}" for name in self.nodes)]
-        wait_for("the nodes to be Ready", lambda: self.kubectl(*ready), 300)
-        wait_for("the controller manager", lambda: self.get("serviceaccount", "default"), 300)
+        eventually_on_bed(lambda: self.kubectl(*ready), "the nodes to be Ready", seconds=300)
+        eventually_on_bed(
+            lambda: self.get("serviceaccount", "default"), "the controller manager", seconds=300
+        )
 
     def _load(self, node: str, wanted: Sequence[oci.Image]) -> None:
         ctr = self.node_command(node, "ctr", "--namespace=k8s.io")

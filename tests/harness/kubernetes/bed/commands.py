@@ -1,17 +1,17 @@
-"""Runs programs and waits for conditions. Every failure of the test bed is a `BedError`."""
+"""Runs programs and waits for conditions. Every failure of the test bed is one of FAILURES."""
 
 from __future__ import annotations
 
+import functools
 import shlex
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from itertools import dropwhile
 from pathlib import Path
-from typing import TypeVar
 
-T = TypeVar("T")
+from harness.wait import WaitTimeoutError, eventually
+
 Word = str | int | Path
 
 _ERROR_OUTPUT_MAX = 4000  # characters of a program's output that go into an error message
@@ -21,8 +21,15 @@ class BedError(Exception):
     """A step of the test bed failed. The message is meant for the user."""
 
 
-class HopelessError(BedError):
-    """A failure that waiting does not cure. It ends a `wait_for` at once."""
+class HopelessError(Exception):
+    """A failure that waiting does not cure. It ends a wait at once."""
+
+
+FAILURES = (BedError, HopelessError, WaitTimeoutError)
+
+eventually_on_bed = functools.partial(
+    eventually, seconds=600, pause_seconds=2, retry_on=(BedError, WaitTimeoutError)
+)
 
 
 def note(text: str) -> None:
@@ -65,22 +72,3 @@ def _shown(words: list[str]) -> str:
     if words[0] == "nsenter" and "env" in words:
         words = list(dropwhile(lambda word: "=" in word, words[words.index("env") + 1 :]))
     return shlex.join(words)
-
-
-def wait_for(
-    what: str, probe: Callable[[], T], timeout_seconds: float = 600, interval_seconds: float = 2
-) -> T:
-    """Returns the first true result of `probe`. A `BedError` from `probe` means "not yet"."""
-    deadline = time.monotonic() + timeout_seconds
-    while True:
-        last_error = ""
-        try:
-            if result := probe():
-                return result
-        except HopelessError:
-            raise
-        except BedError as error:
-            last_error = f"; the last attempt failed: {error}"
-        if time.monotonic() > deadline:
-            raise BedError(f"waited {timeout_seconds} s for {what}{last_error}")
-        time.sleep(interval_seconds)

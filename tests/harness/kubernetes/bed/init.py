@@ -20,7 +20,7 @@ from typing import NoReturn
 
 from harness.kubernetes.bed import cgroups, control_plane, network, node
 from harness.kubernetes.bed.cache import CACHE, CHECKOUT
-from harness.kubernetes.bed.commands import Word, run, wait_for
+from harness.kubernetes.bed.commands import Word, eventually_on_bed, run
 from harness.kubernetes.bed.machine import LOGS, Machine
 
 # The CLONE_NEW* flags of the mount, cgroup, UTS, IPC, PID and network namespaces.
@@ -94,7 +94,12 @@ def main() -> None:
         with contextlib.suppress(FileNotFoundError):  # a kernel without IPv6
             Path("/proc/sys", name).write_text(value)
     if machine.number:
-        wait_for("the link to the bridge", lambda: run("ip", "link", "show", "eth0"), 600, 0.2)
+        eventually_on_bed(
+            lambda: run("ip", "link", "show", "eth0"),
+            "the link to the bridge",
+            seconds=600,
+            pause_seconds=0.2,
+        )
     run("ip", "-batch", "-", stdin=network.ip_commands(machine.number, nodes, families))
     os.environ["GOGC"] = "200"  # memory is less scarce than CPU time
     daemons = node.set_up(machine, families) if machine.number else control_plane.set_up(families)

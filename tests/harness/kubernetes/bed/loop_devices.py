@@ -12,7 +12,7 @@ import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from harness.kubernetes.bed.commands import run, wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed, run
 from harness.kubernetes.bed.machine import Machine
 
 _LOOP_CLR_FD = 0x4C01
@@ -58,7 +58,12 @@ def detach(devices: Mapping[str, str]) -> None:
             _ioctl(f"/dev/{device}", _LOOP_CLR_FD, 0)
     # Curve adds a device with a new, random number for each volume; the others are reused.
     for device in (name for name, file in devices.items() if file.startswith(_CURVE_PREFIX)):
-        wait_for(f"/dev/{device} to be released", lambda name=device: _remove(name), 60, 0.2)
+        eventually_on_bed(
+            lambda name=device: _remove(name),
+            f"/dev/{device} to be released",
+            seconds=60,
+            pause_seconds=0.2,
+        )
 
 
 def _remove(device: str) -> bool:

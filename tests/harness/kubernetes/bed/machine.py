@@ -16,7 +16,7 @@ from pathlib import Path
 
 from harness.kubernetes.bed import cgroups, programs
 from harness.kubernetes.bed.cache import CACHE
-from harness.kubernetes.bed.commands import BedError, Word, wait_for
+from harness.kubernetes.bed.commands import BedError, Word, eventually_on_bed
 from harness.paths import TESTS
 
 STATE = CACHE / "state"  # of the running bed
@@ -85,7 +85,9 @@ class Machine:
                 stderr=log,
                 check=True,
             )
-        wait_for(f"{self.name} to start (see {LOGS})", lambda: self.pid, 60, 0.1)
+        eventually_on_bed(
+            lambda: self.pid, f"{self.name} to start (see {LOGS})", seconds=60, pause_seconds=0.1
+        )
 
     def record_pid(self, pid: int) -> None:
         (self.directory / "pid.new").write_text(f"{pid} {_start_time(pid)}")

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from harness.kubernetes.bed import images, programs
 from harness.kubernetes.bed.cluster import Bed
-from harness.kubernetes.bed.commands import wait_for
+from harness.kubernetes.bed.commands import eventually_on_bed
 
 
 def install(bed: Bed) -> None:
@@ -24,7 +24,7 @@ def install(bed: Bed) -> None:
         bed.apply(definition)
         # kubectl fails at once while a definition has no conditions yet.
         wait = ("wait", "--for=condition=Established", "crd", definition["metadata"]["name"])
-        wait_for(file.stem, lambda wait=wait: bed.kubectl(*wait), 120)
+        eventually_on_bed(lambda wait=wait: bed.kubectl(*wait), file.stem, seconds=120)
     source = Path(programs.go_download(images.SNAPSHOTTER)["Dir"])
     rights = source / "deploy/kubernetes/snapshot-controller/rbac-snapshot-controller.yaml"
     bed.kubectl("apply", "-f", rights)

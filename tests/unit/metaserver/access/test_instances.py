@@ -3,6 +3,7 @@
 import shutil
 
 import pytest
+from harness.wait import eventually_async
 
 from curve_py.access.key import Role
 from curve_py.errors import ExistsError, InvalidError
@@ -139,7 +140,7 @@ def test_the_file_tells_a_rename_from_a_copy_and_a_reboot(tmp_path, monkeypatch)
 
 
 async def test_the_mark_of_a_copy_outlasts_its_reboot_but_not_a_new_name(
-    cluster, eventually, tmp_path, monkeypatch
+    cluster, tmp_path, monkeypatch
 ):
     def start(name):
         return Instance(Service.SHARE_SERVER, name, "there", tmp_path)
@@ -153,7 +154,7 @@ async def test_the_mark_of_a_copy_outlasts_its_reboot_but_not_a_new_name(
     assert not await is_marked()
     async with AsyncMetaClient(cluster.addresses, cluster.client.credential) as client:
         holding = copy.attach_to(client)
-        await eventually(is_marked)
+        await eventually_async(is_marked)
         holding.cancel()
         with pytest.raises(ExistsError, match="second copy of share-server n"):
             await client.call("ShareHeartbeat", ShareHeartbeatRequest(node_id="n", leaving=True))
@@ -162,22 +163,20 @@ async def test_the_mark_of_a_copy_outlasts_its_reboot_but_not_a_new_name(
     assert not start("m").is_copy
 
 
-async def test_a_copy_of_a_store_with_the_same_address_does_not_serve(
-    cluster, eventually, monkeypatch
-):
+async def test_a_copy_of_a_store_with_the_same_address_does_not_serve(cluster, monkeypatch):
     async def status():
         return await cluster.call("GetClusterStatus", GetClusterStatusRequest())
 
     async def copies():
         return (await status()).copies
 
-    await cluster.ready(eventually)
+    await cluster.ready()
     before = [each.admin_address for each in (await status()).chunkservers]
     original, served = cluster.stores[0], []
     copy = cluster.stores[0] = cluster.make_store(original.store_id, original.cluster_id)
     monkeypatch.setattr(copy, "start", lambda: served.append(True))
     monkeypatch.setattr(instance_module, "boot_id", lambda: "clone")
     cluster.start_chunkserver(copy)
-    assert "second copy of chunkserver" in (await eventually(copies))[0].refusal
+    assert "second copy of chunkserver" in (await eventually_async(copies))[0].refusal
     assert not served
     assert [each.admin_address for each in (await status()).chunkservers] == before

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from harness.models.metaserver_cluster import SECRET, Cluster
+from harness.wait import eventually_async
 
 from curve_py import client, volume_map
 from curve_py.cli.main import main
@@ -24,11 +25,9 @@ from curve_py.errors import (
 from curve_py.proto import meta_pb2 as pb
 
 
-async def test_an_attach_is_answered_after_every_copyset_has_the_fence(
-    cluster: Cluster, eventually: Any
-) -> None:
+async def test_an_attach_is_answered_after_every_copyset_has_the_fence(cluster: Cluster) -> None:
     """R12."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     volume = await cluster.create("a")
     first = await cluster.attach("a")
     fences = [f for s in cluster.stores for key, f in s.fences.items() if key[1] == volume.id]
@@ -49,11 +48,9 @@ async def test_an_attach_is_answered_after_every_copyset_has_the_fence(
         )
 
 
-async def test_an_attach_is_not_answered_while_one_copyset_is_silent(
-    cluster: Cluster, eventually: Any
-) -> None:
+async def test_an_attach_is_not_answered_while_one_copyset_is_silent(cluster: Cluster) -> None:
     """R12: and it is finished when the copyset answers again, by whoever leads then."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     await cluster.create("a")
     silent = cluster.stores[0]
     silent.leads = lambda _: False
@@ -71,11 +68,9 @@ async def test_an_attach_is_not_answered_while_one_copyset_is_silent(
     assert answer.attachment.state == pb.ATTACH_STATE_ACTIVE
 
 
-async def test_an_attach_says_that_there_is_no_room_for_its_fence(
-    cluster: Cluster, eventually: Any
-) -> None:
+async def test_an_attach_says_that_there_is_no_room_for_its_fence(cluster: Cluster) -> None:
     """R8: and it goes on when there is."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     await cluster.create("a")
     cluster.stores[0].no_space = True
     request = pb.AttachVolumeRequest(name="a", holder="h", mode=pb.ATTACH_MODE_EXCLUSIVE)
@@ -88,12 +83,12 @@ async def test_an_attach_says_that_there_is_no_room_for_its_fence(
         with contextlib.suppress(NoSpaceError):
             return await cluster.call("AttachVolume", request)
 
-    answer = await eventually(attached)
+    answer = await eventually_async(attached)
     assert answer.attachment.state == pb.ATTACH_STATE_ACTIVE
 
 
-async def test_an_attach_goes_on_without_one_chunkserver(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_an_attach_goes_on_without_one_chunkserver(cluster: Cluster) -> None:
+    await cluster.ready()
     await cluster.create("a")
     dead, heir = cluster.stores[0], cluster.stores[1]
     await cluster.stop(dead)
@@ -102,8 +97,8 @@ async def test_an_attach_goes_on_without_one_chunkserver(cluster: Cluster, event
     assert answer.attachment.state == pb.ATTACH_STATE_ACTIVE
 
 
-async def test_detach_and_refusals(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_detach_and_refusals(cluster: Cluster) -> None:
+    await cluster.ready()
     volume = await cluster.create("a")
     with pytest.raises(InvalidError):
         await cluster.attach("a", mode=pb.ATTACH_MODE_UNSPECIFIED)
@@ -125,17 +120,16 @@ async def test_detach_and_refusals(cluster: Cluster, eventually: Any) -> None:
     def shut_out() -> bool:
         return all(f[2] == [2] for s in cluster.stores for f in s.fences.values())
 
-    await eventually(shut_out)
+    await eventually_async(shut_out)
     await cluster.call("DeleteVolume", pb.DeleteVolumeRequest(name="a"))
 
 
 async def test_what_a_killed_process_had_attached_can_be_ended(
     cluster: Cluster,
-    eventually: Any,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    await cluster.ready(eventually)
+    await cluster.ready()
     await cluster.create("a")
     killed = (await cluster.attach("a", mode=pb.ATTACH_MODE_SHARED)).attachment
     stays = (await cluster.attach("a", mode=pb.ATTACH_MODE_READ_ONLY)).attachment
@@ -151,8 +145,8 @@ async def test_what_a_killed_process_had_attached_can_be_ended(
     assert f"has no attachment {killed.id}" in capsys.readouterr().err
 
 
-async def test_a_watcher_sees_a_resize_and_the_loss(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_a_watcher_sees_a_resize_and_the_loss(cluster: Cluster) -> None:
+    await cluster.ready()
     volume = await cluster.create("a")
     attached = await cluster.attach("a")
     seen: list[pb.VolumeMapEvent] = []
@@ -163,9 +157,9 @@ async def test_a_watcher_sees_a_resize_and_the_loss(cluster: Cluster, eventually
             seen.append(event)
 
     watching = asyncio.create_task(watch())
-    await eventually(lambda: len(seen) == 1)
+    await eventually_async(lambda: len(seen) == 1)
     await cluster.call("ResizeVolume", pb.ResizeVolumeRequest(name="a", size_bytes=2 << 30))
-    await eventually(lambda: len(seen) == 2)
+    await eventually_async(lambda: len(seen) == 2)
     assert volume_map.decode(seen[1].map.encoded).size_bytes == 2 << 30
     assert seen[1].map.map_version > seen[0].map.map_version
     await cluster.attach("a")
@@ -174,10 +168,10 @@ async def test_a_watcher_sees_a_resize_and_the_loss(cluster: Cluster, eventually
 
 
 async def test_a_watcher_who_knows_a_newer_map_than_there_is_gets_the_next(
-    cluster: Cluster, eventually: Any
+    cluster: Cluster,
 ) -> None:
     """Metaservers brought back from an older state count on from there."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     volume = await cluster.create("a")
     request = pb.WatchVolumeMapRequest(
         volume_id=volume.id,
@@ -189,11 +183,9 @@ async def test_a_watcher_who_knows_a_newer_map_than_there_is_gets_the_next(
     assert event.map.map_version > 5000
 
 
-async def test_an_attachment_that_nobody_knows_has_not_ended(
-    cluster: Cluster, eventually: Any
-) -> None:
+async def test_an_attachment_that_nobody_knows_has_not_ended(cluster: Cluster) -> None:
     """Metaservers brought back from an older state gave its number to others since."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     volume = await cluster.create("a")
     await cluster.attach("a")
     known = (await cluster.attach("a")).attachment
@@ -210,8 +202,8 @@ async def test_an_attachment_that_nobody_knows_has_not_ended(
         await cluster.call("GetVolumeMap", lost, 1)
 
 
-async def test_a_watch_ends_when_the_leader_changes(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_a_watch_ends_when_the_leader_changes(cluster: Cluster) -> None:
+    await cluster.ready()
     volume = await cluster.create("a")
     attached = await cluster.attach("a")
     request = pb.WatchVolumeMapRequest(volume_id=volume.id, attachment_id=attached.attachment.id)

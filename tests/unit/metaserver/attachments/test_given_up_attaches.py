@@ -10,6 +10,7 @@ from harness.models.metaserver_cluster import SECRET
 from harness.models.metaserver_cluster import Cluster as Metaservers
 from harness.models.scheduler import Model
 from harness.models.scheduler import cluster as model_cluster
+from harness.wait import eventually_async
 
 from curve_py.client import AsyncCluster, AttachMode, Cluster
 from curve_py.proto import meta_pb2 as pb
@@ -56,10 +57,8 @@ def test_one_that_names_itself_is_forgotten_once(
     assert len(model.state.remembered) == len(model.state.remembered_order) == 8
 
 
-async def test_an_open_that_takes_too_long_is_given_up(
-    cluster: Metaservers, eventually: Any
-) -> None:
-    await cluster.ready(eventually)
+async def test_an_open_that_takes_too_long_is_given_up(cluster: Metaservers) -> None:
+    await cluster.ready()
     volume = await cluster.create("a")
     for store in cluster.stores:
         store.leads = lambda copyset: False  # no fence is confirmed
@@ -70,7 +69,7 @@ async def test_an_open_that_takes_too_long_is_given_up(
             request = pb.GetVolumeRequest(volume_id=volume.id)
             return (await cluster.call("GetVolume", request)).attachments
 
-        await eventually(attachments)
+        await eventually_async(attachments)
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(opening, 0.01)
     assert not await attachments()

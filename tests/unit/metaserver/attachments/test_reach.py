@@ -157,7 +157,7 @@ async def test_an_attach_that_overtakes_a_resize_reaches_the_new_copysets(volume
     old = await volumes.attach(volume)
     volumes.stop_unreached(volume)
     resizing = asyncio.create_task(volumes.resize(volume, LARGE))
-    await volumes.setup.until(lambda: len(volumes.admitting(volume, old.epoch)) == COPYSETS - 1)
+    await volumes.setup.run_until(lambda: len(volumes.admitting(volume, old.epoch)) == COPYSETS - 1)
     new = await volumes.attach(volume)
     assert volumes.setup.state.volumes[volume].size_bytes == GIB
     volumes.start_again()
@@ -183,7 +183,7 @@ async def test_a_leaderless_copyset_blocks_only_what_reaches_it(volumes):
     assert reached <= volumes.fences.deleted_in(small)
     assert stopped not in volumes.fences.deleted_in(small)
     volumes.start_again()
-    await volumes.setup.until(lambda: not volumes.setup.state.deletions)
+    await volumes.setup.run_until(lambda: not volumes.setup.state.deletions)
 
 
 async def test_every_copyset_hears_of_every_deletion_so_that_its_ranges_stay_whole(volumes):
@@ -193,10 +193,10 @@ async def test_every_copyset_hears_of_every_deletion_so_that_its_ranges_stay_who
     for volume in ids:
         await volumes.meta.change(cmd.DeleteVolume(request(), "", volume, force=False))
     volumes.setup.lead(1)
-    await volumes.setup.until(lambda: volumes.setup.leader.is_serving)
-    await volumes.setup.until(lambda: not volumes.setup.state.deletions)
+    await volumes.setup.run_until(lambda: volumes.setup.leader.is_serving)
+    await volumes.setup.run_until(lambda: not volumes.setup.state.deletions)
     assert {len(volumes.fences.deleted_in(volume)) for volume in ids} == {COPYSETS}
-    await volumes.setup.until(lambda: not volumes.setup.healths[1].deleted_in_reach)
+    await volumes.setup.run_until(lambda: not volumes.setup.healths[1].deleted_in_reach)
 
 
 async def test_a_forced_reconfiguration_restores_the_fences_of_the_volumes_there(volumes):
@@ -217,7 +217,7 @@ async def test_a_forced_reconfiguration_restores_the_fences_of_the_volumes_there
         await setup.leader.submit(cmd.RemoveChunkserver(request(), store, lost=True))
         setup.healths[0].forget(store)
     await setup.leader.submit(cmd.WriteOffMembers(copyset_id))
-    await setup.until(lambda: not setup.state.write_offs)
+    await setup.run_until(lambda: not setup.state.write_offs)
     assert told == {volume for volume in ids if copyset_id in volumes.reached(volume)} != set(ids)
 
 
@@ -243,7 +243,7 @@ async def test_attaches_and_resizes_at_random_while_orders_are_lost_and_repeated
             await asyncio.sleep(0.01)
             setup.lead(1 - setup.number)
         await acts
-        await setup.until(lambda: setup.leader.is_serving)
-    await setup.until(lambda: not setup.state.unfenced_volumes())
+        await setup.run_until(lambda: setup.leader.is_serving)
+    await setup.run_until(lambda: not setup.state.unfenced_volumes())
     volumes.fences.check(setup.state)
     assert sum(len(volumes.reached(volume)) for volume in ids) > 2 * len(ids)

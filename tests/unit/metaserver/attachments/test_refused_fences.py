@@ -16,10 +16,8 @@ from metaserver.domain.entities import AttachMode
 from metaserver.domain.ports import CopysetOutcome
 
 
-async def test_a_refused_volume_can_be_unpublished_and_detached(
-    cluster: Cluster, eventually: Any
-) -> None:
-    await cluster.ready(eventually)
+async def test_a_refused_volume_can_be_unpublished_and_detached(cluster: Cluster) -> None:
+    await cluster.ready()
     volume = await cluster.create("a")
     await cluster.call("RegisterNode", pb.RegisterNodeRequest(node_id="n", zone="z"))
     await cluster.publish(volume.id, "n")
@@ -66,7 +64,7 @@ async def test_it_does_not_keep_clients_out_of_what_lost_its_majority(
         request_id = f"attach {volume:9}".encode()
         attach = cmd.AttachVolume(request_id, 1, "", volume, AttachMode.EXCLUSIVE, "", False)
         await setup.leader.submit(attach)
-    await setup.until(lambda: setup.state.volumes[ids[1]].fenced_seq == 1)
+    await setup.run_until(lambda: setup.state.volumes[ids[1]].fenced_seq == 1)
     full.add(ids[1])
     copyset = next(iter(setup.state.copysets.values()))
     for store in copyset.replicas[:2]:
@@ -75,6 +73,6 @@ async def test_it_does_not_keep_clients_out_of_what_lost_its_majority(
         setup.healths[0].forget(store)
     await setup.leader.submit(cmd.WriteOffMembers(copyset.copyset_id))
     waits = setup.write_offs[0].waits
-    await setup.until(lambda: "not taken all fences" in waits.get(copyset.copyset_id, ""))
+    await setup.run_until(lambda: "not taken all fences" in waits.get(copyset.copyset_id, ""))
     full.remove(ids[1])
-    await setup.until(lambda: not setup.state.write_offs)
+    await setup.run_until(lambda: not setup.state.write_offs)

@@ -19,7 +19,7 @@ LATER_MS = 1 << 50
 async def setup(group, caplog):
     setup = Setup(group, 4, 8, metaservers=2)
     await setup.start()
-    await setup.until(lambda: setup.clock > 1)
+    await setup.run_until(lambda: setup.clock > 1)
     yield setup
     await setup.close()
     assert not [record.exc_info for record in caplog.get_records("call") if record.exc_info]
@@ -32,9 +32,9 @@ def maintain(setup, *stores, until_ms=LATER_MS):
 async def test_leadership_leaves_for_a_maintenance_and_returns(setup):
     store, groups = setup.world.stores[0], setup.world.groups.values()
     await maintain(setup, store)
-    await setup.until(lambda: all(group.preferred != store for group in groups))
+    await setup.run_until(lambda: all(group.preferred != store for group in groups))
     await maintain(setup, store, until_ms=0)
-    await setup.until(lambda: sum(group.preferred == store for group in groups) == 2)
+    await setup.run_until(lambda: sum(group.preferred == store for group in groups) == 2)
     assert not setup.state.finished_moves
 
 
@@ -44,11 +44,11 @@ async def test_no_leader_rebuilds_until_the_maintenance_has_expired(setup):
     setup.world.dead.add(store)
     setup.lead(1)
     thrice_gone = setup.clock + 60
-    await setup.until(lambda: setup.clock > thrice_gone)
+    await setup.run_until(lambda: setup.clock > thrice_gone)
     assert (setup.state.moves, setup.held(store)) == ({}, 6)
     assert not (await setup.leader.submit(admin.ExpireMaintenance(store, LATER_MS - 1))).changed
     await maintain(setup, store, until_ms=1)
-    await setup.until(lambda: setup.held(store) == 0)
+    await setup.run_until(lambda: setup.held(store) == 0)
 
 
 async def test_a_maintenance_that_would_stop_io_is_refused(setup):
@@ -75,13 +75,13 @@ async def test_a_deleted_pool_leaves_all_stores_during_moves_and_after_an_outage
     world, (absent, *others) = setup.world, setup.world.stores
     world.slow_fills = True
     world.dead.add(absent)
-    await setup.until(lambda: setup.state.moves)
+    await setup.run_until(lambda: setup.state.moves)
     world.table = lambda copyset: tuple(world.stores)
     world.deleted_pools.add(1)
     await setup.leader.submit(admin.DeletePool(b"", 1, "default"))
     world.loss = 0.2
-    await setup.until(lambda: not any(world.replicas[store] for store in others))
+    await setup.run_until(lambda: not any(world.replicas[store] for store in others))
     setup.lead(1)
     assert world.replicas[absent]
     world.dead.clear()
-    await setup.until(lambda: not world.replicas[absent])
+    await setup.run_until(lambda: not world.replicas[absent])

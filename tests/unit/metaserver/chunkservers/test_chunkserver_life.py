@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from harness.models.metaserver_cluster import CLUSTER, Cluster
+from harness.wait import eventually_async
 
 from curve_py.errors import ConflictError, ExistsError, FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
@@ -33,8 +34,8 @@ async def test_a_store_of_another_cluster_is_not_registered(
         await cluster.call("RegisterChunkserver", request)
 
 
-async def test_a_drain_is_refused_when_too_few_are_left(cluster: Cluster, eventually: Any) -> None:
-    await cluster.ready(eventually)
+async def test_a_drain_is_refused_when_too_few_are_left(cluster: Cluster) -> None:
+    await cluster.ready()
     request = pb.DrainChunkserverRequest(store_id=cluster.stores[0].store_id)
     with pytest.raises(ConflictError, match="only 2 are in service"):
         await cluster.call("DrainChunkserver", request)
@@ -46,9 +47,9 @@ async def test_a_drain_is_refused_when_too_few_are_left(cluster: Cluster, eventu
         await cluster.call("DrainChunkserver", pb.DrainChunkserverRequest(store_id=b"?" * 16))
 
 
-async def test_a_drain_is_decided_shown_and_taken_back(cluster: Cluster, eventually: Any) -> None:
+async def test_a_drain_is_decided_shown_and_taken_back(cluster: Cluster) -> None:
     """The new chunkserver does not answer, so that the moves stay as they are decided."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     store = cluster.make_store(bytes([4]) * 16, CLUSTER)
     store.deaf = True
     cluster.stores.append(store)
@@ -61,7 +62,7 @@ async def test_a_drain_is_decided_shown_and_taken_back(cluster: Cluster, eventua
         ).chunkservers
         return {c.store_id: c for c in servers} if len(servers) == 4 else None
 
-    await eventually(listed)
+    await eventually_async(listed)
     answer = await cluster.call("DrainChunkserver", pb.DrainChunkserverRequest(store_id=drained))
     assert answer.life == pb.CHUNKSERVER_LIFE_DRAINING
     assert answer.assigned_count == 8
@@ -73,7 +74,7 @@ async def test_a_drain_is_decided_shown_and_taken_back(cluster: Cluster, eventua
         shown = any(t.reason == pb.MOVE_REASON_DRAIN for t in tasks.running)
         return tasks if shown and known else None
 
-    tasks = await eventually(decided)
+    tasks = await eventually_async(decided)
     drains = [task for task in tasks.running if task.reason == pb.MOVE_REASON_DRAIN]
     assert {(t.source, t.target) for t in drains} == {(drained, store.store_id)}
     assert {t.why for t in drains} == {"chunkserver 127.0.0.1:9000 is drained"}
@@ -96,12 +97,10 @@ async def test_a_drain_is_decided_shown_and_taken_back(cluster: Cluster, eventua
         steps = [t.step for t in tasks.running if t.reason == pb.MOVE_REASON_DRAIN]
         return all(step == pb.MOVE_STEP_CANCEL for step in steps)
 
-    await eventually(cancelled)
+    await eventually_async(cancelled)
 
 
-async def test_a_removed_chunkserver_is_never_let_in_again(
-    cluster: Cluster, eventually: Any
-) -> None:
+async def test_a_removed_chunkserver_is_never_let_in_again(cluster: Cluster) -> None:
     await cluster.start_chunkservers(1)
     store_id = cluster.stores[0].store_id
 
@@ -111,7 +110,7 @@ async def test_a_removed_chunkserver_is_never_let_in_again(
         ).chunkservers
         return servers[0] if servers else None
 
-    await eventually(chunkserver)
+    await eventually_async(chunkserver)
     await cluster.call("RemoveChunkserver", pb.RemoveChunkserverRequest(store_id=store_id))
     assert (await chunkserver()).life == pb.CHUNKSERVER_LIFE_REMOVED
     status = await cluster.call("GetClusterStatus", pb.GetClusterStatusRequest())
@@ -132,20 +131,20 @@ async def test_a_removed_chunkserver_is_never_let_in_again(
         await cluster.ended(cluster.stores[0])
 
 
-async def stopped_store(cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
+async def stopped_store(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Any:
     """One of a cluster in order; half a second later it counts as down."""
     monkeypatch.setattr("metaserver.service.health.DOWN_AFTER_SECONDS", 0.5)
-    await cluster.ready(eventually)
+    await cluster.ready()
     store = cluster.stores[0]
     await cluster.stop(store)
     return store
 
 
 async def test_a_chunkserver_that_was_removed_meanwhile_does_not_serve_again(
-    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """R1: nor for a moment; and its next start does not need to ask."""
-    store = await stopped_store(cluster, eventually, monkeypatch)
+    store = await stopped_store(cluster, monkeypatch)
     request = pb.RemoveChunkserverRequest(store_id=store.store_id, lost=True)
 
     async def removed() -> bool:
@@ -154,7 +153,7 @@ async def test_a_chunkserver_that_was_removed_meanwhile_does_not_serve_again(
             return True
         return False
 
-    await eventually(removed)
+    await eventually_async(removed)
     served: list[bool] = []
     monkeypatch.setattr(store, "start", lambda: served.append(True))
     cluster.start_chunkserver(store)
@@ -165,11 +164,11 @@ async def test_a_chunkserver_that_was_removed_meanwhile_does_not_serve_again(
 
 
 async def test_a_store_is_served_at_one_place_at_a_time(
-    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """R1: a copy of it would vote, too. It waits until the other is silent: then it has moved."""
     monkeypatch.setattr("metaserver.service.health.DOWN_AFTER_SECONDS", 1.0)
-    await cluster.ready(eventually)
+    await cluster.ready()
     old = cluster.stores[0]
     copy = cluster.make_store(old.store_id, CLUSTER)
     served: list[bool] = []
@@ -188,12 +187,12 @@ async def test_a_store_is_served_at_one_place_at_a_time(
             "127.0.0.1:9003"
         }
 
-    await eventually(has_moved)
-    await eventually(lambda: served)
+    await eventually_async(has_moved)
+    await eventually_async(lambda: served)
 
 
 async def test_a_copy_that_is_served_already_ends(
-    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It was started while no metaserver answered."""
 
@@ -201,7 +200,7 @@ async def test_a_copy_that_is_served_already_ends(
 
     monkeypatch.setattr("chunkserver.heartbeat.Heartbeats.enter", unanswered)
     monkeypatch.setattr("chunkserver.heartbeat._TWICE_SECONDS", 0.3)
-    await cluster.ready(eventually)
+    await cluster.ready()
     copy = cluster.make_store(cluster.stores[0].store_id, CLUSTER)
     cluster.stores.append(copy)
     cluster.start_chunkserver(copy)
@@ -210,10 +209,8 @@ async def test_a_copy_that_is_served_already_ends(
     assert not (cluster.directory / "identity.json").exists()  # it is not marked as removed
 
 
-async def test_chunkservers_register_again_with_a_new_leader(
-    cluster: Cluster, eventually: Any
-) -> None:
-    await cluster.ready(eventually)
+async def test_chunkservers_register_again_with_a_new_leader(cluster: Cluster) -> None:
+    await cluster.ready()
     cluster.group.elect(cluster.group.nodes[1])
 
     async def all_up() -> Any:
@@ -221,15 +218,15 @@ async def test_chunkservers_register_again_with_a_new_leader(
         up = [c.state == pb.CHUNKSERVER_STATE_UP for c in status.chunkservers]
         return status if up == [True] * 3 else None
 
-    status = await eventually(all_up)
+    status = await eventually_async(all_up)
     assert status.copysets_with_leader == 8
 
 
 async def test_a_lost_chunkserver_is_removed_by_a_leader_that_has_not_heard_it(
-    cluster: Cluster, eventually: Any, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It does not say that the chunkserver is up, but waits until it knows."""
-    store = await stopped_store(cluster, eventually, monkeypatch)
+    store = await stopped_store(cluster, monkeypatch)
     await asyncio.sleep(0.6)
     cluster.group.elect(cluster.group.nodes[1])
     request = pb.RemoveChunkserverRequest(store_id=store.store_id, lost=True)

@@ -21,12 +21,12 @@ from metaserver.service import inspections
 
 @pytest.fixture
 async def cluster(
-    group: Any, make_store: Any, tmp_path: Path, eventually: Any, monkeypatch: pytest.MonkeyPatch
+    group: Any, make_store: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[Cluster]:
     monkeypatch.setattr(inspections, "_PAUSE_SECONDS", 0.01)
     made = Cluster(group, make_store, tmp_path)
     await made.start_metaservers(3)
-    await made.ready(eventually)
+    await made.ready()
     yield made
     await made.close()
 

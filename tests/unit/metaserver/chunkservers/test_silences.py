@@ -37,17 +37,17 @@ async def test_a_lost_chunkserver_is_replaced_though_no_leader_lasts(setup: Setu
     async with asyncio.timeout(60):
         while setup.held(lost):
             setup.lead(1 - setup.number)
-            await setup.until(lambda: setup.leader.is_serving)
+            await setup.run_until(lambda: setup.leader.is_serving)
             until = setup.clock + 15.0
-            await setup.until(lambda until=until: setup.clock >= until)
+            await setup.run_until(lambda until=until: setup.clock >= until)
     setup.world.dead.clear()
-    await setup.until(lambda: not setup.state.silences)
+    await setup.run_until(lambda: not setup.state.silences)
 
 
 async def test_a_leader_that_is_cut_off_counts_nothing(setup: Setup) -> None:
     setup.world.mute.update(setup.world.stores)
     until = setup.clock + 60.0
-    await setup.until(lambda: setup.clock >= until)
+    await setup.run_until(lambda: setup.clock >= until)
     assert not setup.state.silences
 
 

@@ -10,6 +10,7 @@ import urllib.request
 import zlib
 
 import pytest
+from harness.wait import eventually_async
 
 from curve_py import errors
 from curve_py.client import AsyncGateways, NvmeHost
@@ -67,7 +68,7 @@ class Played:
 
 class Bed:
     def __init__(self, curve):
-        self.curve, self.cluster, self.eventually = curve, curve.cluster, curve.eventually
+        self.curve, self.cluster = curve, curve.cluster
         self.gateways = AsyncGateways(self.cluster.client)
 
     async def start(self, name):
@@ -79,17 +80,14 @@ class Bed:
                 (g.name, g.state) for g in (await self.gateways.list()).gateways
             ]
 
-        await self.eventually(is_up)
+        await eventually_async(is_up)
         return played
 
-    async def until(self, condition):
-        async def holds():
-            return condition(await self.gateways.get("v"))
-
-        await self.eventually(holds)
+    async def until_export(self, condition):
+        await eventually_async(lambda: self.gateways.get("v"), holds=condition)
 
     async def until_paths(self, *states):
-        await self.until(lambda export: tuple(path.state for path in export.paths) == states)
+        await self.until_export(lambda export: tuple(path.state for path in export.paths) == states)
 
     async def codes(self):
         found = [each["code"] for each in (await self.curve.json("status"))["findings"]]
@@ -182,7 +180,9 @@ async def test_health_and_metrics_follow_the_gateways(bed):
     second.reported = {"failure": "It has no memory."}
     await bed.until_paths("active", "failed")
     first.task.cancel()
-    await bed.until(lambda export: export.problem == "Gateway b cannot serve it: It has no memory.")
+    await bed.until_export(
+        lambda export: export.problem == "Gateway b cannot serve it: It has no memory."
+    )
     assert await bed.codes() == ["export_not_served", "gateway_down"]
     with await asyncio.to_thread(
         urllib.request.urlopen, f"http://{bed.cluster.http[1]}/metrics"
@@ -238,7 +238,7 @@ async def test_the_verbs(bed, tmp_path, caplog):
     assert (await bed.curve.json("gateway move v --gateway b"))["export"]["active"] == "b"
     assert await run(f"gateway disallow v {HOST}") == f"{HOST} has lost its access to 'v'.\n"
     assert await run("gateway unexport v") == "Volume 'v' is no longer exported on gateways.\n"
-    await bed.eventually(lambda: not any(each.exports for each in played))
+    await eventually_async(lambda: not any(each.exports for each in played))
 
 
 async def test_refusals_name_the_cause(bed):

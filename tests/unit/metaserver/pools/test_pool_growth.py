@@ -8,6 +8,7 @@ import pytest
 from harness.models.metaserver_cluster import SECRET, Cluster
 from harness.models.recovery import GIB, Setup
 from harness.models.scheduler import cluster as model_of
+from harness.wait import eventually_async
 
 from curve_py import volume_map
 from curve_py.client import AsyncCluster
@@ -109,19 +110,19 @@ async def test_a_store_that_dies_during_growth_holds_up_no_old_volume(group, hur
         dead = setup.world.stores[4]
         setup.world.deaf.add(dead)  # it is up when it is chosen, and takes no genesis
         await setup.leader.submit(growth(setup.state, 16))
-        await setup.until(lambda: setup.state.pools[1].unformed == (dead,))
+        await setup.run_until(lambda: setup.state.pools[1].unformed == (dead,))
         setup.lead(1)
-        await setup.until(lambda: setup.leader.is_serving)
+        await setup.run_until(lambda: setup.leader.is_serving)
         attach = cmd.AttachVolume(request(), 1, "a", 0, AttachMode.EXCLUSIVE, "me", False)
         await setup.leader.submit(attach)
         await setup.leader.submit(cmd.DeleteVolume(request(), "b", 0, False))
-        await setup.until(lambda: setup.state.volumes[attached.volume_id].fenced_seq == 1)
-        await setup.until(lambda: deleted.volume_id not in setup.state.deletions)
+        await setup.run_until(lambda: setup.state.volumes[attached.volume_id].fenced_seq == 1)
+        await setup.run_until(lambda: deleted.volume_id not in setup.state.deletions)
         assert setup.state.pools[1].usable_count == 4
 
         setup.world.dead.add(dead)
-        await setup.until(lambda: not setup.state.pools[1].unformed and not setup.held(dead))
-        await setup.until(setup.is_whole)
+        await setup.run_until(lambda: not setup.state.pools[1].unformed and not setup.held(dead))
+        await setup.run_until(setup.is_whole)
         assert (await setup.leader.submit(creation("c"))).copyset_count == 16
     finally:
         await setup.close()
@@ -148,8 +149,8 @@ async def map_length(cluster, name):
     return len(volume_map.decode((await cluster.attach(name)).map.encoded).copysets)
 
 
-async def test_growth_on_request(cluster, eventually):
-    await cluster.ready(eventually, copysets=4)
+async def test_growth_on_request(cluster):
+    await cluster.ready(copysets=4)
     await cluster.create("old")
     async with AsyncCluster.connect(metaservers=cluster.addresses, secret=SECRET) as library:
         with pytest.raises(NotFoundError, match="no pool 'other'"):
@@ -161,7 +162,7 @@ async def test_growth_on_request(cluster, eventually):
         assert (same.copyset_count, same.auto_grow, same.advised_copyset_count) == (4, False, 64)
         grown = await library.grow_pool(copyset_count=16)
         assert (grown.copyset_count, grown.state, grown.auto_grow) == (16, "ready", False)
-        await eventually(lambda: is_formed(cluster, 16))
+        await eventually_async(lambda: is_formed(cluster, 16))
         await cluster.create("new")
         assert [await map_length(cluster, name) for name in ("old", "new")] == [4, 16]
         advised = await library.grow_pool(auto_grow=True)
@@ -174,11 +175,9 @@ async def is_formed(cluster, count, number=0):
 
 
 @pytest.mark.usefixtures("as_released")
-async def test_growth_waits_for_all_metaservers_and_creation_does_not(
-    cluster, eventually, monkeypatch
-):
+async def test_growth_waits_for_all_metaservers_and_creation_does_not(cluster, monkeypatch):
     monkeypatch.setattr(log_version, "LOG_VERSION", 0)
-    await cluster.ready(eventually, copysets=4)
+    await cluster.ready(copysets=4)
     with pytest.raises(ConflictError, match="needs a recent version"):
         await cluster.call("GrowPool", pb.GrowPoolRequest(copyset_count=8))
     other = pb.CreatePoolRequest(name="other", copyset_count=2, auto_grow=True)
@@ -187,13 +186,13 @@ async def test_growth_waits_for_all_metaservers_and_creation_does_not(
 
 
 async def test_only_automatic_pools_grow_when_disks_are_added(
-    group, make_store, tmp_path, eventually, monkeypatch
+    group, make_store, tmp_path, monkeypatch
 ):
     monkeypatch.setattr("metaserver.domain.growth.SMALL_CLUSTER_DISKS_MAX", 3)
     cluster = Cluster(group, make_store, tmp_path)
     await cluster.start_metaservers(1, grow_pools_after_seconds=0.1)
     try:
-        await cluster.ready(eventually, copysets=2)
+        await cluster.ready(copysets=2)
         chosen = pb.CreatePoolRequest(name="chosen", copyset_count=64, auto_grow=False)
         await cluster.call("CreatePool", chosen)
         automatic = await cluster.call("CreatePool", pb.CreatePoolRequest(name="automatic"))
@@ -201,7 +200,7 @@ async def test_only_automatic_pools_grow_when_disks_are_added(
         for number in (4, 5, 6):
             cluster.stores.append(make_store(bytes([number]) * 16, cluster.stores[0].cluster_id))
             cluster.start_chunkserver(cluster.stores[-1])
-        await eventually(lambda: is_formed(cluster, 128, number=2))
+        await eventually_async(lambda: is_formed(cluster, 128, number=2))
         await asyncio.sleep(0.3)
         assert await is_formed(cluster, 2, number=0)
         assert await is_formed(cluster, 64, number=1)

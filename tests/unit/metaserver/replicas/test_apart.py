@@ -30,7 +30,7 @@ async def test_it_is_named_and_its_replicas_do_not_count(setup: Setup) -> None:
         notes = setup.journal.progress().notes
         return any("10.0.0.2:1" in note and "data address" in note for note in notes)
 
-    await setup.until(is_named)
+    await setup.run_until(is_named)
     view = assess(Tables.of(setup.state), setup.healths[0].heard())
     for copyset_id, copyset in setup.state.copysets.items():
         assert view.copyset(copyset_id).healthy == {*copyset.replicas} - {apart}
@@ -39,7 +39,7 @@ async def test_it_is_named_and_its_replicas_do_not_count(setup: Setup) -> None:
 async def test_it_can_be_drained(setup: Setup) -> None:
     apart = setup.world.stores[1]
     await setup.drain(apart)
-    await setup.until(lambda: not setup.held(apart) and setup.is_whole())
+    await setup.run_until(lambda: not setup.held(apart) and setup.is_whole())
 
 
 async def test_moves_that_wait_for_it_keep_no_other_waiting(setup: Setup) -> None:
@@ -52,6 +52,6 @@ async def test_moves_that_wait_for_it_keep_no_other_waiting(setup: Setup) -> Non
             move = cmd.StartMove(copyset_id, source, to, MoveReason.BALANCE, "", 5, 7)
             await setup.leader.submit(move)
     moves = setup.state.moves.values()
-    await setup.until(lambda: sum(move.step is MoveStep.REMOVE for move in moves) >= 32)
+    await setup.run_until(lambda: sum(move.step is MoveStep.REMOVE for move in moves) >= 32)
     setup.world.failed[failed] = "EIO"
-    await setup.until(lambda: not setup.held(failed))
+    await setup.run_until(lambda: not setup.held(failed))

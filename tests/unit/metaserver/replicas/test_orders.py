@@ -56,7 +56,7 @@ class Story:
 
     async def elected(self, number: int) -> None:
         self.setup.lead((self.setup.number + 1 + number % 2) % METASERVERS)  # another one
-        await self.setup.until(lambda: self.setup.leader.is_serving)
+        await self.setup.run_until(lambda: self.setup.leader.is_serving)
 
     async def attached(self, number: int) -> None:
         mode = AttachMode.EXCLUSIVE if number % 3 == 0 else AttachMode.SHARED
@@ -89,7 +89,7 @@ class Story:
         """One stays dead; everything else is well from now on."""
         self.world.loss = self.world.again = 0.0
         self.world.dead = set(sorted(self.world.dead)[:1])
-        await self.setup.until(self.is_over)
+        await self.setup.run_until(self.is_over)
 
     def is_over(self) -> bool:
         state, out = self.setup.state, self.world.dead | self.drained
@@ -132,7 +132,7 @@ async def tell(make_group: Any, seed: int, events: Events) -> None:
             for event, number, seconds in events:
                 await event(story, number)
                 until = setup.clock + seconds
-                await setup.until(lambda until=until: setup.clock >= until)
+                await setup.run_until(lambda until=until: setup.clock >= until)
             await story.end()
         finally:
             await setup.close()

@@ -53,13 +53,13 @@ async def test_a_chunkserver_that_is_gone_is_replaced_and_cleaned_when_it_return
     setup = await make()
     lost = setup.world.stores[1]
     setup.world.dead.add(lost)
-    await setup.until(lambda: setup.held(lost) == 0 and setup.settled())
+    await setup.run_until(lambda: setup.held(lost) == 0 and setup.settled())
     assert all("is gone" in move.why for move in setup.state.finished_moves.values())
     assert setup.world.replicas[lost]
     text = [line for record in setup.journal.passes for line in record.decisions]
     assert any("10.0.0.2:1 is gone (silent for more than 20 s)" in line for line in text)
     setup.world.dead.clear()
-    await setup.until(lambda: setup.settled() and setup.held(lost) > 0)
+    await setup.run_until(lambda: setup.settled() and setup.held(lost) > 0)
     assert not setup.journal.progress().running
 
 
@@ -67,7 +67,7 @@ async def test_a_failed_store_is_replaced_at_once(make: Any) -> None:
     setup = await make()
     failed = setup.world.stores[0]
     setup.world.failed[failed] = "The disk returned EIO."
-    await setup.until(lambda: setup.held(failed) == 0)
+    await setup.run_until(lambda: setup.held(failed) == 0)
     why = {move.why for move in setup.state.finished_moves.values()}
     assert why == {"chunkserver 10.0.0.1:1 has failed (The disk returned EIO)"}
 
@@ -82,9 +82,9 @@ async def test_a_chunkserver_that_comes_back_in_time_only_catches_up(make: Any) 
     lost = setup.world.stores[1]
     setup.world.dead.add(lost)
     clock = setup.clock
-    await setup.until(lambda: setup.clock > clock + 10)
+    await setup.run_until(lambda: setup.clock > clock + 10)
     setup.world.dead.clear()
-    await setup.until(lambda: setup.clock > clock + 40)
+    await setup.run_until(lambda: setup.clock > clock + 40)
     assert not setup.state.moves
     assert not setup.state.finished_moves
 
@@ -99,7 +99,7 @@ async def test_a_replica_that_a_running_store_has_lost_is_formed_again(make: Any
         if group.leader != store:
             setup.world.replicas[store].discard(copyset)
     assert setup.world.replicas[store] != held
-    await setup.until(lambda: setup.world.replicas[store] == held)
+    await setup.run_until(lambda: setup.world.replicas[store] == held)
     assert not setup.state.finished_moves
 
 
@@ -115,12 +115,12 @@ async def test_a_leader_that_reaches_no_metaserver_is_named(make: Any) -> None:
         "Copysets 1.1, 1.6: chunkserver 10.0.0.2:1 leads and reaches no metaserver: check its "
         "clock and network, or stop it.",
     )
-    await setup.until(lambda: setup.journal.progress().notes == named)
+    await setup.run_until(lambda: setup.journal.progress().notes == named)
     setup.healths[0]._gone_after_seconds = 20.0
-    await setup.until(lambda: setup.held(cut_off) == led)  # the others are rebuilt
+    await setup.run_until(lambda: setup.held(cut_off) == led)  # the others are rebuilt
     assert setup.journal.progress().notes == named
     setup.world.dead.add(cut_off)  # somebody stops it
-    await setup.until(lambda: setup.held(cut_off) == 0)
+    await setup.run_until(lambda: setup.held(cut_off) == 0)
 
 
 async def test_a_leader_that_takes_no_orders_holds_up_no_move(make: Any) -> None:
@@ -129,11 +129,11 @@ async def test_a_leader_that_takes_no_orders_holds_up_no_move(make: Any) -> None
     deaf, drained = setup.world.stores[1:3]
     setup.world.deaf.add(deaf)
     await setup.drain(drained)
-    await setup.until(lambda: setup.held(drained) == 0 and not setup.state.moves)
+    await setup.run_until(lambda: setup.held(drained) == 0 and not setup.state.moves)
     named = "chunkserver 10.0.0.2:1 is heard and takes no orders"
     assert any(note.startswith(named) for note in setup.journal.progress().notes)
     setup.world.deaf.clear()
-    await setup.until(lambda: setup.journal.progress().notes == () and setup.settled())
+    await setup.run_until(lambda: setup.journal.progress().notes == () and setup.settled())
 
 
 async def test_a_target_that_was_taken_out_joins_only_without_what_it_had(make: Any) -> None:
@@ -142,12 +142,12 @@ async def test_a_target_that_was_taken_out_joins_only_without_what_it_had(make: 
     world, drained = setup.world, setup.world.stores[1]
     world.slow_fills = True
     await setup.drain(drained)
-    await setup.until(lambda: any(group.learners for group in world.groups.values()))
+    await setup.run_until(lambda: any(group.learners for group in world.groups.values()))
     for group in world.groups.values():
         group.learners.clear()
         group.changed()
     world.slow_fills = False
-    await setup.until(lambda: setup.held(drained) == 0 and setup.settled())
+    await setup.run_until(lambda: setup.held(drained) == 0 and setup.settled())
     ended = setup.state.finished_moves.values()
     assert any("was taken out" in move.cancelled for move in ended)
 
@@ -157,9 +157,9 @@ async def test_moves_that_have_begun_are_given_up_when_it_comes_back(make: Any) 
     setup.world.slow_fills = True
     lost = setup.world.stores[1]
     setup.world.dead.add(lost)
-    await setup.until(lambda: any(move.listed for move in setup.state.moves.values()))
+    await setup.run_until(lambda: any(move.listed for move in setup.state.moves.values()))
     setup.world.dead.clear()
-    await setup.until(setup.settled)
+    await setup.run_until(setup.settled)
     assert setup.held(lost) == 6
     ended = list(setup.state.finished_moves.values())
     assert ended
@@ -170,10 +170,10 @@ async def test_draining_never_goes_below_full_replication(make: Any) -> None:
     setup = await make(count=5, copysets=16)
     store = setup.world.stores[2]
     await setup.drain(store)
-    await setup.until(lambda: setup.held(store) == 0 and setup.settled())
+    await setup.run_until(lambda: setup.held(store) == 0 and setup.settled())
     assert not setup.world.replicas[store]
     await setup.drain(store, False)
-    await setup.until(lambda: setup.held(store) >= 8 and setup.settled())
+    await setup.run_until(lambda: setup.held(store) >= 8 and setup.settled())
     leads = sum(group.preferred == store for group in setup.world.groups.values())
     assert leads >= 2
     assert setup.state.chunkservers[store].life is ChunkserverLife.IN_SERVICE
@@ -188,21 +188,21 @@ async def test_a_drain_gives_up_a_lost_replica_and_not_the_one_in_order(
     world, source = setup.world, setup.world.stores[2]
     world.slow_fills = True
     await setup.drain(source)
-    await setup.until(lambda: any(move.listed for move in setup.state.moves.values()))
+    await setup.run_until(lambda: any(move.listed for move in setup.state.moves.values()))
     move = next(move for move in setup.state.moves.values() if move.listed)
     others = [s for s in setup.state.copysets[move.copyset_id].replicas if s != source]
     world.dead.add(others[0])
     clock = setup.clock
-    await setup.until(lambda: setup.clock > clock + 10)
+    await setup.run_until(lambda: setup.clock > clock + 10)
     if new_leader:
         setup.lead(1)
-        await setup.until(lambda: setup.leader.is_serving)
+        await setup.run_until(lambda: setup.leader.is_serving)
     world.slow_fills = False
-    await setup.until(lambda: move.move_id in setup.state.finished_moves)
+    await setup.run_until(lambda: move.move_id in setup.state.finished_moves)
     ended = setup.state.finished_moves[move.move_id]
     assert (ended.source, ended.target, ended.cancelled) == (others[0], move.target, "")
     assert ended.reason is MoveReason.REPLACE
-    await setup.until(lambda: not any(map(setup.held, (source, others[0]))) and setup.settled())
+    await setup.run_until(lambda: not any(map(setup.held, (source, others[0]))) and setup.settled())
 
 
 async def test_moves_go_on_with_lost_orders_and_a_new_leader(make: Any) -> None:
@@ -214,14 +214,14 @@ async def test_moves_go_on_with_lost_orders_and_a_new_leader(make: Any) -> None:
     await setup.drain(setup.world.stores[0])
     for turn in range(1, 6):
         ended = len(setup.state.finished_moves)
-        await setup.until(
+        await setup.run_until(
             lambda ended=ended: len(setup.state.finished_moves) > ended or setup.settled()
         )
         setup.lead(turn % 3)
-        await setup.until(lambda: setup.leader.is_serving)
+        await setup.run_until(lambda: setup.leader.is_serving)
     setup.world.loss = 0.0
     gone = (lost, setup.world.stores[0])
-    await setup.until(lambda: not any(map(setup.held, gone)) and setup.settled())
+    await setup.run_until(lambda: not any(map(setup.held, gone)) and setup.settled())
 
 
 async def test_who_leads_again_does_not_go_by_what_it_knew_before(make: Any) -> None:
@@ -239,19 +239,19 @@ async def test_who_leads_again_does_not_go_by_what_it_knew_before(make: Any) -> 
 
     world.change_members = change
     await setup.drain(source)
-    await setup.until(lambda: len(setup.state.moves) >= 2)
+    await setup.run_until(lambda: len(setup.state.moves) >= 2)
     await setup.drain(source, False)
     busy = "another change is under way"
-    await setup.until(lambda: list(setup.journal.waits.values()).count(busy) >= 2)
+    await setup.run_until(lambda: list(setup.journal.waits.values()).count(busy) >= 2)
     setup.lead(1)
     is_busy = False
-    await setup.until(lambda: setup.leader.is_serving and setup.settled())
+    await setup.run_until(lambda: setup.leader.is_serving and setup.settled())
     setup.lead(0)
-    await setup.until(lambda: setup.leader.is_serving)
+    await setup.run_until(lambda: setup.leader.is_serving)
     world.slow_fills = False
     before = set(setup.state.finished_moves)
     await setup.drain(source)
-    await setup.until(lambda: setup.held(source) == 0 and setup.settled())
+    await setup.run_until(lambda: setup.held(source) == 0 and setup.settled())
     ended = [move for key, move in setup.state.finished_moves.items() if key not in before]
     assert ended
     assert not [move.cancelled for move in ended if move.cancelled]
@@ -272,10 +272,10 @@ async def test_a_target_that_is_alive_and_never_filled_is_given_up(make: Any, ho
     def given_up() -> list[Any]:
         return [move for move in setup.state.finished_moves.values() if move.stalled]
 
-    await setup.until(given_up)
+    await setup.run_until(given_up)
     setup.lead(1)
-    await setup.until(lambda: setup.held(lost) == 0 and setup.leader.is_serving)
-    await setup.until(lambda: not setup.state.moves)
+    await setup.run_until(lambda: setup.held(lost) == 0 and setup.leader.is_serving)
+    await setup.run_until(lambda: not setup.state.moves)
     assert {move.target for move in given_up()} == {bad}
     assert all("has got nothing more for" in move.cancelled for move in given_up())
     assert setup.held(bad) == held
@@ -302,12 +302,12 @@ async def test_a_target_that_dies_when_it_votes_does_not_hold_its_move_up(
 
     world.on_change = change
     await setup.drain(source)
-    await setup.until(lambda: len(dead) == 1 + heir_dies)
+    await setup.run_until(lambda: len(dead) == 1 + heir_dies)
     clock = setup.clock
     if heir_dies:  # of four voters two are left: it has to come back
-        await setup.until(lambda: setup.clock > clock + 10)
+        await setup.run_until(lambda: setup.clock > clock + 10)
         world.dead.discard(dead[1])
-    await setup.until(
+    await setup.run_until(
         lambda: not setup.held(source) and not setup.held(dead[0]) and setup.settled()
     )
     assert world.heirs[first][0] == dead[0]
@@ -327,14 +327,14 @@ async def test_a_target_that_dies_when_it_votes_is_given_up_and_not_the_source(m
 
     world.on_change = change
     await setup.drain(source)
-    await setup.until(lambda: world.dead)
+    await setup.run_until(lambda: world.dead)
     move = setup.state.moves[first[0]]
-    await setup.until(lambda: move.move_id in setup.state.finished_moves)
+    await setup.run_until(lambda: move.move_id in setup.state.finished_moves)
     ended = setup.state.finished_moves[move.move_id]
     assert (ended.source, ended.target) == (source, first[1])
     assert "was lost when it had just been filled" in ended.cancelled
     assert source in setup.state.copysets[first[0]].replicas
-    await setup.until(
+    await setup.run_until(
         lambda: not setup.held(source) and not setup.held(first[1]) and setup.settled()
     )
 
@@ -358,17 +358,19 @@ async def test_who_dies_when_the_target_votes_goes_and_not_the_one_in_order(
 
     world.on_change = change
     await setup.drain(source)
-    await setup.until(lambda: world.dead)
+    await setup.run_until(lambda: world.dead)
     copyset, dead = first
     move = setup.state.moves[copyset]
     if answer_lost:
-        await setup.until(lambda: setup.healths[0].state_of(dead).is_lost)
+        await setup.run_until(lambda: setup.healths[0].state_of(dead).is_lost)
         world.loss = 0.0
-    await setup.until(lambda: move.move_id in setup.state.finished_moves)
+    await setup.run_until(lambda: move.move_id in setup.state.finished_moves)
     ended = setup.state.finished_moves[move.move_id]
     assert (ended.source, ended.cancelled) == (source if answer_lost else dead, "")
     assert set(setup.state.copysets[copyset].replicas) == world.groups[copyset].voters
-    await setup.until(lambda: not setup.held(source) and not setup.held(dead) and setup.settled())
+    await setup.run_until(
+        lambda: not setup.held(source) and not setup.held(dead) and setup.settled()
+    )
 
 
 async def test_a_leader_that_returns_between_two_of_its_heartbeats_is_known(make: Any) -> None:
@@ -424,14 +426,14 @@ async def test_a_target_that_leads_already_can_still_be_given_up(
         world.dead.add(lost)
     else:
         await setup.drain(lost)
-    await setup.until(lambda: setup.held(lost) == 0 and setup.settled())
+    await setup.run_until(lambda: setup.held(lost) == 0 and setup.settled())
     assert cancels
     assert source_dead != any(move.cancelled for move in setup.state.finished_moves.values())
 
 
 async def test_limits_are_told_once(make: Any) -> None:
     setup = await make()
-    await setup.until(lambda: len(setup.world.limits) == 4)
+    await setup.run_until(lambda: len(setup.world.limits) == 4)
     assert set(setup.world.limits.values()) == {(64 * 1024 * 1024, 2)}
 
 
@@ -552,14 +554,14 @@ async def test_what_stands_still_is_not_looked_at_again_and_every_change_is(
     monkeypatch.setattr(recovery, "plan", counted)
     monkeypatch.setattr(recovery, "_STILL_SECONDS", 1e9)
     setup = await make()
-    await setup.until(setup.settled)
+    await setup.run_until(setup.settled)
 
     async def stands() -> None:
         """Until it has come to rest, and then for many passes."""
         before = -1
         while looks != before:
             before, clock = looks, setup.clock
-            await setup.until(lambda clock=clock: setup.clock > clock + 100)
+            await setup.run_until(lambda clock=clock: setup.clock > clock + 100)
 
     await stands()
     for change in (
@@ -569,13 +571,13 @@ async def test_what_stands_still_is_not_looked_at_again_and_every_change_is(
     ):
         before = looks
         change()
-        await setup.until(lambda before=before: looks > before)
+        await setup.run_until(lambda before=before: looks > before)
         await stands()
         assert not setup.state.moves
     assert setup.held(setup.world.stores[0]) == 0
     before = looks
     monkeypatch.setattr(recovery, "_STILL_SECONDS", 5.0)
-    await setup.until(lambda: looks > before + 1)
+    await setup.run_until(lambda: looks > before + 1)
 
 
 # --- Progress -------------------------------------------------------------------------------------

@@ -32,21 +32,21 @@ async def test_it_is_taken_out_and_its_replica_removed(setup: Setup) -> None:
     setup.world.replicas[store].add(copyset_id)
     setup.world.groups[copyset_id].learners.add(store)
     assert not setup.settled()
-    await setup.until(setup.settled)
+    await setup.run_until(setup.settled)
     assert not setup.state.finished_moves
 
 
 async def test_not_who_is_on_its_way_nor_who_votes(setup: Setup) -> None:
     """R1: metaservers that came back from an older state know other members than there are."""
-    await setup.until(setup.settled)
+    await setup.run_until(setup.settled)
     copyset_id, store = stranger(setup)
     setup.world.lazy.add(store)
     source = setup.state.copysets[copyset_id].replicas[0]
     move = cmd.StartMove(copyset_id, source, store, MoveReason.BALANCE, "", 5, 7)
     await setup.leader.submit(move)
-    await setup.until(lambda: store in setup.world.groups[copyset_id].learners)
+    await setup.run_until(lambda: store in setup.world.groups[copyset_id].learners)
     until = setup.clock + 5.0
-    await setup.until(lambda: setup.clock > until)
+    await setup.run_until(lambda: setup.clock > until)
     assert store in setup.world.groups[copyset_id].learners
 
     def is_stray() -> bool:
@@ -59,5 +59,5 @@ async def test_not_who_is_on_its_way_nor_who_votes(setup: Setup) -> None:
     setup.world.groups[copyset_id].learners.remove(store)
     setup.world.groups[copyset_id].voters.add(store)
     until = setup.clock + 1.0
-    await setup.until(lambda: setup.clock > until)
+    await setup.run_until(lambda: setup.clock > until)
     assert not is_stray()

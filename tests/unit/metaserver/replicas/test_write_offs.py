@@ -34,7 +34,7 @@ async def test_they_go_on_with_what_is_left_and_are_made_whole(setup: Setup) -> 
     """Although orders and answers are lost and another metaserver leads in the midst of it."""
     lost = setup.world.stores[1:3]
     await lose(setup, *lost)
-    await setup.until(lambda: len(setup.write_offs[0].needed()) == 7)
+    await setup.run_until(lambda: len(setup.write_offs[0].needed()) == 7)
     needed = setup.write_offs[0].needed()
     assert all(len(setup.write_offs[0].survivors(copyset)) == 1 for copyset in needed)
     setup.world.loss = 0.3
@@ -43,9 +43,9 @@ async def test_they_go_on_with_what_is_left_and_are_made_whole(setup: Setup) -> 
         assert await setup.leader.submit(order) == Done(changed=True)
         assert await setup.leader.submit(order) == Done(changed=False)
     setup.lead(1)
-    await setup.until(lambda: setup.leader.is_serving and not setup.state.write_offs)
+    await setup.run_until(lambda: setup.leader.is_serving and not setup.state.write_offs)
     setup.world.loss = 0.0
-    await setup.until(
+    await setup.run_until(
         lambda: all(
             len(group.voters) == 3 and not group.voters & set(lost)
             for group in setup.world.groups.values()
@@ -71,11 +71,11 @@ async def test_damaged_replicas_make_no_majority(setup: Setup) -> None:
     for group in setup.world.groups.values():
         group.damaged.update(group.voters & {damaged} if lost in group.voters else ())
     await lose(setup, lost)
-    await setup.until(lambda: len(setup.write_offs[0].needed()) == 7)
+    await setup.run_until(lambda: len(setup.write_offs[0].needed()) == 7)
     for copyset in setup.write_offs[0].needed():
         assert {damaged, lost} <= set(setup.state.copysets[copyset].replicas)
         assert await setup.leader.submit(cmd.WriteOffMembers(copyset)) == Done(changed=True)
-    await setup.until(lambda: not setup.state.write_offs and setup.settled())
+    await setup.run_until(lambda: not setup.state.write_offs and setup.settled())
 
 
 async def test_a_majority_that_was_there_after_all_lets_clients_in(setup: Setup) -> None:
@@ -86,13 +86,13 @@ async def test_a_majority_that_was_there_after_all_lets_clients_in(setup: Setup)
     setup.world.lazy.add(target)
     move = cmd.StartMove(copyset.copyset_id, gone, target, MoveReason.BALANCE, "", 5, 7)
     await setup.leader.submit(move)
-    await setup.until(lambda: target in setup.state.members_of(copyset))
+    await setup.run_until(lambda: target in setup.state.members_of(copyset))
     setup.world.dead.add(late)
     await lose(setup, gone, target)
-    await setup.until(lambda: copyset.copyset_id in setup.write_offs[0].needed())
+    await setup.run_until(lambda: copyset.copyset_id in setup.write_offs[0].needed())
     await setup.leader.submit(cmd.WriteOffMembers(copyset.copyset_id))
     setup.world.dead.remove(late)
-    await setup.until(lambda: not setup.state.write_offs)
+    await setup.run_until(lambda: not setup.state.write_offs)
     assert late in setup.world.groups[copyset.copyset_id].voters
 
 
@@ -105,14 +105,14 @@ async def test_every_survivor_is_heard_before_one_leads(setup: Setup) -> None:
         copyset.copyset_id, copyset.replicas[0], target, MoveReason.BALANCE, "", 5, 7
     )
     await setup.leader.submit(move)
-    await setup.until(lambda: target in setup.state.members_of(copyset))
+    await setup.run_until(lambda: target in setup.state.members_of(copyset))
     setup.world.deaf.add(target)
     await lose(setup, *copyset.replicas[:2])
     await setup.leader.submit(cmd.WriteOffMembers(copyset.copyset_id))
     waits = setup.write_offs[0].waits
-    await setup.until(lambda: "how good its replica is" in waits.get(copyset.copyset_id, ""))
+    await setup.run_until(lambda: "how good its replica is" in waits.get(copyset.copyset_id, ""))
     await lose(setup, target)
-    await setup.until(lambda: not setup.state.write_offs)
+    await setup.run_until(lambda: not setup.state.write_offs)
     assert setup.world.groups[copyset.copyset_id].voters == {copyset.replicas[2]}
 
 
@@ -134,10 +134,10 @@ async def test_who_was_out_before_does_not_stay_in_the_table(setup: Setup) -> No
     await setup.leader.submit(
         cmd.StartMove(copyset_id, source, target, MoveReason.BALANCE, "", 5, 7)
     )
-    await setup.until(lambda: world.dead)
+    await setup.run_until(lambda: world.dead)
     await lose(setup, *others)
-    await setup.until(lambda: setup.state.moves[copyset_id].source != source)
+    await setup.run_until(lambda: setup.state.moves[copyset_id].source != source)
     world.loss = 0.0
     await setup.leader.submit(cmd.WriteOffMembers(copyset_id))
-    await setup.until(lambda: not {*setup.state.copysets[copyset_id].replicas} & {*others})
+    await setup.run_until(lambda: not {*setup.state.copysets[copyset_id].replicas} & {*others})
     assert world.groups[copyset_id].voters >= {*setup.state.copysets[copyset_id].replicas}

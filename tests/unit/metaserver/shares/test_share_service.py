@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from harness.wait import eventually_async
 
 from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
@@ -58,11 +59,13 @@ class Node:
             "PublishShare", pb.PublishShareRequest(volume_id=share.volume_id, node_id=self.name)
         )
         self.tasks["agent"] = asyncio.create_task(self._follow())
-        await until(lambda: self.routes and self.routes[0].admitted)
-        await until(lambda: self.routes[0].server_address)  # follows with the next log entry
+        await eventually_async(lambda: self.routes and self.routes[0].admitted)
+        await eventually_async(
+            lambda: self.routes[0].server_address
+        )  # follows with the next log entry
 
     async def take(self, share):
-        await until(lambda: share.volume_id in self.assignments)
+        await eventually_async(lambda: share.volume_id in self.assignments)
         request = pb.TakeShareRequest(volume_id=share.volume_id, node_id=self.name)
         taken = await self.cluster.call("TakeShare", request)
         self.reports[share.volume_id] = pb.ShareReport(
@@ -75,12 +78,6 @@ class Node:
             self.tasks[part].cancel()
 
 
-async def until(condition):
-    async with asyncio.timeout(60):
-        while not condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
-
-
 async def create(cluster, name="s", **fields):
     request = pb.CreateShareRequest(name=name, size_bytes=1 << 30, **fields)
     return await cluster.call("CreateShare", request)
@@ -91,9 +88,9 @@ async def show(cluster, share):
 
 
 @pytest.fixture
-async def served(cluster, eventually):
+async def served(cluster):
     """A share that the first of three nodes serves, and that the first and the last mount."""
-    await cluster.ready(eventually)
+    await cluster.ready()
     share = await create(cluster)
     assert "No share server is running" in share.problem
     nodes = [Node(cluster, 1)]
@@ -111,9 +108,9 @@ async def test_a_dead_node_loses_its_share_and_its_recovery_record(cluster, serv
     share, first, second, client = served
     assert first.assignments[share.volume_id].read_write == [first.address, client.address]
     first.stop()
-    await until(lambda: share.volume_id in second.assignments)
+    await eventually_async(lambda: share.volume_id in second.assignments)
     assert (await second.take(share)).dead_addresses == [first.address]
-    await until(lambda: client.routes[0].server_address == second.address)
+    await eventually_async(lambda: client.routes[0].server_address == second.address)
     shown = await show(cluster, share)
     assert (shown.server, shown.takeovers, shown.problem) == (second.name, 1, "")
     with pytest.raises(FencedError):
@@ -129,9 +126,9 @@ async def test_a_node_whose_agent_lives_keeps_its_recovery_record(served):
 async def test_the_fence_waits_until_the_clients_have_turned_away(cluster, served):
     share, first, second, client = served
     client.acknowledges, first.leaving = False, True
-    await until(lambda: share.volume_id in second.assignments and not first.reports)
+    await eventually_async(lambda: share.volume_id in second.assignments and not first.reports)
     taking = asyncio.create_task(second.take(share))
-    await until(lambda: not first.routes[0].server_address)
+    await eventually_async(lambda: not first.routes[0].server_address)
     for _ in range(3):
         assert (await show(cluster, share)).state == pb.SHARE_STATE_ASSIGNED
     client.acknowledges = True
@@ -144,8 +141,8 @@ async def test_an_unpublish_is_answered_once_the_server_has_applied_it(cluster, 
     first.applies = False
     request = pb.UnpublishShareRequest(volume_id=share.volume_id, node_id=client.name)
     unpublishing = asyncio.create_task(cluster.call("UnpublishShare", request))
-    await until(lambda: first.assignments[share.volume_id].read_write == [first.address])
-    await until(lambda: not client.routes)
+    await eventually_async(lambda: first.assignments[share.volume_id].read_write == [first.address])
+    await eventually_async(lambda: not client.routes)
     assert not unpublishing.done()
     first.applies = True
     await unpublishing
@@ -157,12 +154,12 @@ async def test_a_new_leader_leaves_the_routes_alone(cluster, served):
     cluster.group.elect(cluster.group.nodes[1])
     while not (shown := await show(cluster, share)).report.serving:
         assert shown.problem == ""
-    await until(lambda: client.routes == [before])
+    await eventually_async(lambda: client.routes == [before])
 
 
 @pytest.mark.usefixtures("as_released")
-async def test_the_first_share_waits_for_all_metaservers(cluster, eventually, monkeypatch):
-    await cluster.ready(eventually)
+async def test_the_first_share_waits_for_all_metaservers(cluster, monkeypatch):
+    await cluster.ready()
     volume = await cluster.create("plain")
     with monkeypatch.context() as older:
         older.setattr(log_version, "LOG_VERSION", 2)
@@ -175,8 +172,8 @@ async def test_the_first_share_waits_for_all_metaservers(cluster, eventually, mo
     await create(cluster, "second")
 
 
-async def test_addresses_are_checked_and_normalized(cluster, eventually):
-    await cluster.ready(eventually)
+async def test_addresses_are_checked_and_normalized(cluster):
+    await cluster.ready()
     share = await create(
         cluster, floating_address="10.0.0.9/24", allowed_networks=[" 10.1.2.3/16", "FD00::1"]
     )

@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from harness.models.duties import Chunkservers, Leader
+from harness.wait import eventually_async
 
 from curve_py.client.snapshot_diagnosis import snapshot_findings
 from curve_py.errors import CurveTimeoutError
@@ -93,22 +94,22 @@ class SnapshotLeader(Leader):
     def clone(self, source, name):
         return self.clones.clone(layers.CloneVolume(self.request(), 1, source, 0, name), 20)
 
-    async def lead_anew(self, eventually):
+    async def lead_anew(self):
         self.group.elect(None)
-        await eventually(lambda: not self.replicator.is_serving)
+        await eventually_async(lambda: not self.replicator.is_serving)
         self.group.elect(self.node)
-        await eventually(lambda: self.replicator.is_serving)
+        await eventually_async(lambda: self.replicator.is_serving)
 
 
 @pytest.fixture
-async def leader(group, eventually):
+async def leader(group):
     """Volumes "a" and "b" lie in different copysets."""
     made = SnapshotLeader(group)
-    await made.start(eventually)
+    await made.start()
     for name in "ab":
         await made.pool(name)
         await made.volume(name, name)
-    await eventually(lambda: not any(pool.unformed for pool in made.state.pools.values()))
+    await eventually_async(lambda: not any(pool.unformed for pool in made.state.pools.values()))
     yield made
     await made.close()
 
@@ -118,7 +119,7 @@ async def test_one_copyset_needs_no_hold(leader):
     assert [(step, hold) for step, _, hold in leader.layers.orders] == [(CUT, NO_HOLD)]
 
 
-async def test_nothing_is_cut_before_all_hold_and_a_retry_has_new_ids(leader, eventually):
+async def test_nothing_is_cut_before_all_hold_and_a_retry_has_new_ids(leader):
     leader.layers.failures = [HOLD, CUT]
     ids = await leader.take("a@s", "b@s")
     orders = leader.layers.orders
@@ -129,7 +130,7 @@ async def test_nothing_is_cut_before_all_hold_and_a_retry_has_new_ids(leader, ev
     assert [item.snapshot_id for item in last] == list(ids)
     assert min(item.serial for item in last) > max(item.serial for item in failed)
     deleted = {(item.snapshot_id, item.copyset_id) for item in failed}
-    await eventually(lambda: deleted <= set(leader.chunkservers.deletions))
+    await eventually_async(lambda: deleted <= set(leader.chunkservers.deletions))
 
 
 async def test_copies_of_one_request_take_one_snapshot(leader):
@@ -155,7 +156,7 @@ async def test_nothing_is_cut_during_a_forced_reconfiguration(leader):
     assert leader.layers.orders == []
 
 
-async def test_a_new_leader_deletes_a_pending_snapshot_and_a_resize_waits(leader, eventually):
+async def test_a_new_leader_deletes_a_pending_snapshot_and_a_resize_waits(leader):
     begin = layers.BeginSnapshots(7, 1, (layers.NewSnapshot("a", 0, "s"),))
     leader.taker._attempts.add(7)  # as if a call were taking it
     (snapshot_id,) = (await leader.meta.change(begin)).snapshot_ids
@@ -163,12 +164,12 @@ async def test_a_new_leader_deletes_a_pending_snapshot_and_a_resize_waits(leader
     with pytest.raises(CurveTimeoutError, match="has not finished"):
         await leader.meta.change(resize)
     leader.taker._attempts.clear()
-    await leader.lead_anew(eventually)
-    await eventually(lambda: (snapshot_id, 1 << 32) in leader.chunkservers.deletions)
+    await leader.lead_anew()
+    await eventually_async(lambda: (snapshot_id, 1 << 32) in leader.chunkservers.deletions)
     assert (await leader.meta.change(resize)).size_bytes == 2 << 30
 
 
-async def test_a_rollback_waits_for_the_fence_and_a_new_leader_finishes_it(leader, eventually):
+async def test_a_rollback_waits_for_the_fence_and_a_new_leader_finishes_it(leader):
     await leader.take("a@s")
     attach = cmd.AttachVolume(leader.request(), 1, "a", 0, AttachMode.EXCLUSIVE, "h", False)
     attachment = (await leader.meta.attach(attach, 20)).attachment
@@ -178,12 +179,12 @@ async def test_a_rollback_waits_for_the_fence_and_a_new_leader_finishes_it(leade
     with pytest.raises(CurveTimeoutError, match="cannot be attached"):
         await leader.clones.roll_back(rollback, 0.2)
     assert BRANCH not in leader.layers.steps()
-    await leader.lead_anew(eventually)
+    await leader.lead_anew()
     leader.chunkservers.ill = set()
     assert (await leader.clones.roll_back(rollback, 20)).branch.confirmed
 
 
-async def test_a_hidden_snapshot_stays_only_while_it_can_serve_more_clones(leader, eventually):
+async def test_a_hidden_snapshot_stays_only_while_it_can_serve_more_clones(leader):
     clones = await asyncio.gather(*(leader.clone("a", f"c{number}") for number in range(5)))
     assert leader.state.snapshots.hidden == {clone.branch.snapshot_id for clone in clones}
     assert leader.layers.steps().count(CUT) == 1
@@ -191,37 +192,37 @@ async def test_a_hidden_snapshot_stays_only_while_it_can_serve_more_clones(leade
     await leader.meta.attach(attach, 20)
     await leader.clone("a", "in-use")
     assert leader.layers.steps().count(CUT) == 2
-    await eventually(lambda: not leader.state.snapshots.hidden)
+    await eventually_async(lambda: not leader.state.snapshots.hidden)
 
 
-async def test_a_failing_schedule_is_reported_and_recovers(leader, eventually, monkeypatch):
+async def test_a_failing_schedule_is_reported_and_recovers(leader, monkeypatch):
     monkeypatch.setattr(schedules, "_RUN_SECONDS", 0.2)
     monkeypatch.setattr(schedules, "_RETRY_SECONDS_MAX", 0.05)
     leader.chunkservers.ill = {1}
     long_ago = layers.UpdateSchedules(b"", 1, "a", 0, (Schedule("yearly", 365 * 86400, 2),))
     await leader.meta.change(long_ago)
-    await eventually(lambda: leader.state.snapshots.failing)
+    await eventually_async(lambda: leader.state.snapshots.failing)
     (found,) = snapshot_findings(summary_message(leader.state))
     assert (found.code, found.subject) == ("schedule_failing", "a")
     assert "no leader" in found.message
     leader.chunkservers.ill = set()
-    await eventually(lambda: not leader.state.snapshots.failing)
+    await eventually_async(lambda: not leader.state.snapshots.failing)
     (snapshot_id,) = leader.state.snapshots.listed_ids
     assert leader.state.volumes[snapshot_id].name.startswith("a@yearly-20")
 
 
-async def test_a_new_leader_begins_an_image_copy_again(leader, eventually, monkeypatch):
+async def test_a_new_leader_begins_an_image_copy_again(leader, monkeypatch):
     monkeypatch.setattr(copy_policy, "copies_max", lambda state, snapshot: 1)
     await leader.take("a@image")
     for number in range(copy_policy.CLONES_PER_PLACEMENT):
         await leader.clone("a@image", f"c{number}")
-    await eventually(lambda: leader.copier.calls)
+    await eventually_async(lambda: leader.copier.calls)
     original = (await leader.clone("a@image", "meanwhile")).placement_id
-    await leader.lead_anew(eventually)
-    await eventually(lambda: len(leader.copier.calls) == 2)
+    await leader.lead_anew()
+    await eventually_async(lambda: len(leader.copier.calls) == 2)
     assert leader.state.find_volume(leader.copier.calls[0][1], 0) is None
     leader.copier.may_finish.set()
-    await eventually(lambda: leader.state.find_volume(leader.copier.calls[1][1], 0) is None)
+    await eventually_async(lambda: leader.state.find_volume(leader.copier.calls[1][1], 0) is None)
     assert (await leader.clone("a@image", "later")).placement_id != original
     await leader.meta.change(layers.DeleteSnapshot(b"", "a@image", 0, False))
-    await eventually(lambda: not leader.state.snapshots.hidden)
+    await eventually_async(lambda: not leader.state.snapshots.hidden)

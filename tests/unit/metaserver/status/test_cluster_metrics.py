@@ -8,6 +8,7 @@ import httpx
 import pytest
 from harness.models.scheduler import GIB
 from harness.models.scheduler import cluster as model_of
+from harness.wait import eventually_async
 from prometheus_client.parser import text_string_to_metric_families
 
 from curve_py.proto import common_pb2 as pb
@@ -117,9 +118,9 @@ def test_findings_recovery_and_shared_servers(reports):
     assert reports.values("pool_copysets_sharing_server", "pool_copysets_sharing_zone") == [8, 0]
 
 
-async def test_only_a_leader_that_has_listened_serves_them(cluster, eventually, monkeypatch):
+async def test_only_a_leader_that_has_listened_serves_them(cluster, monkeypatch):
     monkeypatch.setattr(cluster_metrics, "OWN_SILENCE_SECONDS", 3600)
-    await cluster.ready(eventually)
+    await cluster.ready()
     async with httpx.AsyncClient() as http:
 
         async def scrape(number):
@@ -134,16 +135,16 @@ async def test_only_a_leader_that_has_listened_serves_them(cluster, eventually, 
                 n.startswith(("cluster", "pool", "recovery")) for n in await scrape(number)
             )
 
-        await eventually(lambda: shows(0, "pool_copysets_degraded:default", 0))
+        await eventually_async(lambda: shows(0, "pool_copysets_degraded:default", 0))
         assert await is_silent(1)
         await cluster.stop(cluster.stores[2])
         for leader in (1, 0):  # the second has the heartbeats of its earlier leadership
             cluster.group.elect(cluster.group.nodes[leader])
-            await eventually(lambda leader=leader: shows(leader, "metaserver_serving", 1))
-            await eventually(lambda leader=leader: shows(1 - leader, "metaserver_serving", 0))
+            await eventually_async(lambda leader=leader: shows(leader, "metaserver_serving", 1))
+            await eventually_async(lambda leader=leader: shows(1 - leader, "metaserver_serving", 0))
             assert await is_silent(0)
             assert await is_silent(1)
         monkeypatch.setattr(health_module, "DOWN_AFTER_SECONDS", 0.5)
         monkeypatch.setattr(cluster_metrics, "OWN_SILENCE_SECONDS", 0.5)
-        await eventually(lambda: shows(0, "cluster_chunkservers:down", 1))
-        await eventually(lambda: shows(0, "pool_copysets_degraded:default", 8))
+        await eventually_async(lambda: shows(0, "cluster_chunkservers:down", 1))
+        await eventually_async(lambda: shows(0, "pool_copysets_degraded:default", 8))

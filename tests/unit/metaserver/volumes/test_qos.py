@@ -14,8 +14,8 @@ from metaserver.domain.commands import SetVolumeQos
 
 
 @pytest.fixture
-async def limit(cluster, eventually):
-    await cluster.ready(eventually)
+async def limit(cluster):
+    await cluster.ready()
     await cluster.call("CreateVolume", pb.CreateVolumeRequest(name="a", size_bytes=1 << 30))
     return lambda **limits: cluster.call(
         "SetVolumeQos", SetVolumeQosRequest(name="a", limits=limits)
