@@ -4,29 +4,23 @@ between. Nothing here asserts a time."""
 
 from __future__ import annotations
 
-import os
 import random
-import signal
-import subprocess
-import sys
 import threading
-import time
-import uuid
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import grpc
 import pytest
-from harness.wait import eventually
+from harness.cluster import NumberedServers, RunningCluster
+from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.client.native import READ, WRITE, start_node
-from curve_py.local.ports import free_addresses
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import common_pb2
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminStub
 from curve_py.service.channel import SignedChannel
-from curve_py.service.secret import create_secret
+from curve_py.service.secret import load_secret
 from curve_py.volume_map import MapCopyset, MapStore, VolumeMap, encode
 
 POOL, COPYSETS, VOLUME = 1, 4, 7
@@ -35,48 +29,23 @@ SIZE = 256 << 20
 BOUND_SECONDS = 120.0
 
 
-class Stores:
-    """The processes, and the orders to them."""
+class Stores(NumberedServers):
+    """Chunkservers without a metaserver, and the orders to them."""
 
     def __init__(self, directory: Path, count: int = 4) -> None:
-        self.directory = directory
-        self.secret = create_secret(directory / "secret")
-        addresses = free_addresses(3 * count)
-        self.data, self.admin = addresses[:count], addresses[count : 2 * count]
-        self.processes: list[subprocess.Popen[bytes] | None] = [None] * count
-        self._channels = [SignedChannel(address, self.secret) for address in self.admin]
+        super().__init__(RunningCluster(directory), "chunkserver")
+        described = self.cluster.describe(1, count).chunkservers
+        self.secret = load_secret(self.cluster.local.directory.secret_file)
+        self.addresses = [each.data_address for each in described]
+        self._channels = [SignedChannel(each.admin_address, self.secret) for each in described]
         self._stubs: list[Any] = [ChunkserverAdminStub(channel) for channel in self._channels]
         for n in range(count):
-            (directory / f"{n}.toml").write_text(
-                f'secret_file = "{directory / "secret"}"\nstore_path = "{directory / str(n)}"\n'
-                f'data_listen = "{self.data[n]}"\nadmin_listen = "{self.admin[n]}"\n'
-                f'http_listen = "{addresses[2 * count + n]}"\n'
-                'metaservers = ["127.0.0.1:1"]\ndata_bytes = "512MiB"\nwal_bytes = "128MiB"\n'
-                f'cluster_id = "{uuid.UUID(int=9)}"\n'
-            )
+            self.cluster.configure(self.name(n), metaservers=["127.0.0.1:1"], wal_bytes="128MiB")
             self.start(n, "--format")
         self.ids: list[bytes] = [bytes(self.status(n).store_id) for n in range(count)]
-        peers = [pb.Peer(store_id=self.ids[n], address=self.data[n]) for n in range(count)]
+        peers = [pb.Peer(store_id=self.ids[n], address=self.addresses[n]) for n in range(count)]
         for n in range(count):
             self.call(n, "SetPeers", pb.SetPeersRequest(topology_version=1, peers=peers))
-
-    def start(self, n: int, *flags: str) -> None:
-        command = [str(Path(sys.executable).parent / "curve-chunkserver"), "--config"]
-        with open(self.directory / f"{n}.log", "ab") as log:
-            self.processes[n] = subprocess.Popen(
-                [*command, str(self.directory / f"{n}.toml"), *flags],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                cwd="/",
-            )
-
-    def kill(self, n: int) -> None:
-        process = self.processes[n]
-        assert process is not None
-        process.send_signal(signal.SIGKILL)
-        process.wait(60)
-        self.processes[n] = None
 
     def restart(self, n: int) -> None:
         self.kill(n)
@@ -84,20 +53,17 @@ class Stores:
         self.status(n)
 
     def close(self) -> None:
-        for process in self.processes:
-            if process is not None:
-                os.kill(process.pid, signal.SIGKILL)
-                process.wait(60)
+        self.kill_all()
         for channel in self._channels:
             channel.close()
 
     def call(self, n: int, method: str, request: Any) -> Any:
         if method != "GetStoreStatus":
             request.store_id = self.ids[n]
-        while True:
-            process = self.processes[n]
-            assert process is not None, f"chunkserver {n} was killed"
-            assert process.poll() is None, (self.directory / f"{n}.log").read_text()[-2000:]
+
+        def answer() -> Any:
+            assert n in self.processes, f"chunkserver {n} was killed"
+            assert self.processes[n].poll() is None, self.log(n).read_text()[-2000:]
             try:
                 return getattr(self._stubs[n], method)(request, timeout=10)
             except grpc.RpcError as error:
@@ -106,7 +72,9 @@ class Stores:
                     grpc.StatusCode.DEADLINE_EXCEEDED,
                 ):
                     raise
-            time.sleep(0.05)
+            return None
+
+        return eventually(answer, method, seconds=TEST_SECONDS)
 
     def status(self, n: int) -> Any:
         return self.call(n, "GetStoreStatus", pb.GetStoreStatusRequest())
@@ -116,7 +84,7 @@ class Stores:
         return next((r for r in replicas if r.copyset_id == copyset), None)
 
     def alive(self) -> list[int]:
-        return [n for n, process in enumerate(self.processes) if process is not None]
+        return sorted(self.processes)
 
     def leader(self, copyset: int) -> int:
         return self.leader_with_report(copyset)[0]
@@ -179,7 +147,7 @@ class Stores:
         eventually(fence, "the fence everywhere")
 
     def volume_map(self) -> bytes:
-        stores = tuple(MapStore(self.ids[n], self.data[n]) for n in range(len(self.ids)))
+        stores = tuple(MapStore(self.ids[n], self.addresses[n]) for n in range(len(self.ids)))
         copysets = tuple(MapCopyset(tuple(range(len(stores))), 0) for _ in IDS)
         return encode(
             VolumeMap(1, VOLUME, VOLUME, SIZE, 1, 16 << 20, 1, 1, POOL, False, stores, copysets)

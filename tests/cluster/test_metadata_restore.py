@@ -21,9 +21,7 @@ from harness.wait import eventually
 
 from curve_py.access.credential import Credential
 from curve_py.client import AttachMode, Cluster
-from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import CurveError, FencedError, NoPlacementError, UnavailableError
-from curve_py.local.cluster import LocalCluster
 from curve_py.local.ports import free_addresses
 from curve_py.proto import meta_pb2 as pb
 
@@ -35,23 +33,12 @@ class Site(RunningCluster):
 
     def __init__(self, directory):
         super().__init__(directory)
-        self.local = LocalCluster(ClusterDirectory(directory))
         self.url = f"file://{directory}/backups"
         (directory / "backups").mkdir()
         self.key = ()
 
     def back_up(self):
         self.curve("metadata", "backup", "--to", self.url, *self.key)
-
-    def crash(self, *names):
-        self.kill(*names)
-        eventually(lambda: not any(map(self.local.processes.pid, names)), "the processes exit")
-
-    def lose_metaservers(self):
-        names = list(self.pids("metaserver"))
-        self.crash(*names)
-        for name in names:
-            shutil.rmtree(self.local.directory.data_dir(name))
 
     def restore(self, *options):
         """The subjects of the report, by kind."""

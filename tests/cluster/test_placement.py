@@ -9,36 +9,31 @@ import pytest
 from harness.cluster import RunningCluster
 from harness.wait import eventually
 
-from curve_py.client.directory import ClusterDirectory
-from curve_py.local.cluster import LocalCluster
-
 MIB = 1 << 20
 
 
 @pytest.fixture
-def local(tmp_path):
-    made = LocalCluster(ClusterDirectory(tmp_path / "c"), copysets=4)
+def running(tmp_path):
+    made = RunningCluster(tmp_path / "c", "64MiB", copysets=4)
     try:
         yield made
     finally:
-        RunningCluster(made.directory.path).run("down")
+        made.run("down")
 
 
-def start(local, count, **places):
+def start(running, count, **places):
     """`places`: zone and server of chunkservers, which are restarted with them."""
-    description = local.describe(1, count, 64 * MIB)
+    running.describe(1, count)
     for key, (zone, server) in places.items():
-        config = local.directory.config_file(key.replace("_", "-"))
-        kept = [x for x in config.read_text().splitlines() if not x.startswith(("zone", "server"))]
-        config.write_text("\n".join([*kept, f'zone = "{zone}"', f'server = "{server}"']))
-        local.processes.stop([config.stem])
-    local.start_missing(description)
-    local.wait_ready(description, lambda *_: None)
+        name = key.replace("_", "-")
+        running.configure(name, zone=zone, server=server)
+        running.stop(name)
+    running.start()
 
 
-def test_one_server_is_shown_until_added_servers_have_cured_it(local):
-    start(local, 3)
-    running, here = RunningCluster(local.directory.path), socket.gethostname()
+def test_one_server_is_shown_until_added_servers_have_cured_it(running):
+    start(running, 3)
+    here = socket.gethostname()
     refused = running.run("pool", "create", "wide", "--failure-domain", "server", json=False)
     assert refused.returncode == 1
     assert f"3 replicas need as many different servers and there is 1: {here}." in refused.stderr
@@ -62,7 +57,7 @@ def test_one_server_is_shown_until_added_servers_have_cured_it(local):
         content = os.urandom(MIB)
         with cluster.volumes().open("v") as volume:
             volume.write(0, content)
-            start(local, 5, chunkserver_4=("default", "b"), chunkserver_5=("default", "c"))
+            start(running, 5, chunkserver_4=("default", "b"), chunkserver_5=("default", "c"))
             eventually(lambda: cluster.pools()[0], holds=lambda pool: not pool.placement_warning)
             assert volume.read(0, MIB) == content
         server_of = {c.store_id: c.server for c in cluster.chunkservers()}
@@ -71,12 +66,12 @@ def test_one_server_is_shown_until_added_servers_have_cured_it(local):
                 assert {server_of[r.store_id] for r in copyset.replicas} == {here, "b", "c"}
 
 
-def test_a_pool_that_was_promised_zones_shows_a_shared_zone(local):
-    start(local, 3, **{f"chunkserver_{n}": (f"z{n}", f"s{n}") for n in (1, 2, 3)})
-    with RunningCluster(local.directory.path).connect() as cluster:
+def test_a_pool_that_was_promised_zones_shows_a_shared_zone(running):
+    start(running, 3, **{f"chunkserver_{n}": (f"z{n}", f"s{n}") for n in (1, 2, 3)})
+    with running.connect() as cluster:
         (pool,) = cluster.pools()
         assert (pool.failure_domain, pool.placement_warning) == ("zone", "")
-        start(local, 3, chunkserver_3=("z1", "s3"))
+        start(running, 3, chunkserver_3=("z1", "s3"))
         pool = eventually(lambda: cluster.pools()[0], holds=lambda pool: pool.copysets_sharing_zone)
     assert pool.copysets_sharing_server == 0
     assert pool.placement_warning == (

@@ -4,9 +4,7 @@ import pytest
 from harness.cluster import RunningCluster
 from harness.wait import eventually
 
-from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import FencedError
-from curve_py.local.cluster import LocalCluster
 
 MIB = 1 << 20
 GIB = 1 << 30
@@ -15,12 +13,10 @@ REGIONS = 24
 
 @pytest.fixture
 def running(tmp_path):
-    local = LocalCluster(ClusterDirectory(tmp_path / "c"), copysets=4)
-    made = RunningCluster(local.directory.path)
+    made = RunningCluster(tmp_path / "c", "128MiB", copysets=4)
     try:
-        description = local.describe(1, 4, 128 << 20)
-        local.start_missing(description)
-        local.wait_ready(description, lambda *_: None)
+        made.describe(1, 4)
+        made.start()
         yield made
     finally:
         made.run("down")

@@ -27,7 +27,6 @@ from curve_py.cli.main import main
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import FencedError
-from curve_py.local.cluster import LocalCluster
 from curve_py.placement import CHUNK_BYTES, copyset_index
 from curve_py.proto import meta_pb2 as pb
 
@@ -51,6 +50,7 @@ def four() -> Iterator[Four]:
     made = Four(Path(tempfile.mkdtemp(prefix="curve-four-")))
     try:
         made.up("--chunkservers", "4")
+        made.settled()
         yield made
     finally:
         made.run("down")
@@ -65,10 +65,8 @@ def uneven() -> Iterator[Four]:
         made.curve("up", "--chunkservers", "3", "--store-size", "384MiB")
         made.curve("up", "--chunkservers", "4", "--store-size", "128MiB")
         # With its headroom, so small a store is full only 3 MiB after copysets begin to leave it.
-        directory = ClusterDirectory(made.directory)
-        with open(directory.config_file("chunkserver-4"), "a") as config:
-            config.write("headroom_percent = 0\n")
-        LocalCluster(directory).processes.stop(["chunkserver-4"])
+        made.configure("chunkserver-4", headroom_percent=0)
+        made.stop("chunkserver-4")
         made.curve("up")
         yield made
     finally:
@@ -165,19 +163,11 @@ def test_a_killed_chunkserver_is_replaced_without_an_operator(four: Four) -> Non
         )
         victim = four.chunkserver(cluster, "chunkserver-2")
         four.kill("chunkserver-2")
-        # A new leader of the metaservers knows no earlier decisions, and judges the silence anew.
-        eventually(
-            lambda: any("is gone" in line for p in cluster.tasks().passes for line in p.decisions),
-            "decided",
-            explain=cluster.tasks,
-        )
         eventually(lambda: is_whole(cluster, victim.store_id), "replaced", explain=cluster.tasks)
-        assert any(task.reason == "replace" for task in cluster.tasks().ended)
-        eventually(
-            lambda: four.chunkserver(cluster, "chunkserver-2").state == "gone",
-            "gone",
-            explain=cluster.tasks,
-        )
+        tasks = cluster.tasks()
+        assert any(task.reason == "replace" for task in tasks.ended)
+        assert any("is gone" in line for p in tasks.passes for line in p.decisions)
+        assert four.chunkserver(cluster, "chunkserver-2").state == "gone"
         assert four.up()["started"] == ["chunkserver-2"]
         eventually(lambda: is_even(cluster), "even again", explain=cluster.tasks)
 

@@ -6,7 +6,6 @@ import os
 import shutil
 import ssl
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 
 import pytest
 from harness.cluster import RunningCluster
@@ -19,7 +18,6 @@ from curve_py.access.keyring import Adoption, Keyring
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveTimeoutError, UnauthenticatedError
-from curve_py.local.cluster import LocalCluster
 from curve_py.proto.access_pb2 import ChangeSecurityRequest
 from curve_py.volume_map import split_address
 
@@ -126,10 +124,8 @@ def test_a_retried_rotation_does_not_conflict_with_itself(servers):
         request = ChangeSecurityRequest(new_authority=True)
         first = cluster.client.call("ChangeSecurity", request)
         assert cluster.client.call("ChangeSecurity", request).trusted == first.trusted
-        servers.kill("metaserver-1")  # the next leader has only the log and the keyring
-        local = LocalCluster(ClusterDirectory(servers.directory))
-        eventually(lambda: local.processes.pid("metaserver-1") is None, "its exit")
-        local.start_missing(replace(local.directory.load(), chunkservers=[]))
+        servers.crash("metaserver-1")  # the next leader has only the log and the keyring
+        servers.launch("metaserver-1")
         assert cluster.client.call("ChangeSecurity", request).trusted == first.trusted
         with pytest.raises(ConflictError, match="being replaced already"):
             cluster.security().rotate_authority()

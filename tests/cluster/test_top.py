@@ -4,11 +4,11 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness.wait import eventually
 
 
 def test_each_volume_shows_its_own_io(cluster):
     stop = threading.Event()
+    cluster.settled()
     with cluster.connect() as client, ThreadPoolExecutor() as threads:
         volumes = client.volumes()
         ids = {
@@ -35,10 +35,7 @@ def test_each_volume_shows_its_own_io(cluster):
             reading("bandwidth", ["top-write", "top-read"])
             shown = reading("iops", ["top-read", "top-write"])
             chosen = client.activity([ids["top-write"], ids["top-idle"]]).volumes
-            # A new leader of the metaservers shows no store until it has heard one.
-            eventually(
-                lambda: "chunkserver-" in cluster.run("top", json=False).stdout, "no store shows"
-            )
+            text = cluster.run("top", json=False).stdout
         finally:
             stop.set()
             working.result()
@@ -54,3 +51,4 @@ def test_each_volume_shows_its_own_io(cluster):
     of_stores = sum(each["rates"]["read_iops"] for each in shown["stores"])
     assert of_stores == pytest.approx(shown["total"]["read_iops"], abs=0.3)
     assert {each.name for each in chosen} <= {"top-write"}
+    assert "chunkserver-" in text

@@ -52,6 +52,7 @@ def test_a_forked_child_neither_hangs_nor_takes_the_volume_away(cluster) -> None
 
 def test_up_again_starts_nothing_and_status_shows_everything(cluster) -> None:  # type: ignore[no-untyped-def]
     assert cluster.up()["started"] == []
+    cluster.settled()
     # While a leadership is handed over, nobody is known to have it for a moment.
     eventually(lambda: cluster.curve("status")["copysets_with_leader"] == 64)
     status = cluster.curve("status")
@@ -70,11 +71,8 @@ def test_up_again_starts_nothing_and_status_shows_everything(cluster) -> None:  
     shown = cluster.curve("copyset", "show", copysets[5]["name"])["copyset"]
     assert shown["copyset_id"] == copysets[5]["copyset_id"]
 
-    def stores() -> list[tuple[str, str]]:
-        listed = cluster.curve("chunkserver", "list")["chunkservers"]
-        return [(each["state"], each["io_path"]) for each in listed]
-
-    eventually(lambda: stores() == [("up", "file")] * 3)  # a new leader has yet to hear them
+    chunkservers = cluster.curve("chunkserver", "list")["chunkservers"]
+    assert [(each["state"], each["io_path"]) for each in chunkservers] == [("up", "file")] * 3
     assert os.stat(cluster.directory / "secret").st_mode & 0o777 == 0o600
 
 

@@ -22,7 +22,7 @@ EXT4 = mount_capability("ext4")
 def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Net]:
     made = Net(tmp_path_factory.mktemp("cut"))
     try:
-        made.servers.up()
+        made.servers.start()
         yield made
     finally:
         made.networks.heal()
@@ -31,7 +31,7 @@ def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Net]:
 
 def test_the_volume_of_a_node_that_is_cut_off(net: Net, make_node: Callable[..., CsiNode]) -> None:
     first, second = (
-        make_node(name, (*net.networks.command(name, ()), *APART), net.servers.path)
+        make_node(name, (*net.networks.command(name, ()), *APART), net.servers.directory)
         for name in CLIENTS
     )
     first.start()

@@ -243,16 +243,16 @@ def test_a_server_that_is_only_cut_off_or_frozen_is_fenced(shares, share, fault)
 
 
 def test_a_share_is_served_while_the_metaserver_is_away(shares, share):
-    (metaserver,) = shares.servers.metaservers
+    (metaserver,) = shares.description.metaservers
     server, _ = servers_of(shares, share)
     with writing(shares.mount(share), "file") as writer:
-        shares.servers.kill(metaserver.name)
+        shares.crash(metaserver.name)
         try:
             eventually(lambda: "shares stay served" in server.log("share-server"))
             writer.advances()
             assert share.floating_address in server.addresses()
         finally:
-            shares.servers.up()
+            shares.start()
         assert shares.served(share).generation == share.generation
 
 

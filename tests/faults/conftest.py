@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from harness.faults import Servers
+from harness.cluster import RunningCluster
 
 
 @pytest.fixture(scope="session")
-def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Servers]:
+def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster]:
     """Three metaservers and three chunkservers that run; tests may kill them."""
-    made = Servers(tmp_path_factory.mktemp("cluster"))
+    made = RunningCluster(tmp_path_factory.mktemp("cluster"))
     try:
-        made.up()
+        made.start()
         yield made
     finally:
         made.remove()
 
 
 @pytest.fixture
-def healthy(servers: Servers) -> Iterator[Servers]:
+def healthy(servers: RunningCluster) -> Iterator[RunningCluster]:
     """The same, whole before and after the test."""
-    servers.up()
+    servers.start()
     servers.caught_up()
     yield servers
     servers.all_run()

@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.faults import MIB, Servers, checked_load, more
+from harness.cluster import RunningCluster
+from harness.faults import checked_load, more
 from harness.wait import eventually
 
 POWER_CUTS, ALL_CUTS = 4, 3
@@ -64,9 +65,9 @@ class BadDisk:
 class Bad:
     """The cluster, and the disks of its chunkservers; the third one is `disk`, of `name`."""
 
-    def __init__(self, servers: Servers, disks: dict[str, BadDisk]) -> None:
+    def __init__(self, servers: RunningCluster, disks: dict[str, BadDisk]) -> None:
         self.servers, self.disks = servers, disks
-        self.name = servers.chunkservers[2].name
+        self.name = servers.description.chunkservers[2].name
         self.disk = disks[self.name]
 
     def cut(self, names: list[str], seed: int) -> dict[str, int]:
@@ -78,7 +79,7 @@ class Bad:
         for name in names:
             if self.servers.local.processes.pid(name) is not None:  # it may have noticed
                 with contextlib.suppress(AssertionError, ProcessLookupError):
-                    self.servers.kill(name)
+                    self.servers.crash(name)
         return sums
 
     def hold_syncs(self, names: list[str]) -> None:
@@ -94,18 +95,18 @@ class Bad:
 
     def whole_again(self) -> None:
         self.heal()
-        self.servers.restart()
+        self.servers.start()
         self.servers.caught_up()
 
 
 @pytest.fixture(scope="module")
 def made(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bad]:
     folder = tmp_path_factory.mktemp("bad-disk")
-    servers = Servers(folder / "cluster", 256 * MIB)
+    servers = RunningCluster(folder / "cluster", "256MiB")
     disks: dict[str, BadDisk] = {}
     try:
         servers.local.directory.make()
-        for chunkserver in servers.local.describe(3, 3, servers.store_bytes).chunkservers:
+        for chunkserver in servers.describe(3, 3).chunkservers:
             name = chunkserver.name
             config = servers.local.directory.config_file(name)
             # A sync is what a checkpoint does: one that may be a minute away is no test of it.
@@ -115,10 +116,10 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bad]:
                 disks[name] = BadDisk(servers.local.directory.data_dir(name), folder / name)
             except OSError as error:
                 pytest.skip(f"no right to mount a FUSE file system, or no libfuse3: {error}")
-        servers.up()
+        servers.start()
         yield Bad(servers, disks)
     finally:
-        servers.down()
+        servers.stop()
         for disk in disks.values():
             disk.close()
         servers.remove()
@@ -143,7 +144,7 @@ def test_a_slow_disk_is_waited_for_by_nobody_for_ever(bad: Bad) -> None:
 
 def test_what_was_not_synced_is_lost_and_nothing_else(bad: Bad) -> None:
     """Power cuts of one disk; then its machine is one of the two that answer."""
-    servers, other = bad.servers, bad.servers.chunkservers[0].name
+    servers, other = bad.servers, bad.servers.description.chunkservers[0].name
     lost = torn = 0
     with checked_load(servers, "cuts") as loads:
         for seed in range(POWER_CUTS):
@@ -156,7 +157,7 @@ def test_what_was_not_synced_is_lost_and_nothing_else(bad: Bad) -> None:
             bad.whole_again()
         servers.local.processes.stop([other])
         more(loads, 100)
-    servers.restart()
+    servers.start()
     servers.caught_up()
     assert lost > 0
     assert torn > 0
@@ -195,7 +196,7 @@ def test_a_disk_that_cannot_write_takes_its_store_out_of_service(bad: Bad, opera
         )  # the process goes on, to say why; a disk that works again is too late
         bad.heal()
         more(loads, 100)
-        servers.kill(bad.name)
+        servers.crash(bad.name)
         bad.whole_again()
         more(loads, 100)
     log = log_file.read_text()

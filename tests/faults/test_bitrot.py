@@ -13,7 +13,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.faults import BOUND_SECONDS, MIB, Servers, curve, script
+from harness.cluster import RunningCluster
+from harness.faults import BOUND_SECONDS, MIB, curve, script
 from harness.wait import eventually
 
 from curve_py.client import AttachMode
@@ -25,7 +26,7 @@ _PAGE = 4096
 
 
 @pytest.fixture
-def content(healthy: Servers) -> Iterator[tuple[Servers, list[bytes]]]:
+def content(healthy: RunningCluster) -> Iterator[tuple[RunningCluster, list[bytes]]]:
     """A volume that is written, in part twice; pieces of 1 MiB."""
     pieces = [os.urandom(MIB) for _ in range(48)]
     with healthy.connect() as cluster:
@@ -39,7 +40,10 @@ def content(healthy: Servers) -> Iterator[tuple[Servers, list[bytes]]]:
                 piece = pieces[number]
                 pieces[number] = piece[:8192] + part + piece[8192 + len(part) :]
             volume.flush()
-        data = [healthy.local.directory.data_dir(c.name) / "data" for c in healthy.chunkservers]
+        data = [
+            healthy.local.directory.data_dir(c.name) / "data"
+            for c in healthy.description.chunkservers
+        ]
         # Small writes get there with it.
         eventually(lambda: all(has(path, part) for path in data), "a checkpoint on every store")
         healthy.caught_up()
@@ -47,7 +51,7 @@ def content(healthy: Servers) -> Iterator[tuple[Servers, list[bytes]]]:
         cluster.volumes().delete(VOLUME)
 
 
-def check_content(servers: Servers, pieces: list[bytes]) -> None:
+def check_content(servers: RunningCluster, pieces: list[bytes]) -> None:
     with (
         servers.connect() as cluster,
         cluster.volumes().open(VOLUME, AttachMode.EXCLUSIVE) as volume,
@@ -92,7 +96,7 @@ def flip(path: Path, offset: int, bit: int) -> None:
         file.write(bytes([byte ^ 1 << bit]))
 
 
-def scrub_all(servers: Servers) -> list[ScrubInfo]:
+def scrub_all(servers: RunningCluster) -> list[ScrubInfo]:
     with servers.connect() as cluster:
         started = cluster.scrub(start=True, bytes_per_second=1 << 30)
         assert started.unreachable == ()
@@ -111,8 +115,8 @@ def scrub_all(servers: Servers) -> list[ScrubInfo]:
         return list(cluster.scrub().stores)
 
 
-def was_heard_since(servers: Servers, name: str, since: float) -> bool:
-    address = next(c.data_address for c in servers.chunkservers if c.name == name)
+def was_heard_since(servers: RunningCluster, name: str, since: float) -> bool:
+    address = next(c.data_address for c in servers.description.chunkservers if c.name == name)
     with servers.connect() as cluster:
         elapsed = time.monotonic() - since
         store = next(c for c in cluster.chunkservers() if c.data_address == address)
@@ -120,10 +124,10 @@ def was_heard_since(servers: Servers, name: str, since: float) -> bool:
 
 
 def test_flipped_bits_are_repaired_and_nobody_reads_them(
-    content: tuple[Servers, list[bytes]],
+    content: tuple[RunningCluster, list[bytes]],
 ) -> None:
     servers, pieces = content
-    name = servers.chunkservers[1].name
+    name = servers.description.chunkservers[1].name
     servers.local.processes.stop([name])
     directory = servers.local.directory.data_dir(name)
     dice = random.Random(11)
@@ -138,7 +142,7 @@ def test_flipped_bits_are_repaired_and_nobody_reads_them(
     flip(data, 77, 3)  # and one copy of the superblock
     log_file = servers.local.directory.log_file(name)
     logged_before = log_file.stat().st_size
-    servers.restart()
+    servers.start()
     check_content(servers, pieces)
     servers.caught_up()
     infos = scrub_all(servers)
@@ -170,10 +174,10 @@ def test_flipped_bits_are_repaired_and_nobody_reads_them(
 
 
 def test_a_stopped_store_can_be_looked_at_and_a_running_one_not(
-    content: tuple[Servers, list[bytes]],
+    content: tuple[RunningCluster, list[bytes]],
 ) -> None:
     servers, _ = content
-    name = servers.chunkservers[0].name
+    name = servers.description.chunkservers[0].name
     directory = servers.local.directory.data_dir(name)
 
     def look(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -205,4 +209,4 @@ def test_a_stopped_store_can_be_looked_at_and_a_running_one_not(
     # Nothing changed: it starts as before.
     again = json.loads(look("inspect", str(directory), "--json").stdout)
     assert again == found
-    servers.restart()
+    servers.start()

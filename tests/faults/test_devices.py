@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.faults import MIB, Servers, checked_load, more, refused_start, script
+from harness.cluster import RunningCluster
+from harness.faults import MIB, checked_load, more, refused_start, script
 from harness.wait import eventually
 
 from curve_py.service.secret import create_secret
@@ -105,25 +106,27 @@ def serve_once(config: str, log: Path, *flags: str) -> None:
 def test_a_chunkserver_on_devices_in_a_cluster(tmp_path: Path, device: MakeDevice) -> None:
     """Formatted to the devices' sizes, killed under load, started again; nobody else gets in."""
     wal, data = device("wal", WAL_BYTES), device("data", DATA_BYTES)
-    servers = Servers(tmp_path / "cluster")
+    servers = RunningCluster(tmp_path / "cluster")
     try:
         servers.local.directory.make()
-        description = servers.local.describe(3, 3, servers.store_bytes)
+        description = servers.describe(3, 3)
         name = description.chunkservers[2].name
         file = servers.local.directory.config_file(name)
         lines = [line for line in file.read_text().splitlines() if "data_bytes" not in line]
         lines += [f'wal_device = "{wal}"', f'data_device = "{data}"']
         file.write_text("\n".join(lines) + "\n")
-        servers.up()
+        servers.start()
         with checked_load(servers, "device") as loads:
             more(loads, 200)
-            servers.kill(name)
+            servers.crash(name)
             more(loads, 100)
-            servers.restart()
+            servers.start()
             more(loads, 200)
         servers.caught_up()
         with servers.connect() as cluster:
-            address = next(c.data_address for c in servers.chunkservers if c.name == name)
+            address = next(
+                c.data_address for c in servers.description.chunkservers if c.name == name
+            )
             store = next(c for c in cluster.chunkservers() if c.data_address == address)
         assert DATA_BYTES * 0.9 < store.capacity_bytes <= DATA_BYTES
         assert WAL_BYTES * 0.8 < store.wal_capacity_bytes <= WAL_BYTES
@@ -135,7 +138,7 @@ def test_a_chunkserver_on_devices_in_a_cluster(tmp_path: Path, device: MakeDevic
         servers.local.processes.stop([name])
         words = refused_start("curve-chunkserver", "--config", str(file), "--format")
         assert "holds store" in words, words
-        servers.restart()
+        servers.start()
     finally:
         servers.remove()
 

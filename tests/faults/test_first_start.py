@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.faults import Servers, checked_load, more, refused_start
+from harness.cluster import RunningCluster
+from harness.faults import checked_load, more, refused_start
 from harness.wait import eventually
 
 # After the first write to any log: while it is zeroed, while the rest is written, behind it.
@@ -24,7 +25,7 @@ def store_exists(data: Path) -> bool:
     return bool(native.StoreServer.exists(str(data)))
 
 
-def kill_during_first_start(servers: Servers, delay_ms: int) -> None:
+def kill_during_first_start(servers: RunningCluster, delay_ms: int) -> None:
     """Starts what is missing, waits for the first write to any log and then kills everybody."""
     local = servers.local
 
@@ -55,16 +56,16 @@ def kill_during_first_start(servers: Servers, delay_ms: int) -> None:
 
 @pytest.mark.long
 def test_killed_in_their_first_start(tmp_path: Path) -> None:
-    servers = Servers(tmp_path / "cluster")
+    servers = RunningCluster(tmp_path / "cluster")
     local = servers.local
     local.directory.make()
     unfinished = 0
     try:
-        local.describe(3, 3, servers.store_bytes)
+        servers.describe(3, 3)
         for delay_ms in DELAYS_MS:
             complete = {
                 c.name: store_exists(local.directory.data_dir(c.name) / "data")
-                for c in servers.chunkservers
+                for c in servers.description.chunkservers
             }
             kill_during_first_start(servers, delay_ms)
             for name in complete:
@@ -72,7 +73,7 @@ def test_killed_in_their_first_start(tmp_path: Path) -> None:
                 there = store_exists(folder / "data")
                 assert there or not complete[name], f"{name} lost its store"
                 unfinished += not there and (folder / "wal").exists()
-        servers.up()
+        servers.start()
         for name in servers.names:
             log = local.directory.log_file(name).read_text()
             assert "Traceback" not in log, log
@@ -86,9 +87,9 @@ def test_killed_in_their_first_start(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("emptied", ["data", "wal", "everything"])
-def test_an_emptied_store_is_not_made_anew_by_itself(healthy: Servers, emptied: str) -> None:
+def test_an_emptied_store_is_not_made_anew_by_itself(healthy: RunningCluster, emptied: str) -> None:
     """R1: it was in the cluster, so what is missing is an accident."""
-    name = healthy.chunkservers[1].name
+    name = healthy.description.chunkservers[1].name
     healthy.local.processes.stop([name])
     folder = healthy.local.directory.data_dir(name)
     away = folder.with_name("away")
@@ -111,4 +112,4 @@ def test_an_emptied_store_is_not_made_anew_by_itself(healthy: Servers, emptied: 
         for file in taken:
             (away / file).rename(folder / file)
         away.rmdir()
-    healthy.restart()
+    healthy.start()

@@ -18,7 +18,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness.faults import BOUND_SECONDS, MIB, Servers, checked_load, more
+from harness.cluster import RunningCluster
+from harness.faults import BOUND_SECONDS, MIB, checked_load, more
 from harness.wait import eventually, eventually_async
 
 from curve_py.client.directory import ClusterDirectory
@@ -94,14 +95,14 @@ def make_disk(tmp_path: Path) -> Iterator[MakeDisk]:
 
 def test_a_cluster_whose_file_system_is_full(tmp_path: Path, make_disk: MakeDisk) -> None:
     """It writes, makes volumes and starts again; clients write where nothing was before."""
-    servers = Servers(tmp_path / "cluster", 192 * MIB)
+    servers = RunningCluster(tmp_path / "cluster", "192MiB")
     servers.local.directory.make()
-    disk = make_disk(servers.path / "data", 1100 * MIB)
+    disk = make_disk(servers.directory / "data", 1100 * MIB)
     try:
-        for chunkserver in servers.local.describe(3, 3, servers.store_bytes).chunkservers:
+        for chunkserver in servers.describe(3, 3).chunkservers:
             config = servers.local.directory.config_file(chunkserver.name)
             config.write_text(config.read_text() + 'wal_bytes = "64MiB"\n')
-        servers.up()
+        servers.start()
         with servers.connect() as cluster:
             with checked_load(servers, "full") as loads:
                 more(loads, 50)
@@ -109,19 +110,19 @@ def test_a_cluster_whose_file_system_is_full(tmp_path: Path, make_disk: MakeDisk
                 more(loads, 600)
                 for number in range(20):
                     cluster.volumes().create(f"v{number}", "1GiB")
-                servers.kill(servers.chunkservers[0].name)
-                servers.kill(servers.metaserver_leader())
+                servers.crash(servers.description.chunkservers[0].name)
+                servers.crash(servers.metaserver_leader())
                 more(loads, 100)
-                servers.restart()
+                servers.start()
                 for name in servers.names:
-                    servers.kill(name)
-                servers.restart()
+                    servers.crash(name)
+                servers.start()
                 more(loads, 300)
             servers.caught_up()
             names = {volume.name for volume in cluster.volumes().list()}
             assert {f"v{number}" for number in range(20)} <= names
     finally:
-        servers.down()
+        servers.stop()
         disk.close()
         servers.remove()
 

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.faults import Nbd, Servers, curve
+from harness.cluster import RunningCluster
+from harness.faults import Nbd, curve
 from harness.wait import eventually
 
 HOLD_SECONDS = 10
@@ -39,26 +40,26 @@ def marks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-def holding(marks: Path) -> Iterator[Servers]:
-    servers = Servers(marks / "cluster")
+def holding(marks: Path) -> Iterator[RunningCluster]:
+    servers = RunningCluster(marks / "cluster")
     try:
-        servers.up()
+        servers.start()
         yield servers
     finally:
         servers.remove()
 
 
-def test_io_goes_on_while_the_gil_is_held(holding: Servers, marks: Path) -> None:
+def test_io_goes_on_while_the_gil_is_held(holding: RunningCluster, marks: Path) -> None:
     with holding.connect() as cluster:
         cluster.volumes().create("gil", "1GiB", stripe_count=64)
-        address = f"unix:{holding.path}/gil.sock"
+        address = f"unix:{holding.directory}/gil.sock"
         try:
             export = json.loads(curve(holding, "volume", "export", "gil", "--nbd", address))
             client = Nbd(address, "gil")
             step = 16 * 1024**2  # a chunk: every copyset, every leader
             for number in range(64):
                 client.write(number * step, bytes([number]) * 4096)
-            pids = [holding.pid(c.name) for c in holding.chunkservers]
+            pids = [holding.pid(c.name) for c in holding.description.chunkservers]
             pids.append(export["export"]["pid"])
             for pid in pids:
                 os.kill(pid, signal.SIGUSR2)

@@ -10,7 +10,8 @@ from collections.abc import Iterator
 
 import grpc
 import pytest
-from harness.faults import Nbd, Servers, checked_load, connect, curve, more, send_and_drain
+from harness.cluster import RunningCluster
+from harness.faults import Nbd, checked_load, connect, curve, more, send_and_drain
 
 from curve_py.client import Cluster
 from curve_py.errors import CurveError, UnauthenticatedError
@@ -71,7 +72,7 @@ def hostile_frames() -> dict[str, list[bytes]]:
 
 
 @pytest.fixture
-def whole(healthy: Servers) -> Iterator[Servers]:
+def whole(healthy: RunningCluster) -> Iterator[RunningCluster]:
     """Afterwards no process has ended, and real clients are served."""
     before = {name: healthy.pid(name) for name in healthy.names}
     yield healthy
@@ -80,10 +81,10 @@ def whole(healthy: Servers) -> Iterator[Servers]:
         more(loads, 20)
 
 
-def test_frames_on_data_and_peer_ports(whole: Servers) -> None:
+def test_frames_on_data_and_peer_ports(whole: RunningCluster) -> None:
     """Whoever has not proved to hold the secret is closed, whatever it sends or does not send."""
-    ports = {c.name: c.data_address for c in whole.chunkservers[:1]}
-    ports |= {m.name: m.peer_address for m in whole.metaservers[:1]}
+    ports = {c.name: c.data_address for c in whole.description.chunkservers[:1]}
+    ports |= {m.name: m.peer_address for m in whole.description.metaservers[:1]}
     for name, address in ports.items():
         for what, parts in hostile_frames().items():
             answer = send_and_drain(address, parts)  # ends only because the server closes
@@ -101,8 +102,8 @@ def kinds(answer: bytes) -> bytes:
     return found
 
 
-def test_many_silent_connections(whole: Servers) -> None:
-    address = whole.chunkservers[1].data_address
+def test_many_silent_connections(whole: RunningCluster) -> None:
+    address = whole.description.chunkservers[1].data_address
     silent = [connect(address) for _ in range(200)]
     try:
         with checked_load(whole, "beside-silence") as loads:
@@ -114,9 +115,9 @@ def test_many_silent_connections(whole: Servers) -> None:
             each.close()
 
 
-def test_grpc_ports(whole: Servers) -> None:
+def test_grpc_ports(whole: RunningCluster) -> None:
     rng = random.Random(3)
-    meta, chunkserver = whole.metaservers[0], whole.chunkservers[0]
+    meta, chunkserver = whole.description.metaservers[0], whole.description.chunkservers[0]
     for address in (meta.grpc_address, chunkserver.admin_address):
         send_and_drain(address, [rng.randbytes(4096)], finish=True)
         preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -156,9 +157,12 @@ def refusal(call: object, request: object, metadata: tuple[tuple[str, str], ...]
     return caught.value.code()
 
 
-def test_http_ports(whole: Servers) -> None:
+def test_http_ports(whole: RunningCluster) -> None:
     rng = random.Random(5)
-    for address in (whole.metaservers[0].http_address, whole.chunkservers[0].http_address):
+    for address in (
+        whole.description.metaservers[0].http_address,
+        whole.description.chunkservers[0].http_address,
+    ):
         for parts in (
             [rng.randbytes(2000)],
             [b"GET /metrics HTTP/1.1\r\n" + b"X: " + b"y" * (1 << 20)],
@@ -171,11 +175,11 @@ def test_http_ports(whole: Servers) -> None:
             assert b"curve_" in answer.read()
 
 
-def test_nbd_port(whole: Servers) -> None:
+def test_nbd_port(whole: RunningCluster) -> None:
     rng = random.Random(11)
     with whole.connect() as cluster:
         cluster.volumes().create("hostile-nbd", "64MiB")
-        address = f"unix:{whole.path}/hostile-nbd.sock"
+        address = f"unix:{whole.directory}/hostile-nbd.sock"
         curve(whole, "volume", "export", "hostile-nbd", "--nbd", address)
         survivor = Nbd(address, "hostile-nbd")
         survivor.write(4096, b"s" * 4096)
@@ -214,8 +218,8 @@ def test_nbd_port(whole: Servers) -> None:
         cluster.volumes().delete("hostile-nbd")
 
 
-def test_a_wrong_secret_is_refused(whole: Servers) -> None:
-    addresses = [m.grpc_address for m in whole.metaservers]
+def test_a_wrong_secret_is_refused(whole: RunningCluster) -> None:
+    addresses = [m.grpc_address for m in whole.description.metaservers]
     with Cluster.connect(metaservers=addresses, secret=bytes(32)) as stranger:
         with pytest.raises(UnauthenticatedError, match="secret"):
             stranger.status()

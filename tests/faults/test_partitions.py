@@ -45,7 +45,7 @@ def made_net(path: Path, chunkservers: int) -> Iterator[Net]:
 @pytest.fixture(scope="module")
 def made(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Net]:
     with made_net(tmp_path_factory.mktemp("partitions"), 3) as net:
-        net.servers.up()
+        net.servers.start()
         yield net
 
 
@@ -88,8 +88,8 @@ def test_a_target_that_its_peers_do_not_reach_is_given_up(tmp_path: Path) -> Non
         for name in net.metaservers:
             config = net.servers.local.directory.config_file(name)
             config.write_text("fill_patience_seconds = 8.0\n" + config.read_text())
-        net.servers.up()
-        lost, *others, bad = (server for server in net.servers.chunkservers)
+        net.servers.start()
+        lost, *others, bad = (server for server in net.servers.description.chunkservers)
         with net.servers.connect() as cluster:
 
             def replicas() -> list[set[str]]:
@@ -106,7 +106,7 @@ def test_a_target_that_its_peers_do_not_reach_is_given_up(tmp_path: Path) -> Non
 
             before = replicas()
             net.networks.cut([bad.name], [lost.name, *(each.name for each in others)])
-            net.servers.kill(lost.name)
+            net.servers.crash(lost.name)
             eventually(lambda: bad.data_address in given_up(), "it is given up")
             others_have = {each.data_address for each in others}
             # Those that did not have it have all replicas again, and none there. Those that had it

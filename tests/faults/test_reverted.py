@@ -3,11 +3,11 @@
 import shutil
 import subprocess
 import time
-from dataclasses import replace
 
 import pytest
 import zstandard
-from harness.faults import MIB, Servers, curve
+from harness.cluster import RunningCluster
+from harness.faults import MIB, curve
 from harness.wait import eventually
 
 from curve_py.client import AttachMode
@@ -18,25 +18,13 @@ from metaserver.domain.snapshot import restore
 OLD, NEW = b"o" * 4096, b"n" * 4096
 
 
-class Machines(Servers):
-    def stop(self, *names):
-        self.local.processes.stop(list(names))
-
-    def start(self, *names):
-        """Does not wait, since a server may have to wait for others."""
-        description = self.local.directory.load()
-        some = {
-            kind: [each for each in getattr(description, kind) if each.name in names]
-            for kind in ("metaservers", "chunkservers")
-        }
-        self.local.start_missing(replace(description, **some))
-
+class Machines(RunningCluster):
     def snapshot(self, *names):
         self.stop(*names)
         for name in names:
             disk = self.local.directory.data_dir(name)
             subprocess.run(["cp", "-a", "--sparse=always", disk, f"{disk}.old"], check=True)
-        self.restart()
+        self.start()
         self.caught_up()
 
     def revert(self, *names):
@@ -49,9 +37,9 @@ class Machines(Servers):
 
 @pytest.fixture(scope="module")
 def machines(tmp_path_factory):
-    made = Machines(tmp_path_factory.mktemp("cluster"), 128 * MIB)
+    made = Machines(tmp_path_factory.mktemp("cluster"), "128MiB")
     try:
-        made.up()
+        made.start()
         yield made
     finally:
         made.remove()
@@ -59,7 +47,7 @@ def machines(tmp_path_factory):
 
 @pytest.fixture
 def cluster(machines):
-    machines.up()
+    machines.start()
     with machines.connect() as connected:
         yield connected
 
@@ -89,30 +77,30 @@ def committed_run(cluster, address):
 
 
 def test_a_reverted_store_has_no_vote_until_it_is_rebuilt(machines, cluster):
-    reverted, ignorant, whole = (each.name for each in machines.chunkservers)
+    reverted, ignorant, whole = (each.name for each in machines.description.chunkservers)
     cluster.volumes().create("one", 64 * MIB)
     write(cluster, "one", OLD)
-    address = machines.chunkservers[0].data_address
+    address = machines.description.chunkservers[0].data_address
     eventually(lambda: committed_run(cluster, address), "a mark is committed")
     old_run = committed_run(cluster, address)
     machines.snapshot(reverted)
     machines.stop(ignorant)
     write(cluster, "one", NEW)
     eventually(lambda: committed_run(cluster, address) != old_run, "a newer mark is committed")
-    machines.down()
+    machines.stop()
     machines.revert(reverted)
-    machines.start(*(each.name for each in machines.metaservers))
+    machines.launch(*(each.name for each in machines.description.metaservers))
     eventually(lambda: "chunkserver_down" in codes(cluster), "the metaservers serve")
-    machines.start(reverted, ignorant)
+    machines.launch(reverted, ignorant)
     eventually(lambda: {"store_reverted", "copysets_without_leader"} <= codes(cluster), "it waits")
-    machines.start(whole)
+    machines.launch(whole)
     assert read(cluster, "one") == NEW
     eventually(lambda: "store_was_reverted" in codes(cluster), "it is rebuilt")
     machines.all_run()
 
 
 def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
-    names = [each.name for each in machines.chunkservers]
+    names = [each.name for each in machines.description.chunkservers]
     cluster.volumes().create("all", 64 * MIB)
     with cluster.volumes().open("all") as fenced:
         fenced.write(0, OLD)
@@ -121,7 +109,7 @@ def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
         cluster.snapshots().create("all@lost")
         machines.caught_up()
         machines.revert(*names)
-        machines.start(*names)
+        machines.launch(*names)
         eventually(lambda: "majority_reverted" in codes(cluster), "the stores wait")
         curve(machines, "copyset", "recover", "--accept-loss")
         assert read(cluster, "all") == OLD
@@ -132,30 +120,33 @@ def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
 
 
 def test_a_reverted_metaserver_is_rebuilt(machines, cluster):
-    reverted, ignorant, whole = (each.name for each in machines.metaservers)
+    reverted, ignorant, whole = (each.name for each in machines.description.metaservers)
     machines.snapshot(reverted)
     machines.stop(ignorant)
     cluster.volumes().create("newer", 64 * MIB)
     time.sleep(1)  # marks travel four times a second
     machines.revert(reverted)
-    machines.start(reverted)
+    machines.launch(reverted)
     log = machines.local.directory.log_file(reverted)
     eventually(lambda: "store_reverted" in log.read_text(), f"{whole} shows it its mark")
-    machines.restart()
+    machines.start()
     assert cluster.volumes().get("newer").size_bytes == 64 * MIB
 
 
 def test_reverted_metadata_refuses_changes_until_it_is_restored(machines, cluster, tmp_path):
-    names = [each.name for each in machines.metaservers]
+    names = [each.name for each in machines.description.metaservers]
     machines.snapshot(*names)
-    witness = machines.local.directory.data_dir(machines.chunkservers[0].name) / "metadata-progress"
+    witness = (
+        machines.local.directory.data_dir(machines.description.chunkservers[0].name)
+        / "metadata-progress"
+    )
     before = witness.read_text()
     forgotten = cluster.volumes().create("forgotten", 64 * MIB)
     write(cluster, "forgotten", NEW)
     eventually(lambda: witness.read_text() != before, "a chunkserver has heard of it")
-    machines.down()
+    machines.stop()
     machines.revert(*names)
-    machines.restart()
+    machines.start()
     eventually(lambda: "metadata_reverted" in codes(cluster), "the metaservers are told")
     with pytest.raises(ConflictError, match="earlier state"):
         cluster.volumes().create("next", 64 * MIB)

@@ -7,16 +7,17 @@ import os
 import signal
 
 import pytest
-from harness.faults import Nbd, Servers, checked_load, connect, curve, more
+from harness.cluster import RunningCluster
+from harness.faults import Nbd, checked_load, connect, curve, more
 from harness.wait import eventually
 
 from curve_py.client import Cluster
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP])
-def test_a_chunkserver(healthy: Servers, number: signal.Signals) -> None:
+def test_a_chunkserver(healthy: RunningCluster, number: signal.Signals) -> None:
     """It leads a third of what is written, and follows in the rest."""
-    victim = healthy.chunkservers[0 if number == signal.SIGKILL else 1].name
+    victim = healthy.description.chunkservers[0 if number == signal.SIGKILL else 1].name
     with checked_load(healthy, f"chunkserver-{number.name}") as loads:
         more(loads, 50)
         healthy.signal(victim, number)
@@ -24,27 +25,29 @@ def test_a_chunkserver(healthy: Servers, number: signal.Signals) -> None:
         if number == signal.SIGSTOP:
             healthy.signal(victim, signal.SIGCONT)
         else:
-            healthy.restart()
+            healthy.start()
         more(loads, 200)
         healthy.caught_up()
 
 
 @pytest.mark.long
-def test_metaservers_are_not_needed_for_io(healthy: Servers) -> None:
+def test_metaservers_are_not_needed_for_io(healthy: RunningCluster) -> None:
     with checked_load(healthy, "no-metaservers") as loads:
-        for metaserver in healthy.metaservers:
-            healthy.kill(metaserver.name)
+        for metaserver in healthy.description.metaservers:
+            healthy.crash(metaserver.name)
         more(loads, 200)
         # A chunkserver starts and serves with no metaserver up.
-        victim = healthy.chunkservers[0].name
-        healthy.kill(victim)
+        victim = healthy.description.chunkservers[0].name
+        healthy.crash(victim)
         healthy.local.start_missing(healthy.local.directory.load())
         more(loads, 200)
-        healthy.restart()
+        healthy.start()
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP])
-def test_the_metaserver_leader_under_creates(healthy: Servers, number: signal.Signals) -> None:
+def test_the_metaserver_leader_under_creates(
+    healthy: RunningCluster, number: signal.Signals
+) -> None:
     made = []
     with healthy.connect() as cluster:
 
@@ -60,7 +63,7 @@ def test_the_metaserver_leader_under_creates(healthy: Servers, number: signal.Si
         create(20)
         if number == signal.SIGSTOP:
             healthy.signal(leader, signal.SIGCONT)
-        healthy.restart()
+        healthy.start()
         create(10)
         names = [volume.name for volume in cluster.volumes().list()]
         assert sorted(name for name in names if name.startswith(number.name)) == sorted(made)
@@ -68,15 +71,15 @@ def test_the_metaserver_leader_under_creates(healthy: Servers, number: signal.Si
             cluster.volumes().delete(name)
 
 
-def exported(servers: Servers, cluster: Cluster, name: str) -> tuple[str, int]:
+def exported(servers: RunningCluster, cluster: Cluster, name: str) -> tuple[str, int]:
     """Address and pid of a new export of a new volume."""
-    address = f"unix:{servers.path}/{name}.sock"
+    address = f"unix:{servers.directory}/{name}.sock"
     cluster.volumes().create(name, "64MiB")
     answer = json.loads(curve(servers, "volume", "export", name, "--nbd", address))
     return address, int(answer["export"]["pid"])
 
 
-def test_death_of_an_nbd_client(healthy: Servers) -> None:
+def test_death_of_an_nbd_client(healthy: RunningCluster) -> None:
     with healthy.connect() as cluster:
         address, _ = exported(healthy, cluster, "client-death")
         survivor = Nbd(address, "client-death")
@@ -97,7 +100,7 @@ def test_death_of_an_nbd_client(healthy: Servers) -> None:
         cluster.volumes().delete("client-death")
 
 
-def test_an_exporter_that_is_killed(healthy: Servers) -> None:
+def test_an_exporter_that_is_killed(healthy: RunningCluster) -> None:
     """What it has acknowledged is there when it is exported again."""
     with healthy.connect() as cluster:
         address, pid = exported(healthy, cluster, "exporter")

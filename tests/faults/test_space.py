@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
-from harness.faults import MIB, Servers
+from harness.cluster import RunningCluster
+from harness.faults import MIB
 from harness.wait import eventually
 
 from curve_py.client import Cluster, Volume
@@ -20,10 +21,10 @@ SPACE_BACK_SECONDS = 60.0
 
 
 @pytest.fixture(scope="module")
-def small(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Servers]:
-    made = Servers(tmp_path_factory.mktemp("small"), store_bytes=96 * MIB)
+def small(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster]:
+    made = RunningCluster(tmp_path_factory.mktemp("small"), "96MiB")
     try:
-        made.up()
+        made.start()
         yield made
     finally:
         made.remove()
@@ -52,7 +53,7 @@ def allocated(cluster: Cluster, name: str) -> list[int | None]:
     return [store.allocated_bytes for store in cluster.volumes().usage(name).stores]
 
 
-def test_full_overwritten_discarded_filled_again(small: Servers) -> None:
+def test_full_overwritten_discarded_filled_again(small: RunningCluster) -> None:
     with small.connect() as cluster:
         cluster.volumes().create("full", 256 * MIB)
         with cluster.volumes().open("full") as volume:
@@ -68,11 +69,11 @@ def test_full_overwritten_discarded_filled_again(small: Servers) -> None:
                 assert volume.read(number * BLOCK, BLOCK) == content(number, 3)
 
             # One replica is down while the space is given back, and gives it back later.
-            victim = small.chunkservers[1].name
-            small.kill(victim)
+            victim = small.description.chunkservers[1].name
+            small.crash(victim)
             kept = 16
             volume.discard(kept * BLOCK, volume.size - kept * BLOCK)
-            small.restart()
+            small.start()
             eventually(
                 lambda: all(
                     space is not None and space <= kept * BLOCK
@@ -102,7 +103,7 @@ def fill_from(volume: Volume, first: int) -> None:
         volume.write(number * BLOCK, content(number, 1))
 
 
-def test_every_write_ends_when_many_writers_fill_the_stores_together(small: Servers) -> None:
+def test_every_write_ends_when_many_writers_fill_the_stores_together(small: RunningCluster) -> None:
     writers, area = 64, 256 * MIB
 
     def write_until_full(volume: Volume, seed: int) -> int:
@@ -131,17 +132,17 @@ def test_every_write_ends_when_many_writers_fill_the_stores_together(small: Serv
         )
 
 
-def test_a_volume_is_deleted_while_a_replica_is_down(small: Servers) -> None:
+def test_a_volume_is_deleted_while_a_replica_is_down(small: RunningCluster) -> None:
     with small.connect() as cluster:
         cluster.volumes().create("doomed", 64 * MIB)
         with cluster.volumes().open("doomed") as volume:
             for number in range(400):
                 volume.write(number * BLOCK, os.urandom(BLOCK))
         eventually(lambda: min(used(cluster)) >= 300 * BLOCK, "the stores report the space")
-        victim = small.chunkservers[2].name
-        small.kill(victim)
+        victim = small.description.chunkservers[2].name
+        small.crash(victim)
         cluster.volumes().delete("doomed")
-        small.restart()
+        small.start()
         eventually(
             lambda: max(used(cluster)) <= BLOCK,
             "every replica is empty",

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from harness.faults import MIB, Servers, checked_load, more, refused_start, script
+from harness.cluster import RunningCluster
+from harness.faults import MIB, checked_load, more, refused_start, script
 from harness.wait import eventually
 
 from curve_py.local.ports import free_addresses
@@ -16,9 +17,9 @@ from curve_py.service.secret import create_secret
 
 
 @pytest.fixture
-def stopped(healthy: Servers) -> Iterator[tuple[Servers, str]]:
+def stopped(healthy: RunningCluster) -> Iterator[tuple[RunningCluster, str]]:
     """A chunkserver that was stopped in order, and a copy of its files to put back."""
-    name = healthy.chunkservers[2].name
+    name = healthy.description.chunkservers[2].name
     healthy.local.processes.stop([name])
     store = healthy.local.directory.data_dir(name)
     saved = store.with_name("saved")
@@ -26,7 +27,7 @@ def stopped(healthy: Servers) -> Iterator[tuple[Servers, str]]:
     yield healthy, name
     shutil.rmtree(store)
     saved.rename(store)
-    healthy.restart()
+    healthy.start()
 
 
 def damage(path: Path, magic: bytes, within: int, at: int = 100) -> list[int]:
@@ -44,10 +45,10 @@ def damage(path: Path, magic: bytes, within: int, at: int = 100) -> list[int]:
     return found
 
 
-def test_another_process_cannot_have_the_store(healthy: Servers) -> None:
+def test_another_process_cannot_have_the_store(healthy: RunningCluster) -> None:
     for program, name in (
-        ("curve-chunkserver", healthy.chunkservers[0].name),
-        ("curve-metaserver", healthy.metaservers[0].name),
+        ("curve-chunkserver", healthy.description.chunkservers[0].name),
+        ("curve-metaserver", healthy.description.metaservers[0].name),
     ):
         config = str(healthy.local.directory.config_file(name))
         words = refused_start(program, "--config", config)
@@ -55,13 +56,13 @@ def test_another_process_cannot_have_the_store(healthy: Servers) -> None:
     healthy.all_run()
 
 
-def test_a_store_is_not_formatted_twice(healthy: Servers) -> None:
-    name = healthy.chunkservers[0].name
+def test_a_store_is_not_formatted_twice(healthy: RunningCluster) -> None:
+    name = healthy.description.chunkservers[0].name
     healthy.local.processes.stop([name])
     config = str(healthy.local.directory.config_file(name))
     words = refused_start("curve-chunkserver", "--config", config, "--format")
     assert "store" in words, words
-    healthy.restart()
+    healthy.start()
 
 
 @pytest.mark.parametrize(
@@ -69,7 +70,7 @@ def test_a_store_is_not_formatted_twice(healthy: Servers) -> None:
     [("data", b"CVSTORE1", "superblock"), ("data", b"CVROOT01", "checkpoint root")],
 )
 def test_a_damaged_store_is_refused(
-    stopped: tuple[Servers, str], file: str, magic: bytes, structure: str
+    stopped: tuple[RunningCluster, str], file: str, magic: bytes, structure: str
 ) -> None:
     servers, name = stopped
     path = servers.local.directory.data_dir(name) / file
@@ -82,9 +83,9 @@ def test_a_damaged_store_is_refused(
     check_lost(servers, name, structure)
 
 
-def check_lost(servers: Servers, name: str, structure: str) -> None:
+def check_lost(servers: RunningCluster, name: str, structure: str) -> None:
     """The metaservers know at once that it is lost, and would rebuild it if there were a fourth."""
-    address = next(c.data_address for c in servers.chunkservers if c.name == name)
+    address = next(c.data_address for c in servers.description.chunkservers if c.name == name)
     with servers.connect() as cluster:
         found = next(c for c in cluster.chunkservers() if c.data_address == address)
         assert found.state == "failed"
@@ -98,14 +99,14 @@ def check_lost(servers: Servers, name: str, structure: str) -> None:
         )
 
 
-def test_a_copy_of_a_store_is_not_served_beside_it(healthy: Servers) -> None:
+def test_a_copy_of_a_store_is_not_served_beside_it(healthy: RunningCluster) -> None:
     """R1: it would vote, too."""
-    name = healthy.chunkservers[1].name
+    name = healthy.description.chunkservers[1].name
     store = healthy.local.directory.data_dir(name)
     copy, log = store.with_name("copy"), store.with_name("copy.log")
     healthy.local.processes.stop([name])
     shutil.copytree(store, copy)
-    healthy.restart()
+    healthy.start()
     arguments = ["--config", str(healthy.local.directory.config_file(name))]
     for key, address in zip(("data", "admin", "http"), free_addresses(3), strict=True):
         arguments += [f"--{key}-listen", address]
@@ -129,15 +130,17 @@ def test_a_copy_of_a_store_is_not_served_beside_it(healthy: Servers) -> None:
 
 
 @pytest.mark.long
-def test_a_store_that_serves_is_not_lost_because_another_process_says_so(healthy: Servers) -> None:
+def test_a_store_that_serves_is_not_lost_because_another_process_says_so(
+    healthy: RunningCluster,
+) -> None:
     """A copy of its directory, damaged, at the same metaservers."""
-    name = healthy.chunkservers[1].name
+    name = healthy.description.chunkservers[1].name
     config = healthy.local.directory.config_file(name)
     store = healthy.local.directory.data_dir(name)
     copy = store.with_name("copy")
     healthy.local.processes.stop([name])
     shutil.copytree(store, copy)
-    healthy.restart()
+    healthy.start()
     try:
         assert damage(copy / "data", b"CVROOT01", 64 * MIB)
         words = refused_start(
@@ -146,14 +149,16 @@ def test_a_store_that_serves_is_not_lost_because_another_process_says_so(healthy
         assert "checkpoint root" in words, words
         with healthy.connect() as cluster:
             assert {c.state for c in cluster.chunkservers()} == {"up"}
-            address = next(c.data_address for c in healthy.chunkservers if c.name == name)
+            address = next(
+                c.data_address for c in healthy.description.chunkservers if c.name == name
+            )
             notes = [note for record in cluster.tasks().passes for note in record.notes]
             assert not any(f"chunkserver {address} has failed" in note for note in notes)
     finally:
         shutil.rmtree(copy)
 
 
-def test_damaged_anchors_of_the_log_are_refused(stopped: tuple[Servers, str]) -> None:
+def test_damaged_anchors_of_the_log_are_refused(stopped: tuple[RunningCluster, str]) -> None:
     servers, name = stopped
     path = servers.local.directory.data_dir(name) / "wal"
     with open(path, "r+b") as file:
@@ -167,12 +172,14 @@ def test_damaged_anchors_of_the_log_are_refused(stopped: tuple[Servers, str]) ->
     check_lost(servers, name, "anchor")
 
 
-def test_a_chunkserver_with_another_secret_gets_nowhere(stopped: tuple[Servers, str]) -> None:
+def test_a_chunkserver_with_another_secret_gets_nowhere(
+    stopped: tuple[RunningCluster, str],
+) -> None:
     """It starts, and nobody talks to it; with the right secret it is welcome again."""
     servers, name = stopped
     config = servers.local.directory.config_file(name)
     text = config.read_text()
-    other = servers.path / "other-secret"
+    other = servers.directory / "other-secret"
     create_secret(other)
     try:
         config.write_text(text.replace(str(servers.local.directory.secret_file), str(other)))
@@ -185,7 +192,9 @@ def test_a_chunkserver_with_another_secret_gets_nowhere(stopped: tuple[Servers, 
             eventually(
                 lambda: b"secret" in log.read_bytes()[max(0, before - 65536) :], "it says why"
             )
-            address = next(c.data_address for c in servers.chunkservers if c.name == name)
+            address = next(
+                c.data_address for c in servers.description.chunkservers if c.name == name
+            )
             eventually(
                 lambda: any(
                     c.data_address == address and c.state in ("down", "gone")

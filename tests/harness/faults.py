@@ -1,4 +1,4 @@
-"""Real processes to be hit: a cluster as `curve up` starts it, checked load, tiny protocol clients.
+"""What the fault tests do to a cluster: checked load, and tiny protocol clients.
 
 Nothing here asserts a time: bounds only end a test that would hang.
 """
@@ -6,9 +6,6 @@ Nothing here asserts a time: bounds only end a test that would hang.
 from __future__ import annotations
 
 import contextlib
-import os
-import shutil
-import signal
 import socket
 import struct
 import subprocess
@@ -17,10 +14,8 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-from curve_py.bench.failover import wait_caught_up
-from curve_py.client import AttachMode, Cluster
-from curve_py.client.directory import ClusterDirectory, LocalChunkserver, LocalMetaserver
-from curve_py.local.cluster import LocalCluster, service_names
+from curve_py.client import AttachMode
+from harness.cluster import RunningCluster
 from harness.loads.history import NEVER, Operation, check
 from harness.paths import module_command
 from harness.wait import eventually
@@ -28,80 +23,6 @@ from harness.wait import eventually
 MIB = 1024**2
 VOLUME_BYTES = 512 * MIB  # of a load
 BOUND_SECONDS = 90.0
-
-
-class Servers:
-    """A cluster in a directory, and the faults that can be done to it."""
-
-    def __init__(self, directory: Path, store_bytes: int = 512 * MIB) -> None:
-        self.local = LocalCluster(ClusterDirectory(directory))
-        self.store_bytes = store_bytes
-
-    @property
-    def path(self) -> Path:
-        return self.local.directory.path
-
-    def up(self) -> None:
-        self.local.directory.make()
-        with self.local.locked():
-            if not self.local.directory.exists:
-                self.local.describe(3, 3, self.store_bytes)
-            description = self.local.directory.load()
-            self.local.start_missing(description)
-            self.local.wait_ready(description, lambda step, done, total: None)
-
-    def down(self) -> None:
-        if self.local.directory.exists:
-            self.local.stop(self.local.directory.load())
-
-    def remove(self) -> None:
-        """Stops everything and gives the space back."""
-        self.down()
-        shutil.rmtree(self.path, ignore_errors=True)
-
-    @property
-    def metaservers(self) -> list[LocalMetaserver]:
-        return self.local.directory.load().metaservers
-
-    @property
-    def chunkservers(self) -> list[LocalChunkserver]:
-        return self.local.directory.load().chunkservers
-
-    @property
-    def names(self) -> list[str]:
-        return service_names(self.local.directory.load())
-
-    def pid(self, name: str) -> int:
-        pid = self.local.processes.pid(name)
-        assert pid is not None, f"{name} does not run: {self.local.processes.last_words(name)}"
-        return pid
-
-    def signal(self, name: str, number: signal.Signals) -> None:
-        os.kill(self.pid(name), number)
-
-    def kill(self, name: str) -> None:
-        self.signal(name, signal.SIGKILL)
-        eventually(lambda: self.local.processes.pid(name) is None, f"{name} ends")
-
-    def restart(self) -> None:
-        """Starts what is missing; returns when it serves."""
-        self.up()
-
-    def connect(self) -> Cluster:
-        return Cluster.connect(self.path)
-
-    def caught_up(self) -> None:
-        with self.connect() as cluster:
-            wait_caught_up(cluster.client, reports=1)
-
-    def metaserver_leader(self) -> str:
-        with self.connect() as cluster:
-            address = cluster.status().leader_address
-        return next(m.name for m in self.metaservers if m.grpc_address == address)
-
-    def all_run(self) -> None:
-        for name in self.names:
-            self.pid(name)
 
 
 # --- Load -----------------------------------------------------------------------------------------
@@ -117,12 +38,12 @@ class Load:
     """A load_client, as a process on a host."""
 
     def __init__(
-        self, servers: Servers, volume: str, mode: AttachMode, number: int, host: Host = here
+        self, servers: RunningCluster, volume: str, mode: AttachMode, number: int, host: Host = here
     ) -> None:
         self._number = number
-        self._history = servers.path / f"{volume}-{number}-{time.monotonic_ns()}.history"
+        self._history = servers.directory / f"{volume}-{number}-{time.monotonic_ns()}.history"
         program = module_command("harness.loads.load_client")
-        arguments = [str(servers.path), volume, mode, str(number), str(self._history)]
+        arguments = [str(servers.directory), volume, mode, str(number), str(self._history)]
         self._log = self._history.with_suffix(".log")
         with open(self._log, "wb") as log:
             self._process = subprocess.Popen(
@@ -185,7 +106,7 @@ def more(loads: Sequence[Load], count: int) -> None:
 
 @contextlib.contextmanager
 def checked_load(
-    servers: Servers, volume: str, hosts: Sequence[Host] = (here, here)
+    servers: RunningCluster, volume: str, hosts: Sequence[Host] = (here, here)
 ) -> Iterator[list[Load]]:
     """Clients write and read the same sectors while the body runs; at its end all of these are read
     once more: no error, and a history that is linearizable.
@@ -215,9 +136,9 @@ def script(name: str) -> str:
     return str(Path(sys.executable).parent / name)
 
 
-def curve(servers: Servers, *arguments: str) -> str:
+def curve(servers: RunningCluster, *arguments: str) -> str:
     done = subprocess.run(
-        [script("curve"), *arguments, "--dir", str(servers.path), "--json"],
+        [script("curve"), *arguments, "--dir", str(servers.directory), "--json"],
         capture_output=True,
         text=True,
         timeout=BOUND_SECONDS,

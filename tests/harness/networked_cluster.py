@@ -10,7 +10,8 @@ from functools import partial
 from pathlib import Path
 
 from curve_py.local.processes import Processes
-from harness.faults import MIB, Host, Load, Servers, checked_load, more
+from harness.cluster import RunningCluster
+from harness.faults import Host, Load, checked_load, more
 from harness.networks import Networks
 from harness.wait import eventually
 
@@ -20,7 +21,7 @@ CLIENTS = ("client-1", "client-2")
 class HostProcesses(Processes):
     """Each service starts on its own host."""
 
-    def __init__(self, servers: Servers, networks: Networks) -> None:
+    def __init__(self, servers: RunningCluster, networks: Networks) -> None:
         super().__init__(servers.local.directory)
         self._networks = networks
 
@@ -32,10 +33,9 @@ class Net:
     """A cluster, and the network that it is on."""
 
     def __init__(self, path: Path, chunkservers: int = 3) -> None:
-        self.servers = Servers(path, 256 * MIB)
+        self.servers = RunningCluster(path, "256MiB")
         local = self.servers.local
-        local.directory.make()
-        description = local.describe(3, chunkservers, self.servers.store_bytes)
+        description = self.servers.describe(3, chunkservers)
         names = self.servers.names
         self.networks = Networks([*names, *CLIENTS])
         self.networks.make()
@@ -57,11 +57,11 @@ class Net:
 
     @property
     def metaservers(self) -> list[str]:
-        return [server.name for server in self.servers.metaservers]
+        return [server.name for server in self.servers.description.metaservers]
 
     @property
     def chunkservers(self) -> list[str]:
-        return [server.name for server in self.servers.chunkservers]
+        return [server.name for server in self.servers.description.chunkservers]
 
     def leader(self) -> str:
         """The chunkserver that leads most copysets, once the metaservers know of all who does."""
@@ -74,7 +74,9 @@ class Net:
 
         eventually(known, "a leader of each copyset")
         address = Counter(addresses).most_common(1)[0][0]
-        return next(s.name for s in self.servers.chunkservers if s.data_address == address)
+        return next(
+            s.name for s in self.servers.description.chunkservers if s.data_address == address
+        )
 
     def others(self, *hosts: str) -> list[str]:
         return [host for host in self.networks.hosts if host not in hosts]

@@ -92,9 +92,12 @@ def _timeout(what, seconds, last, explain):
             lines.append(str(explain()))
         except Exception as error:  # the cluster may be too broken to answer
             lines.append(f"no explanation: {error!r}")
+    logs = set()
     for cluster in list(clusters):
+        with contextlib.suppress(Exception):  # a test may have damaged the cluster's files
+            logs.update(cluster.running_logs())
+    for log in sorted(logs):
         with contextlib.suppress(OSError):
-            for log in cluster.running_logs():
-                end = log.read_text(errors="replace").splitlines()[-_LOG_LINES:]
-                lines += [f"--- {log}", *(line[:_LINE_CHARACTERS_MAX] for line in end)]
+            end = log.read_text(errors="replace").splitlines()[-_LOG_LINES:]
+            lines += [f"--- {log}", *(line[:_LINE_CHARACTERS_MAX] for line in end)]
     return WaitTimeoutError("\n".join(lines))

@@ -20,9 +20,7 @@ from harness.loads.verifying_client import verified_writes
 from harness.paths import ROOT
 from harness.wait import eventually
 
-from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError
-from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import clean_environment, console_script
 from curve_py.version import VERSION
 
@@ -63,7 +61,6 @@ class MixedCluster(RunningCluster):
         super().__init__(directory)
         self._programs = programs
         self.old_curve("up", "--store-size", self.store_size)
-        self.local = LocalCluster(ClusterDirectory(directory))
         described = self.local.directory.load()
         self.metaservers = {each.name: each.grpc_address for each in described.metaservers}
         self.chunkservers = {each.name: each.data_address for each in described.chunkservers}

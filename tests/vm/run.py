@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import argparse
 import hashlib
-import json
 import os
 import shutil
 import signal
@@ -22,6 +21,8 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
+
+from harness.cluster import RunningCluster
 
 VOLUME = "vm"
 VOLUME_BYTES = 256 * 1024**2
@@ -52,7 +53,13 @@ class Results:
         """Runs it; what it returns is shown beside the title."""
         try:
             detail = function()
-        except (StepFailed, OSError, subprocess.SubprocessError, ValueError) as error:
+        except (
+            StepFailed,
+            AssertionError,
+            OSError,
+            subprocess.SubprocessError,
+            ValueError,
+        ) as error:
             self.add(False, title, str(error))
             return False
         self.add(True, title, detail)
@@ -69,19 +76,15 @@ def run(*command: str | Path) -> str:
     return done.stdout
 
 
-class LocalCluster:
+class ExportingCluster(RunningCluster):
     """By the command line, as a user would."""
 
     def __init__(self, directory: Path) -> None:
-        self.directory = directory
+        super().__init__(directory, STORE_SIZE)
         self.port = _free_port()
-        self._curve = Path(sys.executable).parent / "curve"
 
-    def curve(self, *words: str) -> str:
-        return run(self._curve, *words, "--dir", self.directory)
-
-    def up(self) -> str:
-        self.curve("up", "--store-size", STORE_SIZE)
+    def start_step(self) -> str:
+        self.up()
         return ""
 
     def export(self) -> str:
@@ -91,14 +94,14 @@ class LocalCluster:
 
     def kill_chunkserver(self) -> str:
         """The one that leads most, with SIGKILL."""
-        servers = json.loads(self.curve("chunkserver", "list", "--json"))["chunkservers"]
+        servers = self.curve("chunkserver", "list")["chunkservers"]
         victim = max(servers, key=lambda server: server["leader_count"])
         if not victim["pid"]:
             raise StepFailed("no chunkserver has a pid")
         os.kill(victim["pid"], signal.SIGKILL)
         return f"pid {victim['pid']}, led {victim['leader_count']} copysets"
 
-    def stop(self) -> str:
+    def stop_step(self) -> str:
         if self.directory.exists():
             self.curve("down")
         return ""
@@ -158,7 +161,7 @@ class Guest:
         self._log.close()
 
 
-def watch(guest: Guest, cluster: LocalCluster, results: Results) -> str:
+def watch(guest: Guest, cluster: ExportingCluster, results: Results) -> str:
     """Follows the guest to its end. Returns the checksum that it printed, or ""."""
     checksum = ""
     steps = 0
@@ -185,23 +188,23 @@ def watch(guest: Guest, cluster: LocalCluster, results: Results) -> str:
     return checksum
 
 
-def _at_write(count: int, guest: Guest, cluster: LocalCluster, results: Results) -> None:
+def _at_write(count: int, guest: Guest, cluster: ExportingCluster, results: Results) -> None:
     if count == KILL_AFTER_WRITES:
         results.step("SIGKILL of a chunkserver in mid write", cluster.kill_chunkserver)
     elif count == RESTART_AFTER_WRITES:
         wrote = f"after {RESTART_AFTER_WRITES - KILL_AFTER_WRITES} more writes of the guest"
-        results.step("chunkserver started again", lambda: cluster.up() or wrote)
+        results.step("chunkserver started again", lambda: cluster.start_step() or wrote)
         guest.say("restarted")
 
 
-def compare_by_qemu_img(cluster: LocalCluster, image: Path, checksum: str) -> str:
+def compare_by_qemu_img(cluster: ExportingCluster, image: Path, checksum: str) -> str:
     uri = f"nbd://127.0.0.1:{cluster.port}/{VOLUME}"
     run("qemu-img", "convert", "-f", "raw", "-O", "raw", uri, image)
     with image.open("rb") as file:
         return _equal(hashlib.file_digest(file, "sha256").hexdigest(), checksum)
 
 
-def compare_by_library(cluster: LocalCluster, checksum: str) -> str:
+def compare_by_library(cluster: ExportingCluster, checksum: str) -> str:
     cluster.curve("volume", "unexport", VOLUME)
     program = (
         "import hashlib, sys\n"
@@ -222,9 +225,11 @@ def _equal(found: str, expected: str) -> str:
 
 
 def test(kernel: Path, initramfs: Path, base: Path, results: Results) -> None:
-    cluster = LocalCluster(base / "cluster")
+    cluster = ExportingCluster(base / "cluster")
     try:
-        if not results.step("cluster of three metaservers and three chunkservers", cluster.up):
+        if not results.step(
+            "cluster of three metaservers and three chunkservers", cluster.start_step
+        ):
             return
         if not results.step("volume exported over NBD", cluster.export):
             return
@@ -239,7 +244,7 @@ def test(kernel: Path, initramfs: Path, base: Path, results: Results) -> None:
         )
         results.step("the library reads the same", lambda: compare_by_library(cluster, checksum))
     finally:
-        results.step("everything stopped", cluster.stop)
+        results.step("everything stopped", cluster.stop_step)
 
 
 def _keep_logs(base: Path, logs: Path) -> None:

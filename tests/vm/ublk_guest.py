@@ -14,8 +14,8 @@ import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from vm import nbd_guest as common
 from harness.wait import eventually
+from vm import nbd_guest as common
 from vm.agent_guest import HOME, MOUNT, STEP_SECONDS, run, say, start_agent, start_cluster, step
 from vm.limits_guest import start_read, start_successor, start_unanswered_read
 from vm.nbd_guest import MIB, holder_pid, refused, requests, serves, worker_pid

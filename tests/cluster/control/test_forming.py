@@ -22,10 +22,9 @@ async def test_a_store_that_never_formed_its_copysets_is_replaced(
 ) -> None:
     for number in range(3):  # they soon take a chunkserver for gone
         servers.kill(number)
-        config = servers.directory / f"{number}.toml"
-        config.write_text("gone_after_seconds = 1\n" + config.read_text())
+        servers.cluster.configure(servers.name(number), gone_after_seconds=1)
         servers.start(number)
-    await chunkservers.all_up()
+    await servers.settled()
     client, never = servers.client, b"?" * 16
     cluster_id = (await client.call("GetClusterInfo", pb.GetClusterInfoRequest())).cluster_id
     await client.call(

@@ -125,11 +125,11 @@ async def test_an_emptied_metaserver_does_not_come_back_by_itself(servers: Any) 
     """R1, with the real store."""
     await servers.make_pool()
     servers.kill(0)
-    (servers.directory / "0").rename(servers.directory / "lost")
+    servers.data(0).rename(servers.cluster.directory / "lost")
     servers.start(0)
     assert servers.processes.pop(0).wait(60) == 1
-    assert b"is empty" in (servers.directory / "0.log").read_bytes()
-    (servers.directory / "lost").rename(servers.directory / "0")
+    assert b"is empty" in servers.log(0).read_bytes()
+    (servers.cluster.directory / "lost").rename(servers.data(0))
     servers.start(0, "--bootstrap")
     assert servers.processes.pop(0).wait(60) == 1
-    assert b"not empty" in (servers.directory / "0.log").read_bytes()
+    assert b"not empty" in servers.log(0).read_bytes()

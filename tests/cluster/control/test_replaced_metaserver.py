@@ -37,17 +37,17 @@ async def until_healthy(servers: Any, number: int) -> None:
 
 def give_new_id(servers: Any, lost: int) -> None:
     """In the files of all: the old one is in the lost one's own file, as its node_id."""
-    own = (servers.directory / f"{lost}.toml").read_text()
+    own = servers.config(lost).read_text()
     old = next(line for line in own.splitlines() if line.startswith("node_id")).split('"')[1]
     new = str(uuid.uuid4())
     for number in range(3):
-        path = servers.directory / f"{number}.toml"
+        path = servers.config(number)
         path.write_text(path.read_text().replace(old, new))
 
 
 async def replace(servers: Any, lost: int) -> None:
     """The steps of "Replacing a metaserver"."""
-    shutil.rmtree(servers.directory / str(lost))
+    shutil.rmtree(servers.data(lost))
     give_new_id(servers, lost)
     for number in range(3):
         if number != lost:
@@ -95,18 +95,18 @@ async def test_a_new_disk_needs_a_new_id(servers: Any) -> None:
     """R1: and who was replaced is told so."""
     await servers.make_pool()
     servers.kill(0)
-    kept = servers.directory / "kept"
-    (servers.directory / "0").rename(kept)
+    kept = servers.cluster.directory / "kept"
+    servers.data(0).rename(kept)
     servers.start(0, "--join")
     assert servers.processes.pop(0).wait(60) == 1
-    log = servers.directory / "0.log"
+    log = servers.log(0)
     assert b"an emptied disk is a new store" in log.read_bytes()
-    old_settings = (servers.directory / "0.toml").read_text()
+    old_settings = servers.config(0).read_text()
     await replace(servers, 0)
     servers.kill(0)
-    shutil.move(servers.directory / "0", servers.directory / "new")
-    kept.rename(servers.directory / "0")
-    (servers.directory / "0.toml").write_text(old_settings)
+    shutil.move(servers.data(0), servers.cluster.directory / "new")
+    kept.rename(servers.data(0))
+    servers.config(0).write_text(old_settings)
     servers.start(0)
     assert servers.processes.pop(0).wait(60) == 1
     assert b"was removed" in log.read_bytes()
@@ -147,7 +147,7 @@ async def test_what_one_of_three_has_is_enough_for_all(servers: Any) -> None:
     for number in range(3):
         servers.kill(number)
     for lost in (0, 2):
-        shutil.rmtree(servers.directory / str(lost))
+        shutil.rmtree(servers.data(lost))
         servers.start(lost, "--rescue")
     servers.start(1)
     await create(servers, "new")

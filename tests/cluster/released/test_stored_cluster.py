@@ -15,9 +15,7 @@ from harness.cluster import RunningCluster, processes_of
 
 from curve_py.bench.systems import CurveSystem
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError
-from curve_py.local.cluster import LocalCluster
 from metaserver.domain.snapshot import restore
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -135,7 +133,7 @@ def test_a_killed_cluster_of_the_release_reads_right_and_goes_on(old, tmp_path):
 
 def check_after_a_checkpoint(old, expected):
     """Today's checkpoint is written on top of the released one, and opens too."""
-    CurveSystem(LocalCluster(ClusterDirectory(old.directory))).wait_drained()
+    CurveSystem(old.local).wait_drained()
     old.curve("down")
     old.curve("up")
     with old.connect() as cluster:

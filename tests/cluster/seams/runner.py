@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 from cluster.seams import registry, verbs
 from cluster.seams.registry import STEP_SECONDS_MAX
-from cluster.seams.servers import Servers
+from cluster.seams.servers import CrashingCluster
 from cluster.seams.world import World
 from harness.image_server import ImageServer
 from harness.wait import eventually
@@ -41,7 +41,7 @@ def run(seed, rounds, metaserver_count):
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="curve-seams-")))
         (directory / "images").mkdir()
         web = stack.enter_context(ImageServer(directory / "images"))
-        servers = Servers(directory / "cluster", metaserver_count)
+        servers = CrashingCluster(directory / "cluster", metaserver_count)
         stack.callback(servers.stop)
         servers.heal()
         world = World(servers, stack.enter_context(servers.connect()), directory, web, note)

@@ -32,7 +32,6 @@ from curve_py.proto import meta_pb2, share_pb2
 from curve_py.service.meta_client import MetaClient
 from harness.clients.nfs_client import NfsClient
 from harness.cluster import RunningCluster
-from harness.faults import Servers
 from harness.networks import Networks
 from harness.nodes.csi import MIB, CsiNode, end_processes_of
 from harness.paths import ROOT
@@ -151,7 +150,7 @@ class ShareNode(CsiNode):
 
 
 class _OnHost(Processes):
-    def __init__(self, servers: Servers, networks: Networks) -> None:
+    def __init__(self, servers: RunningCluster, networks: Networks) -> None:
         super().__init__(servers.local.directory)
         self._networks = networks
 
@@ -163,26 +162,25 @@ class ShareCluster(RunningCluster):
     """One metaserver and three chunkservers, which the tests' own namespace reaches."""
 
     def __init__(self, directory: Path, node_ids: Sequence[str], store_bytes: int) -> None:
-        super().__init__(directory)
+        super().__init__(directory, str(store_bytes))
         self.networks = Networks([SERVERS, OUTSIDER, *node_ids])
-        self.servers = Servers(directory, store_bytes)
         self.nodes: dict[str, ShareNode] = {}
         self.metaservers: list[str] = []
 
-    def start(self, keyring: Keyring | None = None) -> None:
+    def set_up(self, keyring: Keyring | None = None) -> None:
         self.networks.make()
-        local = self.servers.local
-        local.processes = _OnHost(self.servers, self.networks)
-        local.describe(1, 3, self.servers.store_bytes)
-        files = [local.directory.config_file(name) for name in self.servers.names]
+        local = self.local
+        local.processes = _OnHost(self, self.networks)
+        self.describe(1, 3)
+        files = [local.directory.config_file(name) for name in self.names]
         for file in [*files, local.directory.description_file]:
             file.write_text(file.read_text().replace("127.0.0.1:", f"{self.address(SERVERS)}:"))
         if keyring:  # the metaserver's own worker would have the keyring, and not a key
             write_file(local.directory.secret_file, keyring)
-            config = local.directory.config_file(self.servers.metaservers[0].name)
+            config = local.directory.config_file(self.description.metaservers[0].name)
             config.write_text(f"start_worker = false\n{config.read_text()}")
-        self.servers.up()
-        self.metaservers = [server.grpc_address for server in self.servers.metaservers]
+        self.start()
+        self.metaservers = [server.grpc_address for server in self.description.metaservers]
         for node_id in self.networks.hosts[2:]:
             self.nodes[node_id] = ShareNode(self, node_id)
 
@@ -196,7 +194,7 @@ class ShareCluster(RunningCluster):
             self.networks.heal()
         for node in self.nodes.values():
             node.remove()
-        self.servers.remove()
+        super().remove()
         self.networks.remove()
 
     def address(self, host: str) -> str:
@@ -265,7 +263,7 @@ def share_cluster(
     directory = Path(tempfile.mkdtemp(prefix="curve-shares-"))
     cluster = ShareCluster(directory / "c", node_ids, store_bytes)
     try:
-        cluster.start(keyring)
+        cluster.set_up(keyring)
         yield cluster
     finally:
         cluster.remove()

@@ -189,7 +189,9 @@ def test_volumes_outlive_the_driver_the_agent_and_a_fence(bed, node):
     node.shell(f"fallocate --length 200M {growing.path}/large")
     command = [str(PROGRAMS / "curve-csi"), "--config", f"{node.directory}/csi.toml"]
     node.remote.call(programs.start, "csi", command, str(node.log("csi")))
-    eventually_in_guest(lambda: growing.total_bytes() > 500 * MIB, "automatic growth", 2)
+    eventually_in_guest(
+        lambda: growing.total_bytes() > 500 * MIB, "automatic growth", pause_seconds=2
+    )
     assert bed.cluster.volumes().get("xfs").size_bytes == (640 + 16) * MIB
     for volume in volumes:
         verify(node, f"{volume.path}/file")

@@ -88,7 +88,7 @@ class Claim:
                 return False
             return text in found.message and found.abnormal == (text != "in order")
 
-        eventually_in_guest(has_it, f"the condition '{text}'", 1)
+        eventually_in_guest(has_it, f"the condition '{text}'", pause_seconds=1)
 
     def expand(self, size_bytes: int) -> None:
         fields = {

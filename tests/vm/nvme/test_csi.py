@@ -53,7 +53,7 @@ def of_controllers(node, attribute):
 
 def wait_for_both_paths(node):
     eventually_in_guest(
-        lambda: of_controllers(node, "nvme*/ana_state") == BOTH_PATHS, "both paths", 1
+        lambda: of_controllers(node, "nvme*/ana_state") == BOTH_PATHS, "both paths", pause_seconds=1
     )
 
 
@@ -173,7 +173,9 @@ def test_a_restarted_driver_adds_a_missing_path_and_grows_the_volume(bed, gatewa
         node.shell(f"fallocate --length 200M {volume.path}/large")
         standby.start()
     wait_for_both_paths(node)
-    eventually_in_guest(lambda: volume.total_bytes() > 500 * MIB, "automatic growth", 2)
+    eventually_in_guest(
+        lambda: volume.total_bytes() > 500 * MIB, "automatic growth", pause_seconds=2
+    )
     active_first(bed, gateways, volume)[0].kill()
     verify(node, f"{volume.path}/file")
     volume.unpublish()
@@ -216,7 +218,9 @@ def test_a_write_queued_before_a_fence_stays_refused_after_a_new_publication(gat
     with without_driver(node):  # which would disconnect the volume by itself
         with cut_off(node, gateways):
             eventually_in_guest(
-                lambda: "live" not in of_controllers(node, "state"), "the paths to break", 1
+                lambda: "live" not in of_controllers(node, "state"),
+                "the paths to break",
+                pause_seconds=1,
             )
             stale = ["dd", "if=/dev/zero", f"of={volume.path}", "bs=4k", "count=1", "oflag=direct"]
             pid = node.remote.call(programs.start, "stale", stale, str(node.log("stale")))

@@ -54,7 +54,9 @@ def write_through(disk: Disk, fault: Callable[[], object], what: str) -> None:
     before, size_bytes = disk.written_bytes(), 64 * MIB
     fio = Fio(disk.host, disk.path, size_bytes, "--bssplit=4k/70:16k/15:64k/15")
     eventually_in_guest(
-        lambda: disk.written_bytes() > before + MIB or not fio.is_running(), "writes", 0.1
+        lambda: disk.written_bytes() > before + MIB or not fio.is_running(),
+        "writes",
+        pause_seconds=0.1,
     )
     fault()
     written_bytes = disk.written_bytes() - before

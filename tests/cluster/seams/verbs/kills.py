@@ -29,7 +29,7 @@ def kill_leading_metaserver(world):
     world.heal()
     servers, address = world.servers, world.client.status().leader_address
     name = next(m.name for m in servers.description.metaservers if m.grpc_address == address)
-    soon(world, lambda: servers.crash(name), servers.start)
+    soon(world, lambda: servers.crash(name), servers.revive)
 
 
 @verb()
@@ -40,4 +40,4 @@ def kill_workers(world):
 @verb()
 def kill_all(world):
     servers = world.servers
-    soon(world, lambda: servers.crash(*servers.metaservers, *servers.chunkservers), servers.start)
+    soon(world, lambda: servers.crash(*servers.metaservers, *servers.chunkservers), servers.revive)
