@@ -37,6 +37,8 @@ STRIPES = 64  # of a chunk each: over all copysets, as many volumes would be
 PATTERN_BYTES = 96 * MIB  # the first part of the volume: written once, compared at the end
 PIECE_BYTES = MIB
 
+pytestmark = pytest.mark.timeout(600)  # the leaders may take minutes to return
+
 
 class Four(RunningCluster):
     """A cluster directory of its own."""
@@ -64,10 +66,7 @@ def uneven() -> Iterator[Four]:
     try:
         made.curve("up", "--chunkservers", "3", "--store-size", "384MiB")
         made.curve("up", "--chunkservers", "4", "--store-size", "128MiB")
-        # With its headroom, so small a store is full only 3 MiB after copysets begin to leave it.
-        made.configure("chunkserver-4", headroom_percent=0)
-        made.stop("chunkserver-4")
-        made.curve("up")
+        made.settled()
         yield made
     finally:
         made.run("down")
@@ -92,7 +91,7 @@ def is_whole(cluster: Cluster, without: str = "") -> bool:
 def is_even(cluster: Cluster) -> bool:
     """Replicas and preferred leaders are spread, and no chunkserver holds a stray replica.
 
-    The actual leaders may differ for minutes, because a store whose disk stalls hands them over.
+    The actual leaders may differ under load; `leaders_become_even` checks them afterwards.
     """
     servers = [c for c in cluster.chunkservers() if c.life == "in_service" and c.state == "up"]
     replicas = [c.replica_count for c in servers]
@@ -105,6 +104,26 @@ def is_even(cluster: Cluster) -> bool:
         and max(leaders) - min(leaders) <= 3
         and sum(leaders) == sum(c.leader_count for c in servers) == 64
     )
+
+
+def leaders_become_even(four: Four) -> None:
+    """Waits until the actual leaders are spread. No load may run.
+
+    A store whose disk stalls under I/O hands its copysets over, and gets them back up to 96 s
+    later. Under load that can repeat without end, but an idle store has no I/O that could stall.
+    """
+    with four.connect() as cluster:
+
+        def leader_counts() -> list[int]:
+            servers = cluster.chunkservers()
+            return [c.leader_count for c in servers if c.life == "in_service" and c.state == "up"]
+
+        eventually(
+            leader_counts,
+            "even leaders",
+            holds=lambda counts: sum(counts) == 64 and max(counts) - min(counts) <= 3,
+            explain=cluster.tasks,
+        )
 
 
 def pieces(seed: int) -> Iterator[tuple[int, bytes]]:
@@ -170,6 +189,7 @@ def test_a_killed_chunkserver_is_replaced_without_an_operator(four: Four) -> Non
         assert four.chunkserver(cluster, "chunkserver-2").state == "gone"
         assert four.up()["started"] == ["chunkserver-2"]
         eventually(lambda: is_even(cluster), "even again", explain=cluster.tasks)
+    leaders_become_even(four)
 
 
 def test_a_drained_chunkserver_is_empty_and_is_filled_when_it_is_undrained(four: Four) -> None:
@@ -189,6 +209,7 @@ def test_a_drained_chunkserver_is_empty_and_is_filled_when_it_is_undrained(four:
         assert "only 2 are in service" in refused.stderr
         four.curve("chunkserver", "undrain", drained[:8])
         eventually(lambda: is_even(cluster), "filled again", explain=cluster.tasks)
+    leaders_become_even(four)
 
 
 @pytest.mark.long
@@ -215,6 +236,7 @@ def test_a_chunkserver_that_is_added_is_filled_and_one_that_is_gone_is_removed(f
         names = [s["name"] for s in four.curve("status")["services"]]
         assert "chunkserver-3" not in names
         eventually(lambda: is_even(cluster), "even", explain=cluster.tasks)
+    leaders_become_even(four)
 
 
 def lose_the_first_answer_to_accept_loss(monkeypatch):
@@ -315,6 +337,7 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
         assert four.curve("volume", "check", "bereft")["differences"] == []
         cluster.volumes().delete("bereft")
         cluster.volumes().delete("mounted")
+    leaders_become_even(four)
 
 
 def test_copysets_leave_a_store_before_it_is_full(uneven: Four) -> None:
@@ -326,7 +349,7 @@ def test_copysets_leave_a_store_before_it_is_full(uneven: Four) -> None:
         chunks = chunks_on(cluster, "wide", {small.store_id})
         assert len(chunks) >= 4
         piece = random.Random(1).randbytes(PIECE_BYTES)
-        written = 0
+        written, next_look = 0, 84
         with cluster.volumes().open("wide") as volume:
             for offset in range(0, CHUNK_BYTES, PIECE_BYTES):
                 for chunk in chunks:
@@ -334,11 +357,8 @@ def test_copysets_leave_a_store_before_it_is_full(uneven: Four) -> None:
                         break
                     volume.write(chunk * CHUNK_BYTES + offset, piece)
                     written += 1
-                    if written > 80 and written % 4 == 0:  # from here on it must make room
-                        now = time.monotonic()
-                        eventually(
-                            lambda now=now: has_room(cluster, now), "room", explain=cluster.tasks
-                        )
+                    if written == next_look:  # from here on it must make room
+                        next_look += pieces_until_moves(cluster)
             for chunk in chunks:
                 assert volume.read(chunk * CHUNK_BYTES, PIECE_BYTES) == piece
         moved = [task for task in cluster.tasks().ended if task.reason == "space"]
@@ -352,13 +372,28 @@ def is_filled(cluster: Cluster) -> bool:
     return is_whole(cluster) and small.replica_count == small.assigned_count >= 10
 
 
-def has_room(cluster: Cluster, since: float) -> bool:
-    """The small one said after `since` that it is less than 85 % full, and no data is coming."""
+def pieces_until_moves(cluster: Cluster) -> int:
+    """Waits until the small store has room. Returns how many pieces to write before the next look.
+
+    With the default headroom, so small a store is full only 3 MiB above the threshold for moves.
+    The writes therefore pass that threshold by one piece at most.
+    """
+    now = time.monotonic()
+    free_bytes = eventually(
+        lambda: bytes_below_threshold(cluster, now),
+        "room",
+        holds=lambda free: free is not None and free >= 0,
+        explain=cluster.tasks,
+    )
+    return min(free_bytes // PIECE_BYTES + 1, 4)
+
+
+def bytes_below_threshold(cluster: Cluster, since: float) -> int | None:
+    """How far the small store is below 85 %. None if its report is older than `since`, or if data
+    is still coming.
+    """
     small = min(cluster.chunkservers(), key=lambda c: c.capacity_bytes)
     is_fresh = small.heartbeat_age_ms / 1000 < time.monotonic() - since
-    return (
-        is_fresh
-        and small.used_bytes + small.reserved_bytes <= 0.85 * small.capacity_bytes
-        and not cluster.tasks().running
-        and not any(copyset.lag_entries for copyset in cluster.copysets())
-    )
+    if not is_fresh or cluster.tasks().running or any(c.lag_entries for c in cluster.copysets()):
+        return None
+    return 85 * small.capacity_bytes // 100 - small.used_bytes - small.reserved_bytes
