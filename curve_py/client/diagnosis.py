@@ -1,7 +1,7 @@
 """Turns the answers of the metaservers into the findings of `curve health`.
 
 Owns: the conditions and the wording of each finding. The metaservers classify the copysets
-(metaserver/service/copyset_condition.py). A field that version 0.1.0 lacks must never cause a
+(copyset_condition.py in the metaserver). A field that version 0.1.0 lacks must never cause a
 finding. Does no I/O; any thread.
 """
 

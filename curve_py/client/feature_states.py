@@ -1,7 +1,7 @@
 """The state of each feature of a cluster, and the servers that it waits for, from a survey.
 
-The metaservers decide (metaserver/service/features.py); this module only explains. Does no I/O; any
-thread.
+The metaservers decide (metaserver/service/agreements.py); this module only explains. Does no I/O;
+any thread.
 """
 
 from __future__ import annotations

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
-import grpc
 import grpc.aio
 
 from curve_py.access.credential import Credential
@@ -22,7 +21,6 @@ from curve_py.proto.activity_pb2 import IoCounters, TakeIoCountersRequest
 from curve_py.service.channel import AsyncSignedChannel
 from curve_py.service.rpc_errors import from_rpc_error
 from curve_py.types import PROTOCOL_VERSION
-from metaserver.domain.entities import Chunkserver
 from metaserver.domain.ports import (
     ChangeOutcome,
     CheckOutcome,
@@ -34,6 +32,7 @@ from metaserver.domain.ports import (
     VolumeExtent,
     WriteOffStep,
 )
+from metaserver.features.chunkservers.records import Chunkserver
 
 _WRITE_OFF_STEPS = {
     WriteOffStep.HOLD: pb.WRITE_OFF_STEP_HOLD,

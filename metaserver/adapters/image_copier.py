@@ -12,7 +12,7 @@ import importlib
 from collections.abc import Sequence
 
 from curve_py.access.credential import Credential
-from metaserver.domain.entities import COPY_HOLDER
+from metaserver.features.snapshots.records import COPY_HOLDER
 
 _PIECE_BYTES = 1024**2
 

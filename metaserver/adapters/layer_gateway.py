@@ -9,9 +9,9 @@ from collections.abc import Sequence
 
 from curve_py.proto import chunkserver_pb2 as pb
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
-from metaserver.domain.entities import Chunkserver
 from metaserver.domain.layer_ports import NO_HOLD, Hold, LayerItem, LayerStep
 from metaserver.domain.ports import CopysetOutcome, UnreachableError
+from metaserver.features.chunkservers.records import Chunkserver
 
 _STEPS = {
     LayerStep.HOLD: pb.LAYER_STEP_HOLD,

@@ -10,7 +10,7 @@ from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 from metaserver.domain.log_version import NEWEST
-from metaserver.domain.roster import Member
+from metaserver.features.members.records import Member
 
 LOG_VERSION = NEWEST  # what this program answers
 

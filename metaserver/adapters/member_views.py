@@ -9,7 +9,7 @@ from curve_py.access.credential import Credential
 from curve_py.errors import CurveError, UnsupportedError
 from curve_py.proto import membership_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
-from metaserver.domain.roster import Member, MemberView
+from metaserver.features.members.records import Member, MemberView
 
 
 async def ask_members(credential: Credential, members: Sequence[Member]) -> dict[bytes, MemberView]:

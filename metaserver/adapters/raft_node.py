@@ -15,7 +15,7 @@ from curve_py.access.keyring import Keyring
 from curve_py.access.ticket import oldest_secret_index
 from curve_py.errors import BusyError, ConfigError, CorruptError
 from metaserver.domain import ports
-from metaserver.domain.roster import Member
+from metaserver.features.members.records import Member
 
 _EVENTS: dict[str, Callable[..., ports.RaftEvent]] = {
     cls.__name__: cls

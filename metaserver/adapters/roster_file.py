@@ -11,7 +11,7 @@ from pathlib import Path
 from curve_py.errors import CorruptError
 from curve_py.files import write_durably
 from metaserver.domain.codec import CodecError, from_tagged, to_tagged
-from metaserver.domain.roster import Roster
+from metaserver.features.members.records import Roster
 
 _NAME = "members.json"
 

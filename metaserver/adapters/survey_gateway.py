@@ -9,9 +9,10 @@ from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import common_pb2
 from curve_py.types import copyset_text
 from metaserver.adapters.layer_gateway import GrpcLayerGateway
-from metaserver.domain.entities import Chunkserver, Fence
 from metaserver.domain.ports import UnreachableError
-from metaserver.domain.restore.survey import Contents, SeenLayer, SeenReplica, SeenStore
+from metaserver.domain.survey import Contents, SeenLayer, SeenReplica, SeenStore
+from metaserver.features.attachments.records import Fence
+from metaserver.features.chunkservers.records import Chunkserver
 
 _CALL_SECONDS = 10.0
 _WITHOUT_VOTE = (common_pb2.REPLICA_ROLE_LEARNER, common_pb2.REPLICA_ROLE_SYNCING)

@@ -13,20 +13,13 @@ import json
 import types
 from collections.abc import Callable
 from enum import Enum
+from functools import cache
 from typing import Any, Union, get_args, get_origin, get_type_hints
 
-from metaserver.domain import (
-    admin_commands,
-    commands,
-    entities,
-    events,
-    key_records,
-    restoration,
-    roster,
-    snapshot_commands,
-    transfer_commands,
-    transfer_records,
-)
+from curve_py.incarnation import Incarnation
+from metaserver.domain.command import Command, declarations, feature_modules
+from metaserver.domain.events import Entry, Recorded, Signed
+from metaserver.domain.results import Done, Refusal
 
 VERSION = 1
 _Convert = Callable[[Any], Any]
@@ -151,23 +144,16 @@ def _tuple_conversion(item_to: _Convert, item_from: _Convert) -> tuple[_Convert,
     return lambda value: [item_to(item) for item in value], from_json
 
 
-_CLASSES: dict[str, type[Any]] = {
-    cls.__name__: cls
-    for module in (
-        admin_commands,
-        commands,
-        entities,
-        events,
-        key_records,
-        restoration,
-        roster,
-        snapshot_commands,
-        transfer_commands,
-        transfer_records,
-    )
-    for cls in vars(module).values()
-    if dataclasses.is_dataclass(cls) and isinstance(cls, type)
-}
+@cache
+def _classes() -> dict[str, type[Any]]:
+    """By name: the commands, and the records of all features."""
+    records = (each for module in feature_modules("records") for each in vars(module).values())
+    others = (Done, Refusal, Incarnation, Recorded, Signed)
+    return {
+        cls.__name__: cls
+        for cls in (*declarations(), *records, *others)
+        if dataclasses.is_dataclass(cls) and isinstance(cls, type)
+    }
 
 
 def to_tagged(record: Any) -> dict[str, Any]:
@@ -176,22 +162,22 @@ def to_tagged(record: Any) -> dict[str, Any]:
 
 
 def from_tagged(value: Any) -> Any:
-    if not isinstance(value, dict) or value.get("is") not in _CLASSES:
+    if not isinstance(value, dict) or value.get("is") not in _classes():
         name = value.get("is") if isinstance(value, dict) else value
         raise CodecError(f"This program does not know the record {name!r:.80}.")
     fields = {key: item for key, item in value.items() if key != "is"}
-    return _shape(_CLASSES[value["is"]]).from_json(fields)
+    return _shape(_classes()[value["is"]]).from_json(fields)
 
 
 def dump_json(value: Any) -> bytes:
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode()
 
 
-def encode_command(command: commands.Command | events.Recorded | events.Signed) -> bytes:
+def encode_command(command: Entry) -> bytes:
     return dump_json({"version": VERSION, "command": to_tagged(command)})
 
 
-def decode_command(data: bytes) -> commands.Command | events.Recorded | events.Signed:
+def decode_command(data: bytes) -> Entry:
     """Raises CodecError."""
     try:
         value = json.loads(data)
@@ -200,6 +186,6 @@ def decode_command(data: bytes) -> commands.Command | events.Recorded | events.S
     if not isinstance(value, dict) or value.get("version") != VERSION:
         raise CodecError(f"A command has another version than {VERSION}.")
     record = from_tagged(value.get("command"))
-    if not isinstance(record, commands.Command | events.Recorded | events.Signed):
+    if not isinstance(record, Command | Recorded | Signed):
         raise CodecError(f"A {type(record).__name__} is not a command.")
     return record

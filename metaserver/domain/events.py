@@ -10,19 +10,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from curve_py.types import EventKind
-from metaserver.domain.commands import Command
-from metaserver.domain.entities import (
-    Detached,
-    Done,
-    Postponed,
-    Reason,
-    Refusal,
-    Result,
-    Unpublished,
-)
-from metaserver.domain.event_records import TEXT_CHARACTERS_MAX, Event
+from metaserver.domain.command import Command
 from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.results import Done, Postponed, Reason, Refusal
 from metaserver.domain.state import MetaState
+from metaserver.features.attachments.records import Detached, Unpublished
+from metaserver.features.events.records import TEXT_CHARACTERS_MAX, Event
 
 
 @since(LOG_0_2)
@@ -31,7 +24,7 @@ class Recorded:
     """A command with its event, or an event alone."""
 
     event: Event
-    command: Command | None = None
+    command: Command[object] | None = None
 
 
 @since(LOG_0_2)
@@ -41,10 +34,13 @@ class Signed:
 
     key: str
     key_created_at_ms: int
-    entry: Command | Recorded
+    entry: Command[object] | Recorded
 
 
-def keep(state: MetaState, event: Event, result: Result) -> None:
+Entry = Command[object] | Recorded | Signed
+
+
+def keep_event(state: MetaState, event: Event, result: object) -> None:
     """Adds the event of a command, unless the command had nothing to do."""
     match result:
         case Postponed() | Done(changed=False):

@@ -7,8 +7,10 @@ admitted again.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
-from metaserver.domain.entities import Attachment, AttachMode, Fence, Volume
+from metaserver.features.attachments.records import Attachment, AttachMode, Fence
+from metaserver.features.volumes.records import Volume
 
 # Each takes 8 bytes in each copyset of the volume until the oldest attachment ends. So many go into
 # one entry of a copyset's log, whose head has 16 KiB (native/copyset/state/commands.h).
@@ -64,3 +66,15 @@ def in_parts(fence: Fence) -> Iterator[Fence]:
 def oldest(volume: Volume) -> Attachment:
     """The attachment that holds the floor down; the volume has one."""
     return min(volume.attachments, key=lambda attachment: attachment.epoch)
+
+
+def without_attachments(volume: Volume, remaining: tuple[Attachment, ...]) -> Volume:
+    """R12: with the fence that shuts out whoever is not among `remaining`."""
+    if remaining == volume.attachments:
+        return volume
+    return replace(
+        volume,
+        fence=raised(volume.fence, (a.epoch for a in remaining), volume.fence.ceiling),
+        fence_seq=volume.fence_seq + 1,
+        attachments=remaining,
+    )

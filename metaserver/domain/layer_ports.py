@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import NamedTuple, Protocol
 
-from metaserver.domain.entities import Chunkserver
 from metaserver.domain.ports import CopysetOutcome
+from metaserver.features.chunkservers.records import Chunkserver
 
 
 class LayerStep(StrEnum):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 
+from curve_py.pool_settings import DISK_CLASS_CHARACTERS_MAX
 from curve_py.types import (
     BACKUPS_KEPT_MAX,
     BLOCK_BYTES,
@@ -19,8 +20,8 @@ from curve_py.types import (
     URL_CHARACTERS_MAX,
     VOLUME_BYTES_MAX,
 )
-from metaserver.domain.entities import PoolSettings
-from metaserver.domain.transfer_records import Remote
+from metaserver.features.pools.records import PoolSettings
+from metaserver.features.transfers.records import Remote
 
 LABELS_MAX = 64
 LABELS_CHARACTERS_MAX = 16 * 1024
@@ -96,10 +97,10 @@ def check_remote(remote: Remote) -> str | None:
 
 
 def check_disk_class(name: str) -> str | None:
-    if not re.fullmatch("([a-z0-9][a-z0-9_-]{0,31})?", name):
+    if not re.fullmatch("([a-z0-9][a-z0-9_-]*)?", name) or len(name) > DISK_CLASS_CHARACTERS_MAX:
         return (
-            f"{name[:40]!r} is no disk class: up to 32 lower-case letters, digits, '_' and '-' "
-            "are allowed, like nvme."
+            f"{name[:40]!r} is no disk class: up to {DISK_CLASS_CHARACTERS_MAX} lower-case "
+            "letters, digits, '_' and '-' are allowed, like nvme."
         )
     return None
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from metaserver.domain.entities import Layer
+from metaserver.features.snapshots.records import Layer
 
 
 class Lineage:

@@ -14,7 +14,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import permutations
 
-from metaserver.domain.entities import Chunkserver, ChunkserverLife, Copyset, FailureDomain
+from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
+from metaserver.features.pools.records import Copyset, FailureDomain
 
 _Domain = tuple[str, ...]
 _Rank = tuple[float, float, int]  # load for its capacity, a random number, position

@@ -14,7 +14,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Protocol
 
 from curve_py.access.keyring import Keyring
-from metaserver.domain.roster import Member
+from metaserver.features.members.records import Member
 
 if TYPE_CHECKING:
     from curve_py.proto.common_pb2 import ReplicaDifference, ScrubStatus, StoreTrace

@@ -10,8 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.sizes import format_size
-from metaserver.domain.entities import Pool, Reason, RefusedError
+from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
+from metaserver.features.pools.records import Pool
 
 
 def capacity_bytes(state: MetaState, pool: Pool) -> int:

@@ -11,8 +11,9 @@ from dataclasses import replace
 from functools import lru_cache
 
 from curve_py.placement import CHUNK_BYTES, copyset_index
-from metaserver.domain.entities import Copyset, Growth, Pool, Volume
 from metaserver.domain.state import MetaState
+from metaserver.features.pools.records import Copyset, Growth, Pool
+from metaserver.features.volumes.records import Deletion, Volume
 
 # With this many regions per copyset, a volume misses a given copyset with a probability of 1e-7.
 # It then counts as reaching all of them, which is safe and needs no hashing.
@@ -110,3 +111,13 @@ def _hashed_indexes(placement_id: int, regions: int, count: int) -> frozenset[in
         if len(indexes) == count:
             break
     return frozenset(indexes)
+
+
+def remove_volume(state: MetaState, volume: Volume) -> None:
+    """Deletes a volume or a snapshot, and records the copysets that must confirm it."""
+    state.drop_volume(volume)
+    # R12: the id is never used again and the copysets get a fence at infinity; remembered until
+    # all have it.
+    reached = reach_of_deletion(state, volume)
+    state.put_deletion(Deletion(volume.volume_id, volume.pool_id, volume.name, reached))
+    state.next_version()

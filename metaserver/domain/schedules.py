@@ -1,9 +1,7 @@
-"""Snapshot schedules: their limits, their times, and which snapshots they no longer keep.
+"""The rules of snapshot schedules: their limits, their times, and which snapshots they keep.
 
-The commands are part of the state machine (machine.py); they must not know time, randomness or the
-network (R16). The leader takes the snapshots (service/schedules.py), and the command that finishes
-a snapshot also advances its schedule. Invariant: a schedule keeps its phase, and a missed run is
-not made up. Thread: the asyncio loop.
+The command that finishes a snapshot also advances its schedule. Invariant: a schedule keeps its
+phase, and a missed run is not made up. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -12,20 +10,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from curve_py.types import EVERY_SECONDS_MAX, EVERY_SECONDS_MIN, KEEP_MAX, SCHEDULES_MAX
-from metaserver.domain import snapshot_commands as cmd
-from metaserver.domain.entities import (
-    Done,
-    Reason,
-    RefusedError,
-    Result,
-    Schedule,
-    Volume,
-    refuse_invalid,
-)
 from metaserver.domain.limits import check_name, check_remote
+from metaserver.domain.results import refuse_invalid
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
-from metaserver.domain.transfer_records import Remote
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.records import Remote
+from metaserver.features.volumes.records import Volume
 
 NAME_CHARACTERS_MAX = 64
 _CLOCK_SKEW_MS = 300_000
@@ -77,32 +68,6 @@ def _check(schedule: Schedule) -> None:
     if len(schedule.name) > NAME_CHARACTERS_MAX:
         refuse_invalid(f"A schedule's name has at most {NAME_CHARACTERS_MAX} characters.")
     refuse_invalid(check_name(schedule.name, "schedule"))
-
-
-def update_schedules(state: MetaState, command: cmd.UpdateSchedules) -> Result:
-    volume = state.need_plain_volume(command.name, command.volume_id, "given a schedule")
-    names = [schedule.name for schedule in volume.schedules]
-    for name in command.remove:
-        if name not in names:
-            raise RefusedError(
-                Reason.NOT_FOUND,
-                f"Volume '{volume.name}' has no schedule '{name}'.",
-                f"Its schedules are: {', '.join(names) or 'none'}.",
-            )
-    kept = [schedule for schedule in volume.schedules if schedule.name not in command.remove]
-    schedules = merged(kept, command.put, command.at_ms)
-    volume = replace(volume, schedules=schedules, version=state.next_version())
-    state.put_volume(volume)
-    return volume
-
-
-def note_failure(state: MetaState, command: cmd.NoteScheduleFailure) -> Result:
-    volume = state.volumes.get(command.volume_id)
-    schedule = volume.schedule(command.schedule) if volume else None
-    if volume is None or schedule is None:
-        return Done(changed=False)
-    store(state, volume, replace(schedule, failure=command.failure))
-    return Done(changed=True)
 
 
 def is_due(schedule: Schedule, now_ms: int) -> bool:

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Iterator, Set
 from enum import Enum, auto
 
-from metaserver.domain.entities import Volume
+from metaserver.features.volumes.records import Volume
 
 
 class By(Enum):

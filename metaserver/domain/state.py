@@ -15,42 +15,33 @@ from typing import NoReturn, TypeVar
 
 from curve_py.errors import NotFoundError
 from curve_py.incarnation import Incarnation
-from metaserver.domain.entities import (
-    Agreement,
-    Chunkserver,
-    ChunkserverLife,
-    Cluster,
-    Copyset,
-    DeletedPool,
-    Deletion,
-    Export,
-    FinishedMove,
-    Gateway,
-    Move,
-    Node,
-    Pool,
-    PostponedError,
-    Reason,
-    RefusedError,
-    Result,
-    Schedule,
-    Share,
-    Silence,
-    StoreMark,
-    Trashed,
-    Volume,
-    VolumeIds,
-    WriteOff,
-    freeing,
-)
-from metaserver.domain.event_records import EventTable
-from metaserver.domain.key_records import KeyRecord
 from metaserver.domain.lineage import Lineage
 from metaserver.domain.log_version import LOG_0_1, LOG_0_2
-from metaserver.domain.restoration import Restoration
-from metaserver.domain.roster import Roster
+from metaserver.domain.results import PostponedError, Reason, RefusedError
 from metaserver.domain.snapshot_index import By, SnapshotIndex
-from metaserver.domain.transfer_records import ClaimTokens, DamagedBackup, Transfer, TransferTable
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.attachments.records import Node
+from metaserver.features.chunkservers.records import (
+    Chunkserver,
+    ChunkserverLife,
+    Silence,
+    StoreMark,
+)
+from metaserver.features.events.records import EventTable
+from metaserver.features.gateways.records import Export, Gateway
+from metaserver.features.members.records import Agreement, Cluster, Roster
+from metaserver.features.pools.records import Copyset, DeletedPool, Pool, VolumeIds
+from metaserver.features.replicas.records import FinishedMove, Move, WriteOff
+from metaserver.features.restore.records import Restoration
+from metaserver.features.shares.records import Share
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.records import (
+    ClaimTokens,
+    DamagedBackup,
+    Transfer,
+    TransferTable,
+)
+from metaserver.features.volumes.records import Deletion, Trashed, Volume, freeing
 
 # How many answered requests are remembered (R16): a retry later than this many other requests is a
 # new request.
@@ -60,7 +51,7 @@ REMEMBERED_MAX = 16384
 @dataclass(frozen=True, slots=True)
 class Remembered:
     command: str  # name of its class
-    result: Result
+    result: object
 
 
 @dataclass(slots=True)

@@ -1,6 +1,5 @@
-"""The life of a transfer: how it begins, starts again and ends.
+"""The life of a backup or a load: how it begins, starts again and ends.
 
-Part of the state machine (machine.py); must not know time, randomness, the network (R16).
 Invariants: an ended transfer has neither secrets nor attachments. The base of a load is deleted
 only when the present run has written all of it, or when nothing reads through it, because its gaps
 read as zeros from then on (R17). Thread: the asyncio loop.
@@ -10,12 +9,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from metaserver.domain import transfer_commands as cmd
-from metaserver.domain.entities import Reason, RefusedError, Result, Schedule, Volume
-from metaserver.domain.publications import without_attachments
+from metaserver.domain.fencing import without_attachments
+from metaserver.domain.reach import remove_volume
+from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
-from metaserver.domain.transfer_records import (
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.records import (
     NO_PROGRESS,
     Remote,
     Transfer,
@@ -23,7 +23,7 @@ from metaserver.domain.transfer_records import (
     TransferKind,
     TransferState,
 )
-from metaserver.domain.volumes import remove_volume
+from metaserver.features.volumes.records import Volume
 
 
 def new_backup(state: MetaState, snapshot: Volume | None, remote: Remote, at_ms: int) -> Transfer:
@@ -40,7 +40,7 @@ def remote_of(schedule: Schedule) -> Remote | None:
 
 
 def is_paused(state: MetaState, remote: Remote) -> bool:
-    """Whether the key that has ordered these backups was revoked (backup_owners.py)."""
+    """Whether the key that has ordered these backups was revoked."""
     if remote.owner is None or not remote.owner.key:
         return False
     key = state.keys.get(remote.owner.key)
@@ -98,41 +98,3 @@ def end(state: MetaState, transfer: Transfer, how: TransferState, at_ms: int) ->
         if base := state.volumes.get(transfer.base_id):
             remove_volume(state, base)
     state.put_transfer(replace(transfer, state=how, ended_at_ms=at_ms))
-
-
-def cancel_transfer(state: MetaState, command: cmd.CancelTransfer) -> Result:
-    transfer = need_open(state, command.transfer_id)
-    is_unread = command.readers_fenced and not state.lineage.child_count(transfer.base_id)
-    if transfer.base_id and not is_unread:
-        raise RefusedError(
-            Reason.CONFLICT,
-            f"Task {transfer.transfer_id} loads volume '{transfer.name}', which would lack data.",
-            "Delete the volume, with its snapshots and clones. That ends the task."
-            + (" A volume in the trash must be purged." if state.trash else ""),
-        )
-    end(state, transfer, TransferState.CANCELLED, command.at_ms)
-    return TransferChanged(transfer.transfer_id)
-
-
-def retry_transfer(state: MetaState, command: cmd.RetryTransfer) -> Result:
-    transfer = need_open(state, command.transfer_id)
-    if transfer.is_local:
-        raise RefusedError(
-            Reason.CONFLICT,
-            f"Only the machine that began task {transfer.transfer_id} can read its source.",
-            "Repeat `curve volume import` there.",
-        )
-    if is_paused(state, transfer.remote):
-        raise paused_refusal(transfer.remote)
-    remote = replace(transfer.remote, secrets=command.secrets)
-    return restart(state, replace(transfer, remote=remote))
-
-
-def need_open(state: MetaState, transfer_id: int) -> Transfer:
-    if transfer_id not in state.transfers.open:
-        raise RefusedError(
-            Reason.NOT_FOUND,
-            f"There is no unfinished backup or load with the id {transfer_id}.",
-            "See: curve task list",
-        )
-    return state.transfers.open[transfer_id]

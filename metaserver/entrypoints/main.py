@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 import grpc
@@ -19,7 +19,6 @@ from curve_py.access.protection import check_protection, record_protection
 from curve_py.config import load_settings
 from curve_py.errors import ConfigError, CurveError
 from curve_py.files import write_durably
-from curve_py.incarnation import read_incarnation
 from curve_py.proto.access_pb2_grpc import (
     add_AccessServiceServicer_to_server,
     add_KeyringServiceServicer_to_server,
@@ -41,29 +40,27 @@ from curve_py.service.structured_log import set_up_logging
 from curve_py.types import uuid_text
 from curve_py.volume_map import split_address
 from metaserver.adapters.roster_file import load_roster, save_roster
-from metaserver.bootstrap import Member, Parts, assemble, open_node
-from metaserver.domain.membership import staying_ids
+from metaserver.api.gatekeeper import RoleGatekeeper
+from metaserver.api.servicer import Servicer
 from metaserver.domain.ports import DAMAGE_REMEDY, RaftNode
-from metaserver.entrypoints.access_servicer import AccessServicer
-from metaserver.entrypoints.authorization.gatekeeper import RoleGatekeeper
-from metaserver.entrypoints.authorization.scoped import Scoped
-from metaserver.entrypoints.cluster_metrics import ClusterMetrics
-from metaserver.entrypoints.gateway_metrics import GatewayMetrics
-from metaserver.entrypoints.join_route import JoinRoute
-from metaserver.entrypoints.join_servicer import JoinServicer
-from metaserver.entrypoints.key_servicer import KeyServicer
-from metaserver.entrypoints.login_servicer import LoginServicer
-from metaserver.entrypoints.membership_servicer import MembershipServicer
-from metaserver.entrypoints.meta_servicer import MetaServicer
+from metaserver.entrypoints.bootstrap import Parts, assemble, open_node
 from metaserver.entrypoints.metrics import MetaserverHttpPort, make_registry
 from metaserver.entrypoints.rest.on_demand import OnDemandApi
 from metaserver.entrypoints.settings import MetaserverSettings
-from metaserver.entrypoints.share_metrics import ShareMetrics
-from metaserver.entrypoints.transfer_metrics import TransferMetrics
-from metaserver.service.backup_notes import BackupNotes
-from metaserver.service.member_list import MemberList
+from metaserver.features.access.join_route import JoinRoute
+from metaserver.features.members.commands import staying_ids
+from metaserver.features.members.member_list import MemberList
+from metaserver.features.members.records import Member
 
 PROGRAM = "curve-metaserver"
+_SERVICES: tuple[Callable[[Servicer, Server], None], ...] = (
+    add_MetaServiceServicer_to_server,
+    add_AccessServiceServicer_to_server,
+    add_KeyServiceServicer_to_server,
+    add_JoinServiceServicer_to_server,
+    add_LoginServiceServicer_to_server,
+    add_MembershipServiceServicer_to_server,
+)
 _log = logging.getLogger(__name__)
 
 
@@ -144,22 +141,6 @@ def _check_directory(settings: MetaserverSettings) -> None:
         (directory / RESTORE_MARK).unlink(missing_ok=True)
 
 
-def _open_node(
-    settings: MetaserverSettings, members: Sequence[Member], credential: Credential
-) -> RaftNode:
-    return open_node(
-        data_dir=settings.data_dir,
-        node_id=settings.node_id,
-        peer_listen=settings.peer_listen,
-        members=members,
-        credential=credential,
-        bootstrap=settings.bootstrap or settings.restore,
-        rescue=settings.rescue,
-        join=settings.join,
-        wal_bytes=settings.wal_bytes,
-    )
-
-
 async def serve(
     settings: MetaserverSettings,
     credential: Credential,
@@ -168,39 +149,22 @@ async def serve(
 ) -> None:
     """Runs one metaserver until `stop` is set. `node` is given by tests only. Raises CurveError."""
     listed = _member_list(settings)
-    incarnation = read_incarnation(settings.secret_file)
-    node = node or _open_node(settings, listed.members, credential)
+    node = node or open_node(settings, listed.members, credential)
     node.set_keyring(credential.keyring())
     node.set_members(listed.members, applied_term=0)  # the log may hold a newer list
-    parts = assemble(
-        node,
-        listed,
-        credential,
-        settings.cluster_id,
-        settings.cluster_name,
-        settings.gone_after_seconds,
-        settings.recovery,
-        settings.share_failover_seconds,
-        settings.gateway_failover_seconds,
-        settings.grow_pools_after_seconds,
-        settings.start_worker,
-    )
+    parts = assemble(node, listed, credential, settings)
     replicator = parts.replicator
     if (mark := settings.data_dir / RESTORE_MARK).exists():
         replicator.on_restored = partial(mark.unlink, missing_ok=True)
-    cluster_metrics = ClusterMetrics(replicator, parts.metaserver.health, parts.recovery.journal)
-    replicator.duties = [*replicator.duties, cluster_metrics.while_leading]
-    registry = make_registry(replicator, node, cluster_metrics)
-    registry.register(ShareMetrics(replicator, parts.shares.heartbeats))
-    registry.register(GatewayMetrics(replicator, parts.nvme_gateways.heartbeats))
-    backup_notes = BackupNotes(replicator, incarnation)
-    registry.register(TransferMetrics(replicator, parts.workers, backup_notes, cluster_metrics))
+    registry = make_registry(replicator, node, parts.cluster_metrics)
+    for collector in parts.collectors:
+        registry.register(collector)
     gatekeeper = RoleGatekeeper(
         replicator, listed.staying_addresses, credential, parts.metaserver.instances
     )
     http = MetaserverHttpPort(
         registry,
-        cluster_metrics,
+        parts.cluster_metrics,
         OnDemandApi(replicator, listed.staying_addresses, credential, gatekeeper),
         lambda: HttpHealth(
             bool(replicator.leader_id), "leader known" if replicator.leader_id else "no leader"
@@ -215,36 +179,11 @@ async def serve(
         replicator.start()
         names = [split_address(settings.advertised)[0], *settings.tls_names]
         http_address = await http.start(settings.http_listen, credential, names)
-        servicer = MetaServicer(
-            parts.metaserver,
-            parts.recovery.journal,
-            parts.write_offs,
-            parts.inspections,
-            parts.headroom,
-            parts.pools,
-            parts.shares,
-            parts.nvme_gateways,
-            parts.snapshots,
-            parts.workers,
-            backup_notes,
-            parts.activity,
-            parts.restore,
-            node,
-            settings.node_id,
-            listed.members,
-            settings.advertised,
-            http_address,
-            credential,
-        )
-        add_MetaServiceServicer_to_server(Scoped(servicer, replicator), server)
+        parts.status.http_address = http_address
+        for add_service in _SERVICES:
+            add_service(parts.servicer, server)
         keyrings = KeyringServicer(credential, server.plain_callers)
         add_KeyringServiceServicer_to_server(keyrings, server)
-        access = AccessServicer(parts.metaserver, parts.security, credential)
-        add_AccessServiceServicer_to_server(access, server)
-        _add_key_services(server, parts, settings, credential)
-        add_MembershipServiceServicer_to_server(
-            MembershipServicer(parts.membership, listed, node), server
-        )
         address = listen(server, settings.grpc_listen)
         await server.start()
         _log.info("serving", extra={"grpc": address, "http": http_address})
@@ -253,17 +192,6 @@ async def serve(
         auditing.cancel()
         await asyncio.wait([auditing])
         await _close(parts, server, http)
-
-
-def _add_key_services(
-    server: Server, parts: Parts, settings: MetaserverSettings, credential: Credential
-) -> None:
-    keys = KeyServicer(parts.metaserver, credential)
-    add_KeyServiceServicer_to_server(Scoped(keys, parts.replicator), server)
-    add_JoinServiceServicer_to_server(JoinServicer(parts.metaserver, credential), server)
-    audience, roles = settings.kubernetes_audience, settings.kubernetes_accounts
-    login = LoginServicer(parts.replicator, keys, audience, roles)
-    add_LoginServiceServicer_to_server(login, server)
 
 
 async def _run(

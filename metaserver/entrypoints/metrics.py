@@ -12,8 +12,8 @@ from prometheus_client.registry import Collector
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.metric_spec import declare
 from metaserver.domain.ports import RaftNode
-from metaserver.entrypoints.cluster_metrics import ClusterMetrics
 from metaserver.entrypoints.rest.on_demand import OnDemandApi
+from metaserver.features.status.cluster_metrics import ClusterMetrics
 from metaserver.service.replicator import Replicator
 
 _GAUGES = declare(

@@ -23,9 +23,9 @@ from curve_py.config import (
     for_pydantic,
 )
 from metaserver.adapters.roster_file import load_roster
-from metaserver.domain.membership import METASERVERS_MAX
-from metaserver.domain.recovery_plan import Limits
-from metaserver.service.recovery import RecoverySettings
+from metaserver.features.members.commands import METASERVERS_MAX
+from metaserver.features.replicas.duties import RecoverySettings
+from metaserver.features.replicas.scheduler.decisions import Limits
 
 TLS_NAMES_MAX = 64
 

@@ -2,25 +2,27 @@
 
 from __future__ import annotations
 
+import hashlib
+from collections.abc import Callable
 from contextvars import ContextVar
+from typing import Any
 
-from metaserver.domain.commands import Command, RegisterGateway
-from metaserver.domain.events import Recorded, Signed
-from metaserver.domain.features import has_guards
-from metaserver.domain.key_records import KeyRecord
-from metaserver.domain.key_scope import in_pool
-from metaserver.domain.snapshot_commands import BeginSnapshots
+from metaserver.domain.cluster import has_guards
+from metaserver.domain.command import Command, declarations
+from metaserver.domain.events import Entry, Recorded, Signed
+from metaserver.domain.key_scope import in_pool, transfer_in_pool
 from metaserver.domain.state import MetaState
-from metaserver.domain.transfer_records import Owner
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.transfers.records import Owner
 
 # None for the cluster's secret, and for the metaserver's own work.
 acting_key: ContextVar[KeyRecord | None] = ContextVar("acting_key", default=None)
 
 
-def with_key(command: Command, entry: Command | Recorded) -> Command | Recorded | Signed:
+def with_key(command: Command[object], entry: Command[object] | Recorded) -> Entry:
     """Names the key in the log entry of a command, unless that is the leader's own bookkeeping."""
     key = acting_key.get()
-    is_asked = command.request_id or isinstance(command, BeginSnapshots | RegisterGateway)
+    is_asked = command.request_id or declarations()[type(command)].asked
     return Signed(key.name, key.created_at_ms, entry) if key and is_asked else entry
 
 
@@ -38,3 +40,26 @@ def own_pool() -> str:
 
 def is_visible(state: MetaState, volume_id: int) -> bool:
     return (key := acting_key.get()) is None or in_pool(state, key, volume_id)
+
+
+def is_task_visible(state: MetaState, transfer_id: int) -> bool:
+    return (key := acting_key.get()) is None or transfer_in_pool(state, key, transfer_id)
+
+
+def narrow(items: Any, is_own: Callable[[Any], bool]) -> None:
+    """Removes the items of other pools from a list in an answer, if the key has a pool.
+
+    A page can become empty here and still name a next page.
+    """
+    for index in reversed(range(len(items))) if own_pool() else ():
+        if not is_own(items[index]):
+            del items[index]
+
+
+def own_request_id(request_id: bytes) -> bytes:
+    """Each key has request ids of its own, so it can neither fetch the remembered answer to another
+    caller's request nor undo that request. The handler refuses an id of another length.
+    """
+    if (key := acting_key.get()) is None or len(request_id) != 16:
+        return request_id
+    return hashlib.sha256(request_id + key.name.encode()).digest()[:16]

@@ -16,9 +16,9 @@ from dataclasses import asdict, replace
 from curve_py.errors import CurveError
 from curve_py.service.callers import caller
 from curve_py.types import EventKind
-from metaserver.domain.event_records import Event
+from metaserver.domain.event_texts import Text
+from metaserver.features.events.records import Event
 from metaserver.service.event_origin import event_of
-from metaserver.service.event_texts import Text
 from metaserver.service.metaserver import now_ms
 from metaserver.service.replicator import Replicator
 

@@ -13,10 +13,13 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 from curve_py.errors import NoSpaceError
-from metaserver.domain.entities import Chunkserver, Copyset, Fence, Volume
 from metaserver.domain.fencing import in_parts
 from metaserver.domain.ports import ChunkserverGateway, CopysetOutcome, UnreachableError
 from metaserver.domain.state import MetaState
+from metaserver.features.attachments.records import Fence
+from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.pools.records import Copyset
+from metaserver.features.volumes.records import Volume
 from metaserver.service.health import Health
 
 _log = logging.getLogger(__name__)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from curve_py.proto.meta_pb2 import HeartbeatRequest
 from curve_py.service.callers import Caller
+from metaserver.domain.event_texts import Text
 from metaserver.domain.state import MetaState
-from metaserver.service.event_texts import Text
 
 
 def describe_refusals(state: MetaState, heartbeat: HeartbeatRequest) -> tuple[Caller, Text]:

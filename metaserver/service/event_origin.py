@@ -6,24 +6,22 @@ import time
 
 from curve_py.service.callers import Caller, caller
 from curve_py.types import EventKind
-from metaserver.domain import commands as cmd
-from metaserver.domain.event_records import TEXT_CHARACTERS_MAX, Event
+from metaserver.domain.command import Command, declarations
+from metaserver.domain.event_texts import Text
 from metaserver.domain.events import Recorded
-from metaserver.domain.roster import SetRoster
 from metaserver.domain.state import MetaState
-from metaserver.service.event_texts import Text, describe
-
-# A caller asks for these, although they carry no request id. Any other command without one is the
-# leader's own decision, even if a heartbeat has prompted it.
-_ASKED_WITHOUT_ID = (cmd.RegisterChunkserver, cmd.RegisterGateway, cmd.WriteOffMembers, SetRoster)
+from metaserver.features.events.records import TEXT_CHARACTERS_MAX, Event
 
 
-def with_event(state: MetaState, command: cmd.Command, reason: str) -> cmd.Command | Recorded:
+def with_event(
+    state: MetaState, command: Command[object], reason: str
+) -> Command[object] | Recorded:
     """Returns the log entry for a command. `reason` is for a decision that carries none itself."""
-    text = describe(state, command) if state.events.is_recording else None
+    declared = declarations()[type(command)]
+    text = declared.event(state, command) if declared.event and state.events.is_recording else None
     if text is None:
         return command
-    is_asked = command.request_id or isinstance(command, _ASKED_WITHOUT_ID)
+    is_asked = command.request_id or declared.asked
     text = text._replace(reason=reason or text.reason)
     return Recorded(event_of(text, caller.get() if is_asked else None), command)
 

@@ -15,8 +15,9 @@ from dataclasses import dataclass, field, replace
 from curve_py.errors import BusyError, NoSpaceError, UnavailableError
 from curve_py.proto import common_pb2 as pb
 from curve_py.proto.meta_pb2 import ScrubFindings
-from metaserver.domain.entities import Copyset, Silence
 from metaserver.domain.health_view import StoreState
+from metaserver.features.chunkservers.records import Silence
+from metaserver.features.pools.records import Copyset
 
 DOWN_AFTER_SECONDS = 5.0
 GONE_AFTER_SECONDS = 600.0
@@ -191,13 +192,15 @@ class Health:
         # Volumes whose deletion the copysets that they reached have applied, and others not yet.
         self.deleted_in_reach: set[int] = set()
         # Stores that have registered in an earlier state and sent no heartbeat since, each with the
-        # copysets for whose sake it may not start (store_marks.py).
+        # copysets for whose sake it may not start (StoreMarks).
         self.reverted: dict[bytes, frozenset[int]] = {}
         self.disk_classes: dict[bytes, str] = {}  # as reported, which the state may not have yet
-        self.in_maintenance: frozenset[bytes] = frozenset()  # follows the state (expiry.py)
+        self.in_maintenance: frozenset[bytes] = (
+            frozenset()
+        )  # follows the state (follow_maintenance)
 
     def reset(self, removed: Iterable[bytes] = (), silences: Iterable[Silence] = ()) -> None:
-        """`removed`: stores that were taken out of the cluster. `silences`: service/silences.py."""
+        """`removed`: stores that were taken out of the cluster. `silences`: Silences."""
         self._silent_before = {s.store_id: s.silent_ms / 1000 for s in silences}
         self._removed = frozenset(removed)
         self._heartbeats = {}
@@ -287,7 +290,7 @@ class Health:
             self._leaders[copyset_id] = (term, store_id)
 
     def note_order(self, store_id: bytes, *, answered: bool) -> None:
-        """After one that failed it is asked again and again (recovery.py, limit)."""
+        """After one that failed it is asked again and again (Recovery.limit, limit)."""
         if answered:
             self._unanswered.pop(store_id, None)
         elif store_id not in self._unanswered:

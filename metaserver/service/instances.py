@@ -10,7 +10,6 @@ Invariant: silence counts only while this leader was listening. Thread: the asyn
 
 from __future__ import annotations
 
-import asyncio
 import math
 import time
 from collections.abc import Callable, Iterator
@@ -21,6 +20,7 @@ from curve_py.proto import common_pb2 as pb
 from curve_py.proto.meta_pb2 import ServiceCopy
 from curve_py.service.instance import INSTANCE_FILE, Service, boot_id
 from metaserver.service.health import DOWN_AFTER_SECONDS, GONE_AFTER_SECONDS
+from metaserver.service.passes import Pace, repeat
 
 COPY_AFTER_SECONDS = 15.0  # beside the holder; a shorter overlap may be a hand-over
 _LATE_CALL_SECONDS = 1.0  # the last call of a dead holder can arrive after its successor's first
@@ -92,10 +92,13 @@ class Instances:
         self._ticked_at = self._listening_since = self._swept_at = -math.inf
 
     async def listen(self) -> None:
+
+        async def one_pass() -> Pace:
+            self.tick()
+            return Pace(_TICK_SECONDS)
+
         try:
-            while True:
-                self.tick()
-                await asyncio.sleep(_TICK_SECONDS)
+            await repeat(one_pass)
         finally:
             self._names.clear()
             self._ticked_at = -math.inf

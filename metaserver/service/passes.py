@@ -1,4 +1,9 @@
-"""How the leader's duties go over the state again and again. Thread: the asyncio loop."""
+"""The one runner of the leader's duties, which go over the state again and again.
+
+A duty is one pass, and each pass says when the next is due. The replicator starts the duties when
+this metaserver begins to lead, starts one again after an error, and cancels them when it steps
+down. Thread: the asyncio loop.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +12,10 @@ import contextlib
 import logging
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import AbstractContextManager
 from functools import partial
+from typing import NamedTuple, TypeVar
 
 from curve_py.errors import CurveError
 from metaserver.service.replicator import Replicator
@@ -20,13 +27,54 @@ PASS_SECONDS = 0.5
 # When nothing is wanted there is nothing to try again, and what changes says so: only a safeguard.
 _IDLE_SECONDS = 10.0
 _LOOK_SECONDS = 0.02
+_Item = TypeVar("_Item")
 
 
-async def wait_for(changed: asyncio.Event, *, unfinished: bool) -> None:
-    """Until something changes, or, where work is `unfinished`, for a pass."""
+class Pace(NamedTuple):
+    """When the next pass is due: after the pause, and then with the next change or the timeout."""
+
+    pause_seconds: float = 0.0  # bounds the rate of passes
+    timeout_seconds: float | None = 0.0
+
+
+def on_change(*, unfinished: bool = False, pause_seconds: float = 0.0) -> Pace:
+    """With the next change, or soon if some work is `unfinished`."""
+    return Pace(pause_seconds, PASS_SECONDS if unfinished else _IDLE_SECONDS)
+
+
+def soon() -> Pace:
+    return Pace(PASS_SECONDS)
+
+
+async def wait_for(changed: asyncio.Event, seconds: float | None) -> None:
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(PASS_SECONDS if unfinished else _IDLE_SECONDS):
+        async with asyncio.timeout(seconds):
             await changed.wait()
+
+
+async def repeat(
+    one_pass: Callable[[], Awaitable[Pace]],
+    changes: AbstractContextManager[asyncio.Event] | None = None,
+) -> None:
+    """Runs passes until it is cancelled. `changes` is a watch, whose event a pass does not miss."""
+    with changes or contextlib.nullcontext(asyncio.Event()) as changed:
+        while True:
+            changed.clear()
+            pace = await one_pass()
+            await asyncio.sleep(pace.pause_seconds)
+            if pace.timeout_seconds != 0:
+                await wait_for(changed, pace.timeout_seconds)
+
+
+async def every(seconds: float, work: Callable[[], Awaitable[None]]) -> None:
+    """Repeats the work with this pause before each pass, also before the first."""
+
+    async def one_pass() -> Pace:
+        await asyncio.sleep(seconds)
+        await work()
+        return Pace()
+
+    await repeat(one_pass)
 
 
 async def until(replicator: Replicator, condition: Callable[[], bool], seconds: float) -> bool:
@@ -38,6 +86,14 @@ async def until(replicator: Replicator, condition: Callable[[], bool], seconds: 
         await asyncio.sleep(_LOOK_SECONDS)
         replicator.require_leader()
     return True
+
+
+async def in_slices(items: Iterable[_Item], count: int = 200) -> AsyncIterator[_Item]:
+    """Yields the items that are there now, and lets the loop do other work after each `count`."""
+    for number, item in enumerate(list(items), 1):
+        yield item
+        if number % count == 0:
+            await asyncio.sleep(0)
 
 
 async def for_each(
@@ -70,8 +126,8 @@ async def for_each(
                 else:
                     failed[key] = None
 
-            while True:
-                changed.clear()
+            async def one_pass() -> Pace:
+                nonlocal failed
                 keys = dict.fromkeys(wanted())
                 failed = {key: None for key in failed if key in keys}
                 for key in [*(key for key in keys if key not in failed), *failed]:
@@ -82,7 +138,9 @@ async def for_each(
                         task = asyncio.create_task(_guarded(work, key))
                         running[key] = task
                         task.add_done_callback(partial(ended, key, pool))
-                await wait_for(changed, unfinished=bool(keys))
+                return on_change(unfinished=bool(keys))
+
+            await repeat(one_pass, contextlib.nullcontext(changed))
     finally:
         for task in list(running.values()):
             task.cancel()

@@ -15,6 +15,7 @@ import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import asdict
+from typing import cast
 
 from curve_py.errors import (
     BusyError,
@@ -32,10 +33,8 @@ from curve_py.errors import (
 from curve_py.service.native_events import NativeEvents
 from metaserver.domain import machine
 from metaserver.domain.codec import CodecError, encode_command
-from metaserver.domain.commands import Command
-from metaserver.domain.entities import Reason, Refusal, Result
-from metaserver.domain.event_records import Event
-from metaserver.domain.events import Recorded, Signed
+from metaserver.domain.command import Command, Outcome
+from metaserver.domain.events import Entry, Recorded
 from metaserver.domain.log_version import NEWEST, version_of
 from metaserver.domain.ports import (
     COMMAND_BYTES_MAX,
@@ -53,8 +52,10 @@ from metaserver.domain.ports import (
     Stopped,
 )
 from metaserver.domain.progress import is_behind
-from metaserver.domain.snapshot import Capture, Restorer
+from metaserver.domain.results import Postponed, Reason, Refusal
 from metaserver.domain.state import MetaState
+from metaserver.domain.state_file import Capture, Restorer
+from metaserver.features.events.records import Event
 from metaserver.service.acting_key import with_key
 from metaserver.service.event_origin import with_event
 from metaserver.service.watches import Watches
@@ -108,7 +109,7 @@ class Replicator:
         self._leader_id: bytes | None = None
         self._leader_term = 0  # term in which this node leads, 0: it does not
         self._serving = False
-        self._proposals: dict[int, asyncio.Future[Result]] = {}
+        self._proposals: dict[int, asyncio.Future[object]] = {}
         self._reads: dict[int, asyncio.Future[None]] = {}
         self._events = NativeEvents(node.fileno)
         self._started = False
@@ -170,7 +171,7 @@ class Replicator:
         if not self.awaits_restore:
             raise NotLeaderError("The leader changed during the restore.")
 
-    async def seed(self, commands: Sequence[Command]) -> None:
+    async def seed(self, commands: Sequence[Command[object]]) -> None:
         """Commits the parts of a restored state within one term, so that the parts of another
         leader cannot come between them. Raises CurveError.
         """
@@ -199,8 +200,8 @@ class Replicator:
         self.require_leader()
 
     async def submit(
-        self, command: Command, reason: str = "", leaving: Collection[str] = ()
-    ) -> Result:
+        self, command: Command[Outcome], reason: str = "", leaving: Collection[str] = ()
+    ) -> Outcome | Refusal | Postponed:
         """Commits `command` with its event, and returns what came of it. `reason` explains a
         decision of the leader in that event. Raises CurveError.
         """
@@ -220,7 +221,7 @@ class Replicator:
             result = await self._propose(with_key(command, with_event(self.state, command, reason)))
         if isinstance(result, Refusal) and result.reason is Reason.FORBIDDEN:
             raise ForbiddenError(result.message, result.remedy)
-        return result
+        return cast("Outcome | Refusal | Postponed", result)
 
     async def record(self, event: Event) -> None:
         """Commits an event that belongs to no command. The caller makes sure that all metaservers
@@ -229,7 +230,7 @@ class Replicator:
         self.require_leader()
         await self._propose(Recorded(event))
 
-    async def _propose(self, command: Command | Recorded | Signed) -> Result:
+    async def _propose(self, command: Entry) -> object:
         data = encode_command(command)
         if len(data) > COMMAND_BYTES_MAX:
             raise InvalidError(f"The request is too large: {len(data)} bytes as a command.")
@@ -237,7 +238,7 @@ class Replicator:
             ticket = self._node.propose(data)
         except QueueFullError:
             raise BusyError("The metaserver's queue is full.", "Try again.") from None
-        future: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
+        future: asyncio.Future[object] = asyncio.get_running_loop().create_future()
         self._proposals[ticket] = future
         try:
             async with asyncio.timeout(SUBMIT_SECONDS):
@@ -340,7 +341,7 @@ class Replicator:
             raise InternalError(
                 f"Log entry {entry.index} came again after {self.applied_index} was applied."
             )
-        result: Result | None = None
+        result: object = None
         last_event = self.state.events.last
         if entry.command:
             try:
@@ -381,7 +382,7 @@ class Replicator:
         self._node.transfer(heir, for_long)
         return True
 
-    def _refuse(self, future: asyncio.Future[Result] | None) -> None:
+    def _refuse(self, future: asyncio.Future[object] | None) -> None:
         """Nobody else is to be asked for now."""
         if future is not None and not future.done():
             future.set_exception(
@@ -391,7 +392,7 @@ class Replicator:
                 )
             )
 
-    def _fail(self, future: asyncio.Future[Result] | asyncio.Future[None] | None) -> None:
+    def _fail(self, future: asyncio.Future[object] | asyncio.Future[None] | None) -> None:
         if future is None or future.done():
             return
         address = self.leader_address() if not self._leader_term else ""
@@ -437,10 +438,7 @@ class Replicator:
                 await asyncio.sleep(_LEAD_RETRY_SECONDS)
         # A state with a restoration and no cluster is what an interrupted restore has left.
         self._awaits_restore = bool(self.on_restored or self.state.restoration)
-        with self.watches.servers() as changed:
-            while self.awaits_restore:
-                await changed.wait()
-                changed.clear()
+        await self.watches.servers_until(lambda: not self.awaits_restore)
         self._serving = True
         self.watches.notify_all()
         async with asyncio.TaskGroup() as group:

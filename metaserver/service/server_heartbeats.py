@@ -48,7 +48,13 @@ class ServerHeartbeats(Generic[Beat]):
 
     def listen_anew(self) -> None:
         """After a stall of the leader: all silence so far is forgiven."""
-        self._listening_since = self._clock()
+        self._listening_since = self._pass_at = self._clock()
+
+    def begin_pass(self) -> None:
+        if self._clock() - self._pass_at > STALL_SECONDS:
+            self.listen_anew()
+        self._pass_at = self._clock()
+        self.forget_old()
 
     def forget_old(self) -> None:
         oldest = self._clock() - FORGET_SECONDS

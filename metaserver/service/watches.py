@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from metaserver.domain.state import Changes
 
@@ -59,6 +59,13 @@ class Watches:
             yield event
         finally:
             self._of_servers.discard(event)
+
+    async def servers_until(self, condition: Callable[[], object]) -> None:
+        """Waits for a condition that only depends on what `servers` reports."""
+        with self.servers() as changed:
+            while not condition():
+                await changed.wait()
+                changed.clear()
 
     def notify(self, changes: Changes) -> None:
         if changes.topology:

@@ -18,7 +18,7 @@ from curve_py.client import AsyncCluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CorruptError, CurveIoError, UnavailableError
 from curve_py.proto import transfer_pb2 as pb
-from metaserver.domain.snapshot import restore
+from metaserver.domain.state_file import restore
 
 CRAWL = "64KiB/s"  # a transfer at this rate lasts longer than its test
 

@@ -99,8 +99,8 @@ def api(apis):
 def test_a_metaserver_starts_without_the_routes():
     code = "import sys, metaserver.entrypoints.main; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-P", "-c", code], text=True).split()
-    own = [name for name in loaded if name.startswith(("metaserver.entrypoints.rest.", "jwt"))]
-    assert own == ["metaserver.entrypoints.rest.on_demand"]
+    own = [name for name in loaded if "rest" in name.split(".") or name.startswith("jwt")]
+    assert own == ["metaserver.entrypoints.rest", "metaserver.entrypoints.rest.on_demand"]
 
 
 async def test_an_api_that_cannot_be_loaded_says_so(monkeypatch):

@@ -26,7 +26,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.chunkserver_pb2 import GetStoreStatusRequest
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminStub
 from curve_py.service.channel import SignedChannel
-from metaserver.domain.image_copies import CLONES_PER_PLACEMENT
+from metaserver.features.snapshots.commands.image_copies import CLONES_PER_PLACEMENT
 
 MIB = 1 << 20
 SECTOR = 4096

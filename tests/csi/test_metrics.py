@@ -17,7 +17,8 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses
-from metaserver.entrypoints import gateway_metrics, share_metrics
+from metaserver.features.gateways import metrics as gateway_metrics
+from metaserver.features.shares import metrics as share_metrics
 
 PROMTOOL = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "promtool"
 ALERTS = Path(__file__).parents[2] / "deploy/helm/curve/files/alerts.yaml"

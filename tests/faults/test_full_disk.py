@@ -33,7 +33,7 @@ from curve_py.local.ports import free_addresses
 from curve_py.local.processes import Processes
 from curve_py.types import new_uuid
 from metaserver.adapters.raft_node import NativeRaftNode
-from metaserver.domain import commands as cmd
+from metaserver.features.volumes.commands.lifecycle import CreateVolume
 from metaserver.service.replicator import Replicator
 
 COMMAND_BYTES, LOG_BYTES = 900 * 1024, 64 * MIB
@@ -274,7 +274,7 @@ async def test_a_leader_whose_file_system_is_full_hands_over(
 
     async def change(number: int) -> None:
         """Which the state refuses, and remembers; whoever leads takes it, within the bound."""
-        command = cmd.CreateVolume(
+        command = CreateVolume(
             request_id=number.to_bytes(16, "big"),
             at_ms=1,
             name="x" * COMMAND_BYTES,

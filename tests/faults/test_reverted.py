@@ -13,7 +13,7 @@ from harness.wait import eventually
 from curve_py.client import AttachMode
 from curve_py.errors import ConflictError, FencedError
 from curve_py.proto import transfer_pb2
-from metaserver.domain.snapshot import restore
+from metaserver.domain.state_file import restore
 
 OLD, NEW = b"o" * 4096, b"n" * 4096
 

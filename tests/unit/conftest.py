@@ -28,14 +28,14 @@ def group() -> Iterator[Group]:
 @pytest.fixture(scope="module")
 def hurry() -> Iterator[None]:
     """Duties of the metaservers that look again soon."""
-    from metaserver.service import duties, passes, recovery
+    from metaserver.features.replicas import duties as recovery
+    from metaserver.service import passes
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(recovery, "_PASS_SECONDS", 0.02)
         patch.setattr(recovery, "_POLL_SECONDS", 0.01)
         patch.setattr(recovery, "_POLL_SECONDS_MAX", 0.05)
-        for module in (passes, duties):
-            patch.setattr(module, "PASS_SECONDS", 0.02)
+        patch.setattr(passes, "PASS_SECONDS", 0.02)
         yield
 
 

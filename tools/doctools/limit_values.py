@@ -23,26 +23,29 @@ from curve_py.host.layout import DISKS_MAX
 from curve_py.luks import header, passphrase
 from curve_py.service.auth import WINDOW_MS
 from curve_py.sizes import format_size
-from metaserver.domain.backup_notes import DAMAGED_MAX
-from metaserver.domain.commands import NODE_CHARACTERS_MAX_FORMERLY, PUBLICATIONS_MAX_FORMERLY
-from metaserver.domain.event_records import EVENTS_PER_KIND_MAX, TEXT_CHARACTERS_MAX
+from metaserver.api.rest.shapes import PAGE_DEFAULT, PAGE_MAX
 from metaserver.domain.fencing import REVOKED_MAX
-from metaserver.domain.growth import COPYSETS_DEFAULT_MIN, REPLICAS_PER_DISK_MAX
-from metaserver.domain.image_copies import CLONES_PER_PLACEMENT
-from metaserver.domain.keys import KEYS_MAX, PUBLIC_KEYS_MAX
-from metaserver.domain.keys import NAME_CHARACTERS_MAX as KEY_NAME_CHARACTERS_MAX
 from metaserver.domain.limits import TRASH_SECONDS_MAX
-from metaserver.domain.publications import PUBLICATIONS_MAX
-from metaserver.domain.restore.layouts import RIVALS_MAX
-from metaserver.domain.transfer_records import ENDED_MAX
-from metaserver.entrypoints.convert_transfers import _TROUBLES_MAX
-from metaserver.entrypoints.rest.backups import _REPOSITORIES_MAX
 from metaserver.entrypoints.rest.guard import BODY_BYTES_MAX
-from metaserver.entrypoints.rest.shapes import PAGE_DEFAULT, PAGE_MAX
-from metaserver.entrypoints.trash_servicer import _PAGE_MAX as TRASH_PAGE_MAX
+from metaserver.features.access.commands import KEYS_MAX, PUBLIC_KEYS_MAX
+from metaserver.features.access.commands import NAME_CHARACTERS_MAX as KEY_NAME_CHARACTERS_MAX
+from metaserver.features.attachments.commands.publications import (
+    PUBLICATIONS_MAX,
+    PUBLICATIONS_MAX_FORMERLY,
+)
+from metaserver.features.attachments.records import NODE_CHARACTERS_MAX_FORMERLY
+from metaserver.features.backups.commands.notes import DAMAGED_MAX
+from metaserver.features.backups.notes import _SHOWN_MS
+from metaserver.features.backups.rest import _REPOSITORIES_MAX
+from metaserver.features.events.records import EVENTS_PER_KIND_MAX, TEXT_CHARACTERS_MAX
+from metaserver.features.pools.growth import COPYSETS_DEFAULT_MIN, REPLICAS_PER_DISK_MAX
+from metaserver.features.restore.reconciling.layouts import RIVALS_MAX
+from metaserver.features.restore.restoring import BACKUP_BYTES_MAX, DIFFERENCES_MAX
+from metaserver.features.snapshots.commands.image_copies import CLONES_PER_PLACEMENT
+from metaserver.features.status.rpc import _TROUBLES_MAX
+from metaserver.features.transfers.records import ENDED_MAX
+from metaserver.features.trash.rpc import _PAGE_MAX as TRASH_PAGE_MAX
 from metaserver.service.audit import SORTS_MAX
-from metaserver.service.backup_notes import _SHOWN_MS
-from metaserver.service.metadata_restore import BACKUP_BYTES_MAX, DIFFERENCES_MAX
 from node_agent.io_threads import _AUTOMATIC_MAX, _MEMORY_BYTES_PER_THREAD, THREADS_MAX
 
 from doctools.native_constants import constant

@@ -13,21 +13,11 @@ from starlette.types import ASGIApp
 
 from curve_py.errors import CurveError
 from curve_py.version import VERSION
-from metaserver.entrypoints.rest import (
-    backups,
-    cluster,
-    events,
-    family,
-    shares,
-    snapshots,
-    tasks,
-    trash,
-    volumes,
-)
-from metaserver.entrypoints.rest.backend import Backend
-from metaserver.entrypoints.rest.errors import Failure, handle_error
+from metaserver.api.rest.backend import Backend
+from metaserver.api.rest.errors import Failure, handle_error
+from metaserver.api.rest.permissions import check_route
+from metaserver.domain.command import feature_modules
 from metaserver.entrypoints.rest.guard import Guard
-from metaserver.entrypoints.rest.permissions import check_route
 
 _DASHBOARD = Path(__file__).parents[1] / "dashboard"
 # It only declares the token in the OpenAPI document. Guard checks it, before any body is read.
@@ -47,7 +37,7 @@ def build_app(backend: Backend) -> ASGIApp:
     app.state.backend = backend
     for error_type in (CurveError, RequestValidationError, HTTPException, Exception):
         app.add_exception_handler(error_type, handle_error)
-    for module in (cluster, volumes, family, snapshots, backups, shares, tasks, events, trash):
+    for module in feature_modules("rest"):
         app.include_router(
             module.router,
             prefix="/api/v1",

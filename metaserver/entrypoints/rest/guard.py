@@ -14,9 +14,9 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from curve_py.errors import CurveError, UnauthenticatedError
 from curve_py.service.callers import Caller, acting_for, caller
 from curve_py.service.tokens import NEW_TOKEN, check_key_token, check_token, claimed_key
-from metaserver.domain.key_records import KeyRecord
-from metaserver.entrypoints.rest.backend import Backend
-from metaserver.entrypoints.rest.errors import error_response
+from metaserver.api.rest.backend import Backend
+from metaserver.api.rest.errors import error_response
+from metaserver.features.access.records import KeyRecord
 from metaserver.service.acting_key import acting_key
 
 BODY_BYTES_MAX = 64 * 1024

@@ -16,7 +16,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from curve_py.access.credential import Credential
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient
-from metaserver.entrypoints.authorization.gatekeeper import RoleGatekeeper
+from metaserver.api.gatekeeper import RoleGatekeeper
 from metaserver.service.acting_key import acting_key
 from metaserver.service.replicator import Replicator
 
@@ -74,8 +74,8 @@ class OnDemandApi:
         await self._client.close()
 
     def _build(self) -> ASGIApp:
+        from metaserver.api.rest.backend import Backend
         from metaserver.entrypoints.rest.app import build_app
-        from metaserver.entrypoints.rest.backend import Backend
 
         return build_app(
             Backend(

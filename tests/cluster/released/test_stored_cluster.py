@@ -16,7 +16,7 @@ from harness.cluster import RunningCluster, processes_of
 from curve_py.bench.systems import CurveSystem
 from curve_py.client import Cluster
 from curve_py.errors import ConflictError
-from metaserver.domain.snapshot import restore
+from metaserver.domain.state_file import restore
 
 KIB, MIB = 1 << 10, 1 << 20
 # The volume that gets the discards has a snapshot in 0.2.0, so each of them is a hole.

@@ -6,12 +6,13 @@ from collections.abc import Iterator
 from itertools import count
 
 from harness.commands.core import STORES, pool_command, register, run
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import (
-    AttachMode,
-    VolumeContent,
-)
+from metaserver.domain.cluster import InitCluster
 from metaserver.domain.state import MetaState
+from metaserver.features.attachments.commands.publications import RegisterNode
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.pools.commands import ConfirmFormed
+from metaserver.features.volumes.commands.lifecycle import CreateVolume
+from metaserver.features.volumes.records import VolumeContent
 
 _numbers: Iterator[int] = count(1000)
 EXCLUSIVE, SHARED, READ_ONLY = AttachMode.EXCLUSIVE, AttachMode.SHARED, AttachMode.READ_ONLY
@@ -23,19 +24,17 @@ def new_id() -> bytes:
 
 def made_state() -> MetaState:
     state = MetaState()
-    run(state, cmd.InitCluster(b"c" * 16, "test", 1))
+    run(state, InitCluster(b"c" * 16, "test", 1))
     for number, store in enumerate(STORES):
         run(state, register(store, 7000 + number))
     run(state, pool_command())
     for store in STORES:
-        run(state, cmd.ConfirmFormed(1, store))
+        run(state, ConfirmFormed(1, store))
     for node in ("n1", "n2", "n3"):
-        run(state, cmd.RegisterNode(new_id(), 3, node, "z"))
+        run(state, RegisterNode(new_id(), 3, node, "z"))
     labels = (("a", "1"), ("b", "2"))
     run(
         state,
-        cmd.CreateVolume(
-            new_id(), 9, "v", "default", 1 << 30, 1 << 24, 1, labels, VolumeContent.NEW
-        ),
+        CreateVolume(new_id(), 9, "v", "default", 1 << 30, 1 << 24, 1, labels, VolumeContent.NEW),
     )
     return state

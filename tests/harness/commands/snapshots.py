@@ -6,14 +6,26 @@ import itertools
 from dataclasses import replace
 
 from harness.commands.core import SPARE, STORES, attach, create, pool_command, register, run
-from metaserver.domain import commands as cmd
-from metaserver.domain import snapshot_commands as layers
-from metaserver.domain.entities import (
-    AttachMode,
-    SnapshotsTaken,
-    Volume,
-)
+from metaserver.domain.cluster import InitCluster
 from metaserver.domain.state import MetaState
+from metaserver.features.attachments.commands.attaching import DetachVolume
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.clones.commands.clones import (
+    CloneVolume,
+    ConfirmBranched,
+    ConfirmFlattened,
+    FlattenVolume,
+    RollbackVolume,
+)
+from metaserver.features.snapshots.commands.snapshots import (
+    BeginSnapshots,
+    DeleteSnapshot,
+    FinishSnapshots,
+    NewSnapshot,
+)
+from metaserver.features.snapshots.records import SnapshotsTaken
+from metaserver.features.volumes.commands.lifecycle import DeleteVolume
+from metaserver.features.volumes.records import Volume
 
 GIB = 1 << 30
 
@@ -24,7 +36,7 @@ class World:
     def __init__(self):
         self.state = MetaState()
         self._numbers = itertools.count(1)
-        self.run(cmd.InitCluster(b"c" * 16, "test", 1))
+        self.run(InitCluster(b"c" * 16, "test", 1))
         for number, store in enumerate([*STORES, SPARE]):
             self.run(register(store, 7000 + number))
         self.run(pool_command(copysets=16))
@@ -43,33 +55,33 @@ class World:
         return self.run(replace(command, region_chunks=1024, **fields))
 
     def begin(self, *names, at_ms=9, **fields):
-        new = tuple(layers.NewSnapshot(n.split("@")[0], 0, n.split("@")[1]) for n in names)
+        new = tuple(NewSnapshot(n.split("@")[0], 0, n.split("@")[1]) for n in names)
         self.attempt = next(self._numbers)
-        return self.run(layers.BeginSnapshots(self.attempt, at_ms, new, **fields))
+        return self.run(BeginSnapshots(self.attempt, at_ms, new, **fields))
 
     def finish(self):
-        return self.run(layers.FinishSnapshots(self.request(), self.attempt))
+        return self.run(FinishSnapshots(self.request(), self.attempt))
 
     def take(self, *names, **fields):
         begun = self.begin(*names, **fields)
         return self.finish() if isinstance(begun, SnapshotsTaken) else begun
 
     def clone(self, source, name, confirm=True, **fields):
-        clone = self.run(layers.CloneVolume(self.request(), 9, source, 0, name, **fields))
+        clone = self.run(CloneVolume(self.request(), 9, source, 0, name, **fields))
         if confirm and isinstance(clone, Volume):
             self.confirm(name)
         return clone
 
     def roll_back(self, name):
-        return self.run(layers.RollbackVolume(self.request(), name, 0))
+        return self.run(RollbackVolume(self.request(), name, 0))
 
     def confirm(self, name, lost=False):
         volume = self.get(name)
-        return self.run(layers.ConfirmBranched(volume.volume_id, volume.branch.serial, lost))
+        return self.run(ConfirmBranched(volume.volume_id, volume.branch.serial, lost))
 
     def flatten(self, name):
-        self.run(layers.FlattenVolume(self.request(), name, 0))
-        self.run(layers.ConfirmFlattened(self.get(name).volume_id))
+        self.run(FlattenVolume(self.request(), name, 0))
+        self.run(ConfirmFlattened(self.get(name).volume_id))
 
     def attach(self, name, mode=AttachMode.EXCLUSIVE, **fields):
         return self.run(replace(attach(name, next(self._numbers), mode), **fields))
@@ -77,10 +89,10 @@ class World:
     def detach(self, name):
         volume = self.get(name)
         for each in volume.attachments:
-            self.run(cmd.DetachVolume(self.request(), volume.volume_id, each.attachment_id))
+            self.run(DetachVolume(self.request(), volume.volume_id, each.attachment_id))
 
     def delete(self, name, force=False):
-        kind = layers.DeleteSnapshot if "@" in name else cmd.DeleteVolume
+        kind = DeleteSnapshot if "@" in name else DeleteVolume
         return self.run(kind(self.request(), name, 0, force))
 
     def depth(self, name):

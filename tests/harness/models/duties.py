@@ -9,10 +9,15 @@ from typing import Any
 
 from curve_py.proto import common_pb2 as pb
 from harness.wait import eventually_async
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import Attached, Attachment, AttachMode, FailureDomain, Volume
 from metaserver.domain.ports import CopysetOutcome, Genesis
-from metaserver.service.duties import Duties
+from metaserver.entrypoints.bootstrap import basic_duties
+from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.records import Attached, Attachment, AttachMode
+from metaserver.features.chunkservers.commands.lives import RegisterChunkserver
+from metaserver.features.pools.commands import CreatePool
+from metaserver.features.pools.records import FailureDomain
+from metaserver.features.volumes.commands.lifecycle import CreateVolume
+from metaserver.features.volumes.records import Volume
 from metaserver.service.health import Health
 from metaserver.service.replicator import Replicator
 
@@ -71,8 +76,7 @@ class Leader:
         self.replicator = Replicator(self.node, {})
         self.silent_seconds = 0.0
         self.health = Health(lambda: time.monotonic() + self.silent_seconds)
-        duties = Duties(self.replicator, self.chunkservers, self.health)  # type: ignore[arg-type]
-        self.replicator.duties = duties.all()
+        self.replicator.duties = basic_duties(self.replicator, self.chunkservers, self.health)
         self._stop = asyncio.Event()
         self._running: asyncio.Task[None] | None = None
         self._requests = itertools.count(1)
@@ -88,25 +92,25 @@ class Leader:
         for number, store in enumerate(STORES):
             address = f"10.0.0.{number + 1}:1"
             await self.replicator.submit(
-                cmd.RegisterChunkserver(store, address, address, "", "z", f"s{number}", 1 << 40, 1)
+                RegisterChunkserver(store, address, address, "", "z", f"s{number}", 1 << 40, 1)
             )
 
     async def pool(self, name: str, copysets: int = 1) -> Any:
         rows = ((0, 1, 2),) * copysets
         return await self.replicator.submit(
-            cmd.CreatePool(self.request(), 1, name, 3, FailureDomain.CHUNKSERVER, STORES, rows)
+            CreatePool(self.request(), 1, name, 3, FailureDomain.CHUNKSERVER, STORES, rows)
         )
 
     async def volume(self, name: str, pool: str) -> int:
         volume = await self.replicator.submit(
-            cmd.CreateVolume(self.request(), 1, name, pool, 1 << 30, 1 << 24, 1)
+            CreateVolume(self.request(), 1, name, pool, 1 << 30, 1 << 24, 1)
         )
         assert isinstance(volume, Volume)
         return volume.volume_id
 
     async def attach(self, volume: int, mode: AttachMode = AttachMode.EXCLUSIVE) -> Attachment:
         result = await self.replicator.submit(
-            cmd.AttachVolume(self.request(), 1, "", volume, mode, "x", False)
+            AttachVolume(self.request(), 1, "", volume, mode, "x", False)
         )
         assert isinstance(result, Attached)
         return result.attachment

@@ -7,8 +7,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from metaserver.domain.entities import NO_EPOCHS, AttachMode, Fence
 from metaserver.domain.reach import fenced_copysets
+from metaserver.features.attachments.records import NO_EPOCHS, AttachMode, Fence
 
 
 def merged(before: Fence, fence: Fence) -> Fence:

@@ -17,8 +17,6 @@ from typing import Any
 from curve_py.proto import common_pb2 as pb
 from harness.models.fences import VolumeFences
 from harness.wait import eventually_async
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import FailureDomain, Fence
 from metaserver.domain.ports import (
     ChangeOutcome,
     CopysetOutcome,
@@ -28,16 +26,20 @@ from metaserver.domain.ports import (
     UnreachableError,
     WriteOffStep,
 )
-from metaserver.domain.recovery_plan import Limits
-from metaserver.service.assess import FINAL
-from metaserver.service.duties import Duties
+from metaserver.entrypoints.bootstrap import basic_duties
+from metaserver.features.attachments.records import Fence
+from metaserver.features.chunkservers.commands.lives import DrainChunkserver, RegisterChunkserver
+from metaserver.features.chunkservers.silences import Silences
+from metaserver.features.pools.commands import CreatePool
+from metaserver.features.pools.records import FailureDomain
+from metaserver.features.replicas.assess import FINAL
+from metaserver.features.replicas.duties import Recovery, RecoverySettings
+from metaserver.features.replicas.journal import Journal
+from metaserver.features.replicas.lost_layers import LostLayers
+from metaserver.features.replicas.scheduler.decisions import Limits
+from metaserver.features.replicas.write_offs import WriteOffs
 from metaserver.service.health import Health, ReportOrder
-from metaserver.service.journal import Journal
-from metaserver.service.lost_layers import LostLayers
-from metaserver.service.recovery import Recovery, RecoverySettings
 from metaserver.service.replicator import Replicator
-from metaserver.service.silences import Silences
-from metaserver.service.write_offs import WriteOffs
 
 GIB = 1 << 30
 VOTERS = 3
@@ -440,11 +442,8 @@ class Setup:
             write_offs = WriteOffs(
                 replicator, network, health, LostLayers(replicator, network, network)
             )
-            duties = [
-                *Duties(replicator, network, health).all(),
-                *Silences(replicator, health).all(),
-            ]
-            replicator.duties = [begin, *duties, *made.all(), *write_offs.all()]
+            duties = [*basic_duties(replicator, network, health), Silences(replicator, health).note]
+            replicator.duties = [begin, *duties, *made.all(), write_offs.carry_on]
             self.write_offs.append(write_offs)
             self.replicators.append(replicator)
             self.recoveries.append(made)
@@ -458,7 +457,7 @@ class Setup:
         await self.run_until(lambda: self.leader.is_serving)
         for number, store in enumerate(self.world.stores):
             await self.leader.submit(
-                cmd.RegisterChunkserver(
+                RegisterChunkserver(
                     store, f"10.0.0.{number + 1}:1", "a:1", "", "z", f"s{number}", 100 * GIB, 1
                 )
             )
@@ -467,7 +466,7 @@ class Setup:
             for index in range(self.copysets)
         )
         await self.leader.submit(
-            cmd.CreatePool(
+            CreatePool(
                 b"p" * 16,
                 1,
                 "default",
@@ -544,7 +543,7 @@ class Setup:
 
     async def drain(self, store: bytes, drain: bool = True) -> None:
         request_id = next(self._requests).to_bytes(16, "big")
-        await self.leader.submit(cmd.DrainChunkserver(request_id, store, drain))
+        await self.leader.submit(DrainChunkserver(request_id, store, drain))
 
     def held(self, store: bytes) -> int:
         return sum(store in copyset.replicas for copyset in self.state.copysets.values())

@@ -9,20 +9,21 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import Any
 
-from metaserver.domain import commands as cmd
 from metaserver.domain import machine
-from metaserver.domain.board import Board
 from metaserver.domain.codec import encode_command
-from metaserver.domain.entities import (
-    Move,
-    MoveStep,
-    Refusal,
-)
+from metaserver.domain.command import Command
 from metaserver.domain.health_view import CopysetView, HealthView, StoreState, StoreView
 from metaserver.domain.placement import place
-from metaserver.domain.recovery_plan import CancelMove, Limits, Plan, StartMove, command_of
-from metaserver.domain.scheduler import Tables, plan
+from metaserver.domain.results import Refusal
 from metaserver.domain.state import MetaState
+from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.commands.lives import RegisterChunkserver
+from metaserver.features.pools.commands import ConfirmFormed, CreatePool
+from metaserver.features.replicas.commands import AdvanceMove, CancelMove, EndMove, StartMove
+from metaserver.features.replicas.records import Move, MoveStep
+from metaserver.features.replicas.scheduler.board import Board
+from metaserver.features.replicas.scheduler.decisions import Limits, Plan, command_of
+from metaserver.features.replicas.scheduler.planning import plan
 
 GIB = 1 << 30
 LIMITS = Limits(syncs_per_store_max=2, moves_max=6)
@@ -52,7 +53,7 @@ class Model:
         store_id = bytes([number]) * 16
         address = f"10.0.0.{number}:1"
         self.run(
-            cmd.RegisterChunkserver(
+            RegisterChunkserver(
                 store_id, address, address, "", zone, server or f"s{number}", capacity, 1
             )
         )
@@ -70,7 +71,7 @@ class Model:
         chunkservers = list(self.state.chunkservers.values())
         placement = place(chunkservers, copysets, replicas, None, 1)
         self.run(
-            cmd.CreatePool(
+            CreatePool(
                 b"p" * 16,
                 1,
                 "default",
@@ -81,10 +82,10 @@ class Model:
             )
         )
         for store_id in self.state.chunkservers.keys() - unformed:
-            self.run(cmd.ConfirmFormed(1, store_id))
+            self.run(ConfirmFormed(1, store_id))
         self.sizes = dict.fromkeys(self.state.copysets, size)
 
-    def run(self, command: cmd.Command) -> Any:
+    def run(self, command: Command) -> Any:
         result = machine.apply(self.state, encode_command(command))
         assert not isinstance(result, Refusal), result
         return result
@@ -143,15 +144,15 @@ class Model:
 
     def apply(self, made: Plan) -> None:
         for decision in made.decisions:
-            self.run(command_of(decision, self.now_ms))
+            self.run(command_of(decision))
 
     def advance(self, move: Move) -> None:
         if self.is_stuck(move):
             return
         if (step := NEXT_STEP.get(move.step)) is not None:
-            self.run(cmd.AdvanceMove(move.copyset_id, move.move_id, step))
+            self.run(AdvanceMove(move.copyset_id, move.move_id, step))
         else:
-            self.run(cmd.EndMove(move.copyset_id, move.move_id, b"", 0, self.now_ms))
+            self.run(EndMove(move.copyset_id, move.move_id, b"", 0, self.now_ms))
 
     def settle(self, rng: random.Random | None = None, passes_max: int = 600) -> Plan:
         """Passes until nothing is decided and nothing moves; the last plan. Checks each pass."""

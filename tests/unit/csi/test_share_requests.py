@@ -18,7 +18,7 @@ from csi_driver.shares.nfs_options import address_options, nfs_options
 from csi_driver.shares.stats import stats_of
 from csi_driver.volume_request import context_of, parse_request
 from curve_py.proto import share_pb2 as pb
-from metaserver.domain.shares import DIRECTORY_LABELS_CHARACTERS_MAX
+from metaserver.features.shares.commands.shares import DIRECTORY_LABELS_CHARACTERS_MAX
 
 UUID = "6a1c0f7e-1111-5000-8000-000000000511"
 SHARE, DIRECTORY = ShareHandle(7, UUID), ShareHandle(7, UUID, 3)

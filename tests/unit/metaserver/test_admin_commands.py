@@ -11,39 +11,46 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from curve_py.errors import NotFoundError
-from metaserver.domain import admin_commands as admin
-from metaserver.domain import commands as cmd
 from metaserver.domain import quotas
-from metaserver.domain.entities import AttachMode, PoolSettings, Postponed, Reason, Schedule
-from metaserver.domain.snapshot import restore
-from metaserver.domain.transfer_commands import CreateBackup
+from metaserver.domain.results import Postponed, Reason
+from metaserver.domain.state_file import restore
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.backups.commands.backups import CreateBackup
+from metaserver.features.chunkservers.commands.lives import DrainChunkserver, SetDiskClass
+from metaserver.features.pools.commands import DeletePool, UpdatePool
+from metaserver.features.pools.records import PoolSettings
+from metaserver.features.shares.commands.shares import CreateShare
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.trash.commands import ExpireVolume, PurgeVolume, RestoreVolume
+from metaserver.features.volumes.commands.lifecycle import DeleteVolume, ResizeVolume
+from metaserver.features.volumes.commands.renaming import RenameVolume
 
 
 class Operator(World):
     def set(self, pool="default", **changes):
-        return self.run(admin.UpdatePool(b"", pool, PoolSettings(**changes), tuple(changes)))
+        return self.run(UpdatePool(b"", pool, PoolSettings(**changes), tuple(changes)))
 
     def rename(self, name, new_name):
-        return self.run(admin.RenameVolume(self.request(), name, 0, new_name))
+        return self.run(RenameVolume(self.request(), name, 0, new_name))
 
     def trash(self, name, at_ms=1000):
-        return self.run(cmd.DeleteVolume(self.request(), name, 0, True, at_ms))
+        return self.run(DeleteVolume(self.request(), name, 0, True, at_ms))
 
     def restore(self, name, new_name="", volume_id=0):
-        return self.run(admin.RestoreVolume(self.request(), name, volume_id, new_name, 5000))
+        return self.run(RestoreVolume(self.request(), name, volume_id, new_name, 5000))
 
     def purge(self, name):
-        return self.run(admin.PurgeVolume(self.request(), name, 0))
+        return self.run(PurgeVolume(self.request(), name, 0))
 
     def share(self, name, address=""):
         volume = replace(create(name, 0, GIB), request_id=b"")
-        return self.run(cmd.CreateShare(self.request(), volume, address, ("10.0.0.0/8",), False))
+        return self.run(CreateShare(self.request(), volume, address, ("10.0.0.0/8",), False))
 
     def add_pool(self, name):
         return self.run(replace(pool_command(), request_id=self.request(), name=name))
 
     def delete_pool(self):
-        return self.run(admin.DeletePool(self.request(), 9, "default"))
+        return self.run(DeletePool(self.request(), 9, "default"))
 
     def check(self):
         """A replica that starts from a snapshot derives the same indexes."""
@@ -142,7 +149,7 @@ def test_a_name_can_be_in_use_and_in_the_trash_twice(world):
 
 
 def test_a_late_expiry_spares_a_volume_that_was_restored(world):
-    late = admin.ExpireVolume(1, world.trash("a").trash_expires_at_ms)
+    late = ExpireVolume(1, world.trash("a").trash_expires_at_ms)
     world.restore("a")
     assert not world.run(late).changed
     world.trash("a", at_ms=1001)
@@ -172,7 +179,7 @@ def test_a_share_returns_from_the_trash_with_its_settings(world):
         lambda w: w.clone("a@x", "b"),
         lambda w: w.clone("far@x", "b", pool_name="default"),
         lambda w: w.restore("gone"),
-        lambda w: w.run(cmd.ResizeVolume(b"", "a", 0, 2 * GIB)),
+        lambda w: w.run(ResizeVolume(b"", "a", 0, 2 * GIB)),
         load,
     ],
 )
@@ -190,13 +197,13 @@ def test_the_quota_holds_for_every_way_to_provision(world, take):
 
 def test_overcommitment_is_measured_against_the_disks_of_the_class(world):
     assert world.set(disk_class="ssd").reason is Reason.NO_PLACEMENT
-    world.run(admin.SetDiskClass(tuple(STORES), "ssd"))
+    world.run(SetDiskClass(tuple(STORES), "ssd"))
     pool = world.set(disk_class="ssd", overcommit_percent=200)
     left = 2 * world.state.chunkservers[STORES[0]].capacity_bytes - GIB
     assert quotas.provisionable_bytes(world.state, pool) == left
     assert "overcommitment" in world.create("b", left + 4096).message
     assert world.create("b", left).is_plain
-    assert "of class 'ssd'" in world.run(cmd.DrainChunkserver(b"", STORES[0], True)).message
+    assert "of class 'ssd'" in world.run(DrainChunkserver(b"", STORES[0], True)).message
 
 
 def test_only_an_empty_pool_is_deleted_and_its_id_is_not_reused(world):

@@ -11,10 +11,13 @@ from pathlib import Path
 import pytest
 
 from metaserver.domain import codec
-from metaserver.domain import commands as cmd
 from metaserver.domain.codec import CodecError, decode_command, encode_command
-from metaserver.domain.entities import AttachMode, ChunkserverLife, VolumeContent
-from metaserver.domain.snapshot import Capture, restore
+from metaserver.domain.state_file import Capture, restore
+from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.chunkservers.records import ChunkserverLife
+from metaserver.features.replicas.commands import CancelMove
+from metaserver.features.volumes.records import VolumeContent
 
 # Written by a program that wrote every field, also those that had their default.
 SNAPSHOT = (Path(__file__).parent / "released-snapshots" / "version-4").read_bytes()
@@ -33,17 +36,15 @@ class OlderCancelMove:
 def test_an_older_program_reads_what_makes_no_use_of_a_new_field(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    usual, stalled = (
-        codec.to_tagged(cmd.CancelMove(1, 2, "why", stalled=s)) for s in (False, True)
-    )
-    monkeypatch.setitem(codec._CLASSES, "CancelMove", OlderCancelMove)
+    usual, stalled = (codec.to_tagged(CancelMove(1, 2, "why", stalled=s)) for s in (False, True))
+    monkeypatch.setitem(codec._classes(), "CancelMove", OlderCancelMove)
     assert codec.from_tagged(usual) == OlderCancelMove(1, 2, "why")
     with pytest.raises(CodecError, match="stalled"):
         codec.from_tagged(stalled)
 
 
 def test_a_command_is_read_with_and_without_fields_that_have_their_default() -> None:
-    command = cmd.AttachVolume(b"r" * 16, 9, "a", 0, AttachMode.SHARED, "h", False, "n")
+    command = AttachVolume(b"r" * 16, 9, "a", 0, AttachMode.SHARED, "h", False, "n")
     short = encode_command(command)
     value = json.loads(short)
     left_out = {"published": False, "continues": 0, "revoked_max": 64}

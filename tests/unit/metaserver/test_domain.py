@@ -23,41 +23,59 @@ from harness.commands.core import (
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from metaserver.domain import commands as cmd
 from metaserver.domain import machine
 from metaserver.domain import state as state_module
+from metaserver.domain.cluster import InitCluster
 from metaserver.domain.codec import CodecError, decode_command, encode_command
-from metaserver.domain.entities import (
-    Attached,
-    AttachMode,
-    Chunkserver,
-    Deleted,
-    Detached,
-    FailureDomain,
-    Fence,
-    MoveReason,
-    MoveStep,
-    Pool,
-    Reason,
-    Refusal,
-    Volume,
-    VolumeContent,
-)
+from metaserver.domain.command import Command
 from metaserver.domain.fencing import REVOKED_MAX, revoked_max
 from metaserver.domain.placement import ImpossiblePlacementError, domain_of, place
-from metaserver.domain.snapshot import Capture, restore
+from metaserver.domain.results import Reason, Refusal
 from metaserver.domain.state import MetaState
+from metaserver.domain.state_file import Capture, restore
+from metaserver.features.attachments.commands.attaching import (
+    AttachVolume,
+    ConfirmFenced,
+    DetachVolume,
+)
+from metaserver.features.attachments.commands.publications import (
+    PublishVolume,
+    RegisterNode,
+    SetVolumeContent,
+    UnpublishVolume,
+)
+from metaserver.features.attachments.records import Attached, AttachMode, Detached, Fence
+from metaserver.features.chunkservers.commands.lives import DrainChunkserver, RemoveChunkserver
+from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.pools.commands import ConfirmFormed
+from metaserver.features.pools.records import FailureDomain, Pool
+from metaserver.features.replicas.commands import (
+    AdvanceMove,
+    CancelMove,
+    ConfirmPreferred,
+    EndMove,
+    PreferLeader,
+    StartMove,
+)
+from metaserver.features.replicas.records import MoveReason, MoveStep
+from metaserver.features.volumes.commands.lifecycle import (
+    ConfirmDeleted,
+    CreateVolume,
+    DeleteVolume,
+    ResizeVolume,
+)
+from metaserver.features.volumes.records import Deleted, Volume, VolumeContent
 
 
 @pytest.fixture
 def state() -> MetaState:
     state = MetaState()
-    run(state, cmd.InitCluster(b"c" * 16, "test", 1))
+    run(state, InitCluster(b"c" * 16, "test", 1))
     for number, store in enumerate(STORES):
         run(state, register(store, 7000 + number))
     assert isinstance(run(state, pool_command()), Pool)
     for store in STORES:
-        run(state, cmd.ConfirmFormed(1, store))
+        run(state, ConfirmFormed(1, store))
     return state
 
 
@@ -70,7 +88,7 @@ def test_a_request_is_applied_once_and_answered_alike(state: MetaState) -> None:
     refused = run(state, create("a", 2))
     assert isinstance(refused, Refusal)
     assert refused.reason is Reason.EXISTS
-    assert isinstance(run(state, cmd.DeleteVolume(b"d" * 16, "a", 0, False)), Deleted)
+    assert isinstance(run(state, DeleteVolume(b"d" * 16, "a", 0, False)), Deleted)
     assert run(state, create("a", 2)) == refused
     assert run(state, create("a", 1)) == first
     assert not state.volumes
@@ -101,18 +119,16 @@ def test_volume_ids_are_never_used_twice(state: MetaState) -> None:
         volume = run(state, create("same", number * 2 + 1))
         assert volume.volume_id not in seen
         seen.add(volume.volume_id)
-        deleted = run(
-            state, cmd.DeleteVolume((number * 2 + 2).to_bytes(16, "big"), "same", 0, False)
-        )
+        deleted = run(state, DeleteVolume((number * 2 + 2).to_bytes(16, "big"), "same", 0, False))
         assert deleted == Deleted(volume.volume_id)
     assert {d.volume_id for d in state.deletions.values()} == seen
 
 
 def test_resize_grows_only(state: MetaState) -> None:
     run(state, create("a", 1, 1 << 30))
-    grown = run(state, cmd.ResizeVolume(b"r" * 16, "a", 0, 1 << 31))
+    grown = run(state, ResizeVolume(b"r" * 16, "a", 0, 1 << 31))
     assert grown.size_bytes == 1 << 31
-    refused = run(state, cmd.ResizeVolume(b"s" * 16, "a", 0, 1 << 30))
+    refused = run(state, ResizeVolume(b"s" * 16, "a", 0, 1 << 30))
     assert refused.reason is Reason.CONFLICT
     assert "shrink" in refused.message
     assert state.volumes[1].size_bytes == 1 << 31
@@ -138,7 +154,7 @@ def test_resize_grows_only(state: MetaState) -> None:
 def test_malformed_volumes_are_refused(
     state: MetaState, name: str, size: int, unit: int, count: int
 ) -> None:
-    result = run(state, cmd.CreateVolume(b"q" * 16, 1, name, "default", size, unit, count))
+    result = run(state, CreateVolume(b"q" * 16, 1, name, "default", size, unit, count))
     assert isinstance(result, Refusal)
     assert result.reason is Reason.INVALID
     assert not state.volumes
@@ -174,12 +190,12 @@ def test_shared_attachments_live_together_and_a_detached_one_is_revoked(state: M
     attached = [run(state, attach("a", n, AttachMode.SHARED)).attachment for n in (2, 3, 4)]
     volume = state.volumes[1]
     assert volume.fence == Fence(1, 3, ())
-    gone = run(state, cmd.DetachVolume(b"x" * 16, 1, attached[1].attachment_id))
+    gone = run(state, DetachVolume(b"x" * 16, 1, attached[1].attachment_id))
     assert gone == Detached(1, was_attached=True)
     assert state.volumes[1].fence == Fence(1, 3, (2,))
-    run(state, cmd.DetachVolume(b"y" * 16, 1, attached[0].attachment_id))
+    run(state, DetachVolume(b"y" * 16, 1, attached[0].attachment_id))
     assert state.volumes[1].fence == Fence(3, 3, ())
-    run(state, cmd.DetachVolume(b"z" * 16, 1, attached[2].attachment_id))
+    run(state, DetachVolume(b"z" * 16, 1, attached[2].attachment_id))
     assert not any(state.volumes[1].fence.admits(epoch) for epoch in range(10))
 
 
@@ -201,11 +217,11 @@ def test_an_attachment_is_active_only_once_its_fence_is_everywhere(state: MetaSt
     attachment = run(state, attach("a", 2)).attachment
     assert not state.volumes[1].is_active(attachment)
     assert state.unfenced_volumes() == [1]
-    run(state, cmd.ConfirmFenced(1, attachment.fence_seq))
+    run(state, ConfirmFenced(1, attachment.fence_seq))
     assert state.volumes[1].is_active(attachment)
     assert state.unfenced_volumes() == []
     later = run(state, attach("a", 3)).attachment
-    run(state, cmd.ConfirmFenced(1, attachment.fence_seq))  # late news of the earlier fence
+    run(state, ConfirmFenced(1, attachment.fence_seq))  # late news of the earlier fence
     assert not state.volumes[1].is_active(later)
 
 
@@ -263,9 +279,7 @@ def test_an_attach_leaves_as_many_revoked_epochs_as_its_leader_said(state: MetaS
         result = attached(number)
         if isinstance(result, Refusal):
             break
-        gone = cmd.DetachVolume(
-            (number << 32).to_bytes(16, "big"), 1, result.attachment.attachment_id
-        )
+        gone = DetachVolume((number << 32).to_bytes(16, "big"), 1, result.attachment.attachment_id)
         run(state, gone)
         if len(state.volumes[1].fence.revoked) == 65:
             assert attached(number << 40, older_log=True).reason is Reason.CONFLICT
@@ -280,13 +294,13 @@ def test_an_attach_leaves_as_many_revoked_epochs_as_its_leader_said(state: MetaS
 def test_an_attached_volume_is_deleted_only_by_force(state: MetaState) -> None:
     run(state, create("a", 1))
     attachment = run(state, attach("a", 2)).attachment
-    refused = run(state, cmd.DeleteVolume(b"1" * 16, "a", 0, False))
+    refused = run(state, DeleteVolume(b"1" * 16, "a", 0, False))
     assert refused.reason is Reason.CONFLICT
     assert f"curve volume detach a --attachment {attachment.attachment_id}" in refused.remedy
-    assert run(state, cmd.DeleteVolume(b"2" * 16, "a", 0, True)) == Deleted(1)
+    assert run(state, DeleteVolume(b"2" * 16, "a", 0, True)) == Deleted(1)
     assert state.attachment_count == 0
     assert list(state.deletions) == [1]
-    run(state, cmd.ConfirmDeleted(1))
+    run(state, ConfirmDeleted(1))
     assert not state.deletions
 
 
@@ -294,7 +308,7 @@ def test_an_attached_volume_is_deleted_only_by_force(state: MetaState) -> None:
 
 
 @st.composite
-def logs(draw: st.DrawFn) -> list[cmd.Command]:
+def logs(draw: st.DrawFn) -> list[Command]:
     """Logs with retries, refusals and nonsense in them."""
     names = st.sampled_from(["a", "b", "c", "", "?"])
     ids = st.integers(1, 40).map(lambda n: n.to_bytes(16, "big"))
@@ -308,7 +322,7 @@ def logs(draw: st.DrawFn) -> list[cmd.Command]:
     move_ids = st.integers(8, 30)
     command = st.one_of(
         st.builds(
-            cmd.CreateVolume,
+            CreateVolume,
             ids,
             small,
             names,
@@ -319,11 +333,11 @@ def logs(draw: st.DrawFn) -> list[cmd.Command]:
             st.sampled_from([(), (("a", "b"),), (("b", ""), ("a", ""))]),
             contents,
         ),
-        st.builds(cmd.ResizeVolume, ids, names, small, st.sampled_from([4096, 8192, 12288])),
-        st.builds(cmd.DeleteVolume, ids, names, small, st.booleans()),
-        st.builds(cmd.ConfirmDeleted, small),
+        st.builds(ResizeVolume, ids, names, small, st.sampled_from([4096, 8192, 12288])),
+        st.builds(DeleteVolume, ids, names, small, st.booleans()),
+        st.builds(ConfirmDeleted, small),
         st.builds(
-            cmd.AttachVolume,
+            AttachVolume,
             ids,
             small,
             names,
@@ -335,7 +349,7 @@ def logs(draw: st.DrawFn) -> list[cmd.Command]:
             st.booleans(),
         ),
         st.builds(
-            cmd.PublishVolume,
+            PublishVolume,
             ids,
             small,
             small,
@@ -343,30 +357,30 @@ def logs(draw: st.DrawFn) -> list[cmd.Command]:
             st.sampled_from(list(AttachMode)),
             st.booleans(),
         ),
-        st.builds(cmd.RegisterNode, ids, small, nodes, st.sampled_from(["", "z1", "z2"]), small),
-        st.builds(cmd.UnpublishVolume, ids, small, nodes),
-        st.builds(cmd.SetVolumeContent, ids, small, contents),
-        st.builds(cmd.ConfirmFenced, small, small),
-        st.builds(cmd.DetachVolume, ids, small, small),
-        st.builds(cmd.DrainChunkserver, ids, stores, st.booleans()),
-        st.builds(cmd.RemoveChunkserver, ids, stores),
-        st.builds(cmd.StartMove, copysets, stores, stores, reasons, st.just("why"), small, small),
-        st.builds(cmd.AdvanceMove, copysets, move_ids, st.sampled_from(list(MoveStep))),
-        st.builds(cmd.CancelMove, copysets, move_ids, st.just("because")),
-        st.builds(cmd.EndMove, copysets, move_ids, stores, small, small),
-        st.builds(cmd.PreferLeader, copysets, stores),
-        st.builds(cmd.ConfirmPreferred, copysets, stores),
+        st.builds(RegisterNode, ids, small, nodes, st.sampled_from(["", "z1", "z2"]), small),
+        st.builds(UnpublishVolume, ids, small, nodes),
+        st.builds(SetVolumeContent, ids, small, contents),
+        st.builds(ConfirmFenced, small, small),
+        st.builds(DetachVolume, ids, small, small),
+        st.builds(DrainChunkserver, ids, stores, st.booleans()),
+        st.builds(RemoveChunkserver, ids, stores),
+        st.builds(StartMove, copysets, stores, stores, reasons, st.just("why"), small, small),
+        st.builds(AdvanceMove, copysets, move_ids, st.sampled_from(list(MoveStep))),
+        st.builds(CancelMove, copysets, move_ids, st.just("because")),
+        st.builds(EndMove, copysets, move_ids, stores, small, small),
+        st.builds(PreferLeader, copysets, stores),
+        st.builds(ConfirmPreferred, copysets, stores),
     )
-    start: list[cmd.Command] = [cmd.InitCluster(b"c" * 16, "test", 1)]
+    start: list[Command] = [InitCluster(b"c" * 16, "test", 1)]
     start += [register(store, 7000 + n) for n, store in enumerate(STORES)]
-    start += [pool_command(), *(cmd.ConfirmFormed(1, store) for store in STORES)]
+    start += [pool_command(), *(ConfirmFormed(1, store) for store in STORES)]
     start += [register(SPARE, 7003)]
     return [*start, *draw(st.lists(command, max_size=40))]
 
 
 @given(logs(), st.integers(0, 45))
 @settings(max_examples=150, deadline=None)
-def test_the_same_log_gives_the_same_bytes(log: list[cmd.Command], cut: int) -> None:
+def test_the_same_log_gives_the_same_bytes(log: list[Command], cut: int) -> None:
     """From the start, and from a snapshot in the middle; and results are the same."""
     whole, data = MetaState(), [encode_command(command) for command in log]
     results = [machine.apply(whole, command) for command in data]
@@ -389,7 +403,7 @@ def test_the_same_log_gives_the_same_bytes(log: list[cmd.Command], cut: int) -> 
 
 @given(logs())
 @settings(max_examples=100, deadline=None)
-def test_retries_change_nothing(log: list[cmd.Command]) -> None:
+def test_retries_change_nothing(log: list[Command]) -> None:
     once, twice = MetaState(), MetaState()
     for command in log:
         result = run(once, command)
@@ -407,7 +421,7 @@ def test_a_capture_is_not_disturbed_by_later_changes(state: MetaState) -> None:
     slices = Capture(state).slices()
     written = next(slices)
     for number in range(1, 300, 2):
-        run(state, cmd.DeleteVolume((number << 20).to_bytes(16, "big"), f"v{number}", 0, False))
+        run(state, DeleteVolume((number << 20).to_bytes(16, "big"), f"v{number}", 0, False))
     run(state, create("later", 1 << 30))
     assert written + b"".join(slices) == expected
     assert snapshot(state) != expected
@@ -547,7 +561,7 @@ def test_volumes_of_a_pool_have_ids_in_a_row(state: MetaState) -> None:
         ids[pool].append(volume.volume_id)
     assert ids == {"default": [1, 5, 6, 7, 11], "own": [2, 3, 4, 8, 9]}
     assert [v.volume_id for v in state.volumes_after(0, 20)] == [1, 2, 3, 4, 5, 6, 7, 8, 9, 11]
-    run(state, cmd.DeleteVolume(b"d" * 16, "", 3, False))
+    run(state, DeleteVolume(b"d" * 16, "", 3, False))
     assert [v.volume_id for v in state.volumes_after(1, 3)] == [2, 4, 5]
 
 

@@ -1,4 +1,4 @@
-"""What the leader does about pools and volumes (service/duties.py), over chunkservers that answer
+"""What the leader does about pools and volumes, over chunkservers that answer
 as the test says.
 """
 
@@ -13,9 +13,10 @@ from harness.models.duties import STORES, Leader
 from harness.wait import eventually_async
 
 from curve_py.proto import common_pb2 as pb
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import AttachMode
 from metaserver.domain.ports import Genesis
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
+from metaserver.features.volumes.commands.lifecycle import DeleteVolume
 from metaserver.service.health import Health
 
 
@@ -30,7 +31,7 @@ async def leader(group: Any) -> AsyncIterator[Leader]:
 async def test_a_leader_that_no_chunkserver_reaches_lets_another_lead(
     leader: Leader, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("metaserver.service.duties._LOOK_SECONDS", 0.01)
+    monkeypatch.setattr("metaserver.features.chunkservers.peers._LOOK_SECONDS", 0.01)
     other = leader.group.node(b"b" * 16)
     leader.silent_seconds = 20.0
     leader.hear(*STORES)
@@ -100,10 +101,10 @@ async def test_a_pool_that_is_ill_does_not_hold_up_others(leader: Leader) -> Non
     for number in range(40):
         await leader.attach(await leader.volume(f"attached{number}", "ill"))
         deleted = await leader.volume(f"deleted{number}", "ill")
-        await leader.replicator.submit(cmd.DeleteVolume(leader.request(), "", deleted, False))
+        await leader.replicator.submit(DeleteVolume(leader.request(), "", deleted, False))
     attached, deleted = [await leader.volume(name, "well") for name in ("a", "b")]
     await leader.attach(attached)
-    await leader.replicator.submit(cmd.DeleteVolume(leader.request(), "", deleted, False))
+    await leader.replicator.submit(DeleteVolume(leader.request(), "", deleted, False))
     await eventually_async(lambda: leader.is_fenced(attached) and deleted not in state.deletions)
     leader.chunkservers.ill.clear()
     await eventually_async(lambda: not state.unfenced_volumes() and not state.deletions)
@@ -118,7 +119,7 @@ async def test_a_copyset_that_is_ill_does_not_keep_the_space_of_others(leader: L
     chunkservers.ill.add(ill)
     volumes = [await leader.volume(str(number), "default") for number in range(40)]
     for volume in volumes:
-        await leader.replicator.submit(cmd.DeleteVolume(leader.request(), "", volume, False))
+        await leader.replicator.submit(DeleteVolume(leader.request(), "", volume, False))
     well = {(volume, 1 << 32 | index) for volume in volumes for index in (0, 1, 3)}
     await eventually_async(lambda: well <= {*chunkservers.deletions})
     assert state.deletions.keys() == {*volumes}
@@ -169,7 +170,7 @@ async def test_a_removed_chunkserver_gets_no_genesis(
         return await form(address, store, copysets)
 
     monkeypatch.setattr(leader.chunkservers, "form_copysets", form_copysets)
-    await leader.replicator.submit(cmd.RemoveChunkserver(leader.request(), STORES[2]))
+    await leader.replicator.submit(RemoveChunkserver(leader.request(), STORES[2]))
     await leader.pool("default")
     await eventually_async(lambda: leader.replicator.state.pools[1].unformed == STORES[2:])
     assert set(asked) == {*STORES[:2]}

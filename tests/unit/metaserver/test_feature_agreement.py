@@ -11,14 +11,15 @@ from curve_py.proto.gateway_pb2 import GatewayHeartbeatRequest
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.proto.share_pb2 import CreateShareRequest
 from metaserver.adapters import log_version
-from metaserver.domain import commands as cmd
 from metaserver.domain import machine
+from metaserver.domain.cluster import ConfirmFeatures, RequireFeatures
 from metaserver.domain.codec import decode_command
-from metaserver.domain.entities import Agreement
-from metaserver.domain.snapshot import Capture, restore
 from metaserver.domain.state import MetaState
+from metaserver.domain.state_file import Capture, restore
 from metaserver.entrypoints import main
-from metaserver.service import features, metaserver
+from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
+from metaserver.features.members.records import Agreement
+from metaserver.service import agreements as features
 
 LAYERS = 1
 
@@ -82,7 +83,7 @@ async def is_on(cluster):
 
 def logged(cluster):
     commands = (decode_command(data) for _, data in cluster.group.log)
-    return [c for c in commands if isinstance(c, cmd.RequireFeatures | cmd.ConfirmFeatures)]
+    return [c for c in commands if isinstance(c, RequireFeatures | ConfirmFeatures)]
 
 
 async def add_store(cluster):
@@ -170,7 +171,7 @@ async def test_a_lost_store_holds_the_agreement_up_until_it_is_removed(upgraded,
     assert "curve chunkserver remove --lost" in error.value.remedy
     assert not logged(upgraded)
 
-    await parts[0].metaserver.change(cmd.RemoveChunkserver(b"r" * 16, lost.store_id, True))
+    await parts[0].metaserver.change(RemoveChunkserver(b"r" * 16, lost.store_id, True))
     await upgraded.require_layers()
     assert [store.enabled for store in upgraded.stores] == [LAYERS, LAYERS, 0]
 
@@ -220,13 +221,13 @@ async def test_a_store_that_came_back_from_an_older_copy_enables_again(upgraded)
 
 def test_the_agreement_only_grows_and_is_in_snapshots_only_once_it_has_begun():
     state = MetaState()
-    machine.execute(state, cmd.ConfirmFeatures(LAYERS))  # nothing is required yet
+    machine.execute(state, ConfirmFeatures(LAYERS))  # nothing is required yet
     assert b"Agreement" not in b"".join(Capture(state).slices())
     for command, expected in [
-        (cmd.RequireFeatures(1), Agreement(1, 0)),
-        (cmd.ConfirmFeatures(3), Agreement(1, 1)),
-        (cmd.RequireFeatures(2), Agreement(3, 1)),
-        (cmd.ConfirmFeatures(2), Agreement(3, 3)),
+        (RequireFeatures(1), Agreement(1, 0)),
+        (ConfirmFeatures(3), Agreement(1, 1)),
+        (RequireFeatures(2), Agreement(3, 1)),
+        (ConfirmFeatures(2), Agreement(3, 3)),
     ]:
         machine.execute(state, command)
         assert restore(Capture(state).slices()).agreement == expected
@@ -234,7 +235,7 @@ def test_the_agreement_only_grows_and_is_in_snapshots_only_once_it_has_begun():
 
 @pytest.fixture
 def founded_by_0_2(monkeypatch, make_store):
-    monkeypatch.setattr(metaserver, "FOUNDING_REQUEST_ID", b"founded by log 5")
+    monkeypatch.setattr("metaserver.service.metaserver.FOUNDING_REQUEST_ID", b"founded by log 5")
     make_store.supported = 7
 
 
@@ -270,7 +271,7 @@ async def test_an_upgrade_from_0_2_leaves_guards_to_the_admin(
     assert not await is_noticed()
     assert any(each.action == "feature.enable" for each in state.events.newest_first(None))
     # Version 0.2.0 stops at this field, in the log and in a snapshot.
-    assert cmd.RequireFeatures(4, log_version=10) in logged(cluster)
+    assert RequireFeatures(4, log_version=10) in logged(cluster)
     assert b'"log_version":10' in b"".join(Capture(state).slices())
 
 

@@ -2,7 +2,7 @@
 
 from dataclasses import fields, is_dataclass
 from pathlib import Path
-from typing import get_args, get_type_hints
+from typing import get_args, get_origin, get_type_hints
 
 import pytest
 from harness.wait import eventually_async
@@ -11,15 +11,18 @@ from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from metaserver.adapters import log_version
-from metaserver.domain import commands as cmd
 from metaserver.domain import machine
+from metaserver.domain.cluster import RequireFeatures
 from metaserver.domain.codec import decode_command, encode_command
+from metaserver.domain.command import Command, declarations
 from metaserver.domain.events import Recorded, Signed
 from metaserver.domain.log_version import LOG_0_1, LOG_0_2, LOG_0_3, declared_version, version_of
-from metaserver.domain.snapshot import Capture, restore
 from metaserver.domain.state import MetaState
-from metaserver.domain.transfer_commands import CreateBackup
-from metaserver.domain.transfer_records import Owner, Remote
+from metaserver.domain.state_file import Capture, restore
+from metaserver.features.attachments.commands.publications import RegisterNode
+from metaserver.features.backups.commands.backups import CreateBackup
+from metaserver.features.gateways.commands.gateways import RegisterGateway
+from metaserver.features.transfers.records import Owner, Remote
 
 
 async def register(cluster, name):
@@ -69,11 +72,11 @@ async def test_the_version_stays_when_its_last_record_is_gone(cluster):
 @pytest.mark.parametrize(
     ("command", "version"),
     [
-        (cmd.RegisterNode(b"r" * 16, 1, "node", "zone"), LOG_0_1),
-        (cmd.RegisterNode(b"r" * 16, 1, "n" * 200, "zone", characters_max=253), LOG_0_2),
-        (cmd.RegisterGateway("g", "127.0.0.1:1", b"i" * 16, b""), LOG_0_2),
-        (cmd.RequireFeatures(1), LOG_0_2),
-        (cmd.RequireFeatures(0, log_version=LOG_0_3), LOG_0_3),
+        (RegisterNode(b"r" * 16, 1, "node", "zone"), LOG_0_1),
+        (RegisterNode(b"r" * 16, 1, "n" * 200, "zone", characters_max=253), LOG_0_2),
+        (RegisterGateway("g", "127.0.0.1:1", b"i" * 16, b""), LOG_0_2),
+        (RequireFeatures(1), LOG_0_2),
+        (RequireFeatures(0, log_version=LOG_0_3), LOG_0_3),
         (CreateBackup(b"r" * 16, 1, "a@b", 0, Remote("/backups", owner=Owner())), LOG_0_3),
     ],
 )
@@ -88,7 +91,7 @@ def test_whatever_a_release_cannot_read_declares_a_later_version():
     known = {(int(version), name): set(names) for version, name, *names in map(str.split, lines)}
 
     def check(hint, release):
-        for inner in get_args(hint):
+        for inner in () if get_origin(hint) is Command else get_args(hint):
             check(inner, release)
         if not is_dataclass(hint) or hint.__module__.startswith("curve_py"):
             return
@@ -101,4 +104,5 @@ def test_whatever_a_release_cannot_read_declares_a_later_version():
                 check(get_type_hints(hint)[field.name], release)
 
     for release in (LOG_0_1, LOG_0_2):
-        check(cmd.Command | Recorded | Signed, release)
+        for kind in (*declarations(), Recorded, Signed):
+            check(kind, release)

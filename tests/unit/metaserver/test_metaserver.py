@@ -29,13 +29,14 @@ from curve_py.errors import (
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service import meta_client
 from curve_py.types import volume_uuid
-from metaserver.domain import machine, publications
-from metaserver.domain.commands import InitCluster
-from metaserver.domain.entities import Copyset
+from metaserver.domain import machine
+from metaserver.domain.cluster import InitCluster
 from metaserver.domain.placement import place
-from metaserver.domain.snapshot import Capture, restore
 from metaserver.domain.state import MetaState
-from metaserver.service import pools
+from metaserver.domain.state_file import Capture, restore
+from metaserver.features.attachments.commands import publications
+from metaserver.features.pools import duties as pools
+from metaserver.features.pools.records import Copyset
 from metaserver.service.commander import Round
 from metaserver.service.health import Health
 from metaserver.service.replicator import Replicator

@@ -7,15 +7,16 @@ from dataclasses import replace
 import pytest
 from harness.commands.core import STORES, attach, create, pool_command, register, run
 
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import Reason
+from metaserver.domain.cluster import InitCluster
+from metaserver.domain.results import Reason
 from metaserver.domain.state import MetaState
+from metaserver.features.volumes.commands.lifecycle import DeleteVolume, ResizeVolume
 
 
 @pytest.fixture
 def state() -> MetaState:
     state = MetaState()
-    run(state, cmd.InitCluster(b"c" * 16, "test", 1))
+    run(state, InitCluster(b"c" * 16, "test", 1))
     for store in STORES:
         run(state, register(store))
     run(state, pool_command())
@@ -33,7 +34,7 @@ def state() -> MetaState:
 def test_a_size_that_cannot_be_has_a_remedy(state: MetaState, size_bytes: int, remedy: str) -> None:
     run(state, create("a", 1))
     created = run(state, replace(create("b", 2), size_bytes=size_bytes))
-    resized = run(state, cmd.ResizeVolume(b"3" * 16, "a", 0, size_bytes))
+    resized = run(state, ResizeVolume(b"3" * 16, "a", 0, size_bytes))
     assert (created.reason, created.remedy) == (resized.reason, resized.remedy)
     assert (created.reason, created.remedy) == (Reason.INVALID, remedy)
 
@@ -52,7 +53,7 @@ def test_who_has_a_volume_is_told_how_to_give_it_up(
     """A device may be mounted: the command that fences it is no advice."""
     run(state, create("a", 1))
     run(state, replace(attach("a", 2), holder=holder, node_id=node_id))
-    deleted = run(state, cmd.DeleteVolume(b"1" * 16, "a", 0, False))
+    deleted = run(state, DeleteVolume(b"1" * 16, "a", 0, False))
     attached = run(state, replace(attach("a", 3), refuse_when_attached=True))
     for refused in (deleted, attached):
         assert refused.remedy.startswith(advice)

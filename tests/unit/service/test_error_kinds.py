@@ -8,7 +8,7 @@ import pytest
 from csi_driver.failures import of_curve_error
 from curve_py.errors import FAULTS, CurveError, ErrorKind
 from curve_py.service.rpc_errors import abort
-from metaserver.entrypoints.rest.errors import error_response
+from metaserver.api.rest.errors import error_response
 
 
 @pytest.mark.parametrize("kind", ErrorKind)

@@ -8,8 +8,6 @@ from unittest.mock import Mock
 from curve_py import nvme, qos, types
 from curve_py.pool_settings import DISK_CLASS_CHARACTERS_MAX
 from curve_py.sizes import format_size
-from metaserver.domain.gateways import EXPORTS_MAX, GATEWAYS_MAX, PATHS_MAX
-from metaserver.domain.growth import advised_count
 from metaserver.domain.limits import (
     LABELS_CHARACTERS_MAX,
     LABELS_MAX,
@@ -17,11 +15,13 @@ from metaserver.domain.limits import (
     OVERCOMMIT_PERCENT_MAX,
     TRASH_SECONDS_MAX,
 )
-from metaserver.domain.loads import LOADS_MAX
-from metaserver.domain.publications import NODES_MAX, PUBLICATIONS_MAX
 from metaserver.domain.schedules import NAME_CHARACTERS_MAX as SCHEDULE_NAME_CHARACTERS_MAX
-from metaserver.domain.shares import CLIENTS_MAX, DIRECTORIES_MAX, NETWORKS_MAX
-from metaserver.domain.volume_snapshots import (
+from metaserver.features.attachments.commands.publications import NODES_MAX, PUBLICATIONS_MAX
+from metaserver.features.clones.commands.loads import LOADS_MAX
+from metaserver.features.gateways.commands.gateways import EXPORTS_MAX, GATEWAYS_MAX, PATHS_MAX
+from metaserver.features.pools.growth import advised_count
+from metaserver.features.shares.commands.shares import CLIENTS_MAX, DIRECTORIES_MAX, NETWORKS_MAX
+from metaserver.features.snapshots.commands.snapshots import (
     CHAIN_SNAPSHOTS_MAX,
     GROUP_SIZE_MAX,
     VOLUME_SNAPSHOTS_MAX,

@@ -8,8 +8,10 @@ from csi_driver.share_server import metrics as share_server
 from curve_py.export import metrics as export_metrics
 from curve_py.gateway import metrics as gateway
 from curve_py.service import rpc_metrics, volume_metrics
-from metaserver.entrypoints import cluster_metrics, gateway_metrics, share_metrics, transfer_metrics
 from metaserver.entrypoints import metrics as metaserver
+from metaserver.features.gateways import metrics as gateway_metrics
+from metaserver.features.shares import metrics as share_metrics
+from metaserver.features.status import cluster_metrics, transfer_metrics
 from node_agent import metrics as agent
 
 from doctools.markdown import code, codes, prose, table

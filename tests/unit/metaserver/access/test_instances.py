@@ -15,9 +15,9 @@ from curve_py.service.callers import Caller
 from curve_py.service.instance import INSTANCE_FILE, Instance, Service, boot_id, place_of
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.types import new_uuid
-from metaserver.domain.key_records import KeyRecord
+from metaserver.api.copies import name_of
 from metaserver.domain.state import MetaState
-from metaserver.entrypoints.authorization.copies import name_of
+from metaserver.features.access.records import KeyRecord
 from metaserver.service import instances
 from metaserver.service.instances import Instances, Name
 

@@ -17,17 +17,25 @@ from curve_py.client.keys import public_half
 from curve_py.errors import UnauthenticatedError
 from curve_py.service.tokens import check_key_token, claimed_key
 from curve_py.types import CHUNK_BYTES, EventKind
-from metaserver.domain import commands as cmd
 from metaserver.domain import machine
-from metaserver.domain.admin_commands import RenameVolume
+from metaserver.domain.cluster import InitCluster
 from metaserver.domain.codec import encode_command
-from metaserver.domain.entities import AttachMode, FailureDomain, Reason, Refusal
-from metaserver.domain.event_records import Event
 from metaserver.domain.events import Signed
-from metaserver.domain.key_records import CreateKey, KeyRecord, RevokeKey
-from metaserver.domain.keys import PUBLIC_KEYS_MAX, holds
-from metaserver.domain.snapshot import Capture, restore
+from metaserver.domain.key_scope import holds
+from metaserver.domain.results import Reason, Refusal
 from metaserver.domain.state import MetaState
+from metaserver.domain.state_file import Capture, restore
+from metaserver.features.access.commands import PUBLIC_KEYS_MAX, CreateKey, RevokeKey
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume
+from metaserver.features.attachments.commands.publications import PublishVolume, UnpublishVolume
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.chunkservers.commands.lives import RegisterChunkserver
+from metaserver.features.events.records import Event
+from metaserver.features.pools.commands import ConfirmFormed, CreatePool
+from metaserver.features.pools.records import FailureDomain
+from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
+from metaserver.features.volumes.commands.renaming import RenameVolume
 from metaserver.service.audit import SORTS_MAX, Refusals
 
 NODE = KeyRecord("node", Role.NODE, (bytes(32),), 1, subject="n")
@@ -42,7 +50,7 @@ def apply(state, command, key=None):
 
 
 def attach(name, node_id="n", mode=SHARED, **fields):
-    return cmd.AttachVolume(b"", 1, name, 0, mode, "holder", False, node_id, **fields)
+    return AttachVolume(b"", 1, name, 0, mode, "holder", False, node_id, **fields)
 
 
 @pytest.fixture
@@ -50,19 +58,19 @@ def state():
     """The volumes a and b, with the ids 1 and 2, are in pools of their names."""
     state = MetaState()
     commands = [
-        cmd.InitCluster(b"c" * 16, "c", 1),
-        cmd.RegisterChunkserver(STORE, "h:1", "h:2", "", "z", "s", 2**40, 1),
+        InitCluster(b"c" * 16, "c", 1),
+        RegisterChunkserver(STORE, "h:1", "h:2", "", "z", "s", 2**40, 1),
     ]
     for pool_id, name in enumerate("ab", 1):
         commands += [
-            cmd.CreatePool(b"", 1, name, 1, FailureDomain.SERVER, (STORE,), ((0,),)),
-            cmd.ConfirmFormed(pool_id, STORE),
-            cmd.CreateVolume(b"", 1, name, name, 4096, CHUNK_BYTES, 1),
+            CreatePool(b"", 1, name, 1, FailureDomain.SERVER, (STORE,), ((0,),)),
+            ConfirmFormed(pool_id, STORE),
+            CreateVolume(b"", 1, name, name, 4096, CHUNK_BYTES, 1),
         ]
     commands += [
         CreateKey(b"", NODE),
         CreateKey(b"", TENANT),
-        cmd.PublishVolume(b"", 1, 1, "n", SHARED, False),
+        PublishVolume(b"", 1, 1, "n", SHARED, False),
     ]
     for command in commands:
         assert not isinstance(apply(state, command), Refusal)
@@ -85,7 +93,7 @@ def test_revoking_fences_exactly_the_attachments_that_the_key_holds(state):
     [
         [RevokeKey(b"", 2, "node")],
         [RevokeKey(b"", 2, "node"), CreateKey(b"", replace(NODE, created_at_ms=3))],
-        [cmd.UnpublishVolume(b"", 1, "n")],
+        [UnpublishVolume(b"", 1, "n")],
     ],
 )
 def test_an_attach_that_has_lost_its_right_on_the_way_is_refused(state, overtaking):
@@ -107,7 +115,7 @@ def test_a_new_key_of_a_node_takes_over_from_the_old_one(state):
 
 
 def test_a_name_that_has_moved_to_another_pool_is_refused(state):
-    late = cmd.DeleteVolume(b"", "c", 0, True)
+    late = DeleteVolume(b"", "c", 0, True)
     assert apply(state, late, TENANT).reason is Reason.NOT_FOUND
     apply(state, RenameVolume(b"", "b", 0, "c"))
     assert apply(state, late, TENANT).reason is Reason.FORBIDDEN
@@ -119,7 +127,7 @@ def test_a_node_keeps_an_attachment_by_hand_until_it_ends(state):
     assert apply(state, attach("b"), NODE).reason is Reason.FORBIDDEN
     assert apply(state, attach("b", continues=first), NODE).reason is Reason.FENCED
     second = apply(state, replace(reading, continues=first), NODE).attachment.attachment_id
-    assert apply(state, cmd.DetachVolume(b"", 2, second), NODE).was_attached
+    assert apply(state, DetachVolume(b"", 2, second), NODE).was_attached
     assert apply(state, reading, NODE).reason is Reason.FORBIDDEN
 
 

@@ -6,8 +6,8 @@ from harness.models.fences import merged
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from metaserver.domain.entities import NO_EPOCHS
 from metaserver.domain.fencing import REVOKED_MAX, in_parts, raised
+from metaserver.features.attachments.records import NO_EPOCHS
 
 
 @given(st.data())

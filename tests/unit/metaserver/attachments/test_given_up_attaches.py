@@ -14,20 +14,22 @@ from harness.wait import eventually_async
 
 from curve_py.client import AsyncCluster, AttachMode, Cluster
 from curve_py.proto import meta_pb2 as pb
-from metaserver.domain import commands as cmd
 from metaserver.domain import machine
-from metaserver.domain.entities import Attached, Detached, Refusal
+from metaserver.domain.results import Refusal
+from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume
+from metaserver.features.attachments.records import Attached, Detached
+from metaserver.features.volumes.commands.lifecycle import CreateVolume
 
 
 @pytest.fixture
 def model() -> Model:
     made = model_cluster(3)
-    made.run(cmd.CreateVolume(b"v" * 16, 1, "v", "default", 1 << 30, 65536, 1))
+    made.run(CreateVolume(b"v" * 16, 1, "v", "default", 1 << 30, 65536, 1))
     return made
 
 
-ATTACH = cmd.AttachVolume(b"a" * 16, 1, "v", 0, AttachMode.EXCLUSIVE, "me", False)
-GIVE_UP = cmd.DetachVolume(b"g" * 16, 0, 0, attach_request_id=ATTACH.request_id)
+ATTACH = AttachVolume(b"a" * 16, 1, "v", 0, AttachMode.EXCLUSIVE, "me", False)
+GIVE_UP = DetachVolume(b"g" * 16, 0, 0, attach_request_id=ATTACH.request_id)
 
 
 def test_what_it_has_made_ends(model: Model) -> None:
@@ -38,7 +40,7 @@ def test_what_it_has_made_ends(model: Model) -> None:
 
 
 def test_one_that_comes_late_fences_nobody(model: Model) -> None:
-    user = model.run(cmd.AttachVolume(b"u" * 16, 1, "v", 0, AttachMode.EXCLUSIVE, "user", False))
+    user = model.run(AttachVolume(b"u" * 16, 1, "v", 0, AttachMode.EXCLUSIVE, "user", False))
     assert model.run(GIVE_UP) == Detached(0, was_attached=False)
     assert isinstance(machine.execute(model.state, ATTACH), Refusal)
     volume = model.state.find_volume("v", 0)
@@ -51,9 +53,9 @@ def test_one_that_names_itself_is_forgotten_once(
 ) -> None:
     """R16: a wrong request must not end the metaservers when its id is dropped."""
     monkeypatch.setattr("metaserver.domain.state.REMEMBERED_MAX", 8)
-    model.run(cmd.DetachVolume(b"x" * 16, 0, 0, attach_request_id=b"x" * 16))
+    model.run(DetachVolume(b"x" * 16, 0, 0, attach_request_id=b"x" * 16))
     for number in range(20):
-        model.run(cmd.DetachVolume(number.to_bytes(16), 0, 0))
+        model.run(DetachVolume(number.to_bytes(16), 0, 0))
     assert len(model.state.remembered) == len(model.state.remembered_order) == 8
 
 

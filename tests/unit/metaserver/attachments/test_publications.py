@@ -17,26 +17,28 @@ from harness.commands.publications import (
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from metaserver.domain import commands as cmd
-from metaserver.domain import publications
-from metaserver.domain.entities import (
-    Attached,
-    AttachMode,
-    Published,
-    Reason,
-    Refusal,
-    VolumeContent,
-)
-from metaserver.domain.snapshot import restore
+from metaserver.domain.results import Reason, Refusal
 from metaserver.domain.state import MetaState
+from metaserver.domain.state_file import restore
+from metaserver.features.attachments.commands import publications
+from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.commands.publications import (
+    PublishVolume,
+    RegisterNode,
+    SetVolumeContent,
+    UnpublishVolume,
+)
+from metaserver.features.attachments.records import Attached, AttachMode, Published
+from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
+from metaserver.features.volumes.records import VolumeContent
 
 
 def publish(state: MetaState, node: str, mode: AttachMode, single: bool = False) -> Any:
-    return run(state, cmd.PublishVolume(new_id(), 5, 1, node, mode, single))
+    return run(state, PublishVolume(new_id(), 5, 1, node, mode, single))
 
 
 def unpublish(state: MetaState, node: str = "") -> Any:
-    return run(state, cmd.UnpublishVolume(new_id(), 1, node))
+    return run(state, UnpublishVolume(new_id(), 1, node))
 
 
 def attach(
@@ -48,11 +50,11 @@ def attach(
     refuse: bool = False,
 ) -> Any:
     holder = f"agent of {node}" if node else "somebody"
-    return run(state, cmd.AttachVolume(new_id(), 6, "v", 0, mode, holder, refuse, node, published))
+    return run(state, AttachVolume(new_id(), 6, "v", 0, mode, holder, refuse, node, published))
 
 
 def mark(state: MetaState, content: VolumeContent) -> Any:
-    return run(state, cmd.SetVolumeContent(new_id(), 1, content))
+    return run(state, SetVolumeContent(new_id(), 1, content))
 
 
 @pytest.fixture
@@ -63,9 +65,7 @@ def state() -> MetaState:
 def test_labels_stay_with_the_volume_and_are_checked(state: MetaState) -> None:
     assert state.volumes[1].labels == (("a", "1"), ("b", "2"))
     for labels in ((("b", ""), ("a", "")), (("a", ""), ("a", "")), (("a", "x" * 20000),)):
-        refused = run(
-            state, cmd.CreateVolume(new_id(), 1, "w", "default", 4096, 1 << 24, 1, labels)
-        )
+        refused = run(state, CreateVolume(new_id(), 1, "w", "default", 4096, 1 << 24, 1, labels))
         assert refused.reason is Reason.INVALID
 
 
@@ -81,33 +81,33 @@ def test_publishing_again_is_answered_alike_or_refused(state: MetaState) -> None
 
 
 def test_a_node_has_as_many_volumes_as_it_may(state: MetaState) -> None:
-    run(state, cmd.RegisterNode(new_id(), 9, "n1", "z", 2))
+    run(state, RegisterNode(new_id(), 9, "n1", "z", 2))
     for name in ("w", "x"):
-        run(state, cmd.CreateVolume(new_id(), 9, name, "default", 4096, 1 << 24, 1))
+        run(state, CreateVolume(new_id(), 9, name, "default", 4096, 1 << 24, 1))
     publish(state, "n1", SHARED)
     publish(state, "n2", SHARED)
-    assert isinstance(run(state, cmd.PublishVolume(new_id(), 5, 2, "n1", SHARED, False)), Published)
+    assert isinstance(run(state, PublishVolume(new_id(), 5, 2, "n1", SHARED, False)), Published)
     restored = restore([snapshot(state)])
     for each in (state, restored):
-        full = run(each, cmd.PublishVolume(new_id(), 5, 3, "n1", SHARED, False))
+        full = run(each, PublishVolume(new_id(), 5, 3, "n1", SHARED, False))
         assert full.reason is Reason.FULL
         assert isinstance(publish(each, "n1", SHARED), Published)  # it has that one
-    run(state, cmd.DeleteVolume(new_id(), "", 2, True))
-    assert isinstance(run(state, cmd.PublishVolume(new_id(), 5, 3, "n1", SHARED, False)), Published)
+    run(state, DeleteVolume(new_id(), "", 2, True))
+    assert isinstance(run(state, PublishVolume(new_id(), 5, 3, "n1", SHARED, False)), Published)
     unpublish(state)
     assert state.published_to("n1") == 1
 
 
 def test_a_volume_is_published_to_as_many_nodes_as_its_leader_said(state: MetaState) -> None:
     def published(number: int, older_log: bool = False) -> Any:
-        command = cmd.PublishVolume(new_id(), 5, 1, f"m{number}", READ_ONLY, False)
+        command = PublishVolume(new_id(), 5, 1, f"m{number}", READ_ONLY, False)
         if not older_log:
             limit = publications.publications_max(state.volumes[1])
             command = replace(command, publications_max=limit)
         return run(state, command)
 
     for number in range(publications.PUBLICATIONS_MAX + 1):
-        run(state, cmd.RegisterNode(new_id(), 3, f"m{number}", "z"))
+        run(state, RegisterNode(new_id(), 3, f"m{number}", "z"))
         if number == 64:
             assert published(number, older_log=True).reason is Reason.CONFLICT
         result = published(number)
@@ -118,30 +118,30 @@ def test_a_volume_is_published_to_as_many_nodes_as_its_leader_said(state: MetaSt
 def test_many_nodes_that_come_at_once_are_all_let_in(state: MetaState) -> None:
     """Their leader has said the limit of each before the first was published."""
     for number in range(100):
-        run(state, cmd.RegisterNode(new_id(), 3, f"m{number}", "z"))
+        run(state, RegisterNode(new_id(), 3, f"m{number}", "z"))
     for first in range(0, 96, 32):
         limit = publications.publications_max(state.volumes[1])
         for number in range(first, first + 32):
-            command = cmd.PublishVolume(new_id(), 5, 1, f"m{number}", READ_ONLY, False, limit)
+            command = PublishVolume(new_id(), 5, 1, f"m{number}", READ_ONLY, False, limit)
             assert isinstance(run(state, command), Published)
 
 
 def test_only_a_command_that_says_so_registers_a_long_name(state: MetaState) -> None:
     """A log of an earlier version, which refused such a name, must replay to the same state."""
     for length, limit in ((192, 192), (193, 253), (253, 253), (254, 192)):
-        command = cmd.RegisterNode(new_id(), 9, "n" * length, "z")
+        command = RegisterNode(new_id(), 9, "n" * length, "z")
         assert publications.node_characters_max(command) == limit
         run(state, command)
         assert (command.node_id in state.nodes) == (length == 192)
-        run(state, cmd.RegisterNode(new_id(), 9, command.node_id, "z", characters_max=limit))
+        run(state, RegisterNode(new_id(), 9, command.node_id, "z", characters_max=limit))
         assert (command.node_id in state.nodes) == (length <= 253)
 
 
 def test_nodes_are_registered_once_and_may_move(state: MetaState) -> None:
-    moved = run(state, cmd.RegisterNode(new_id(), 9, "n1", "y"))
+    moved = run(state, RegisterNode(new_id(), 9, "n1", "y"))
     assert (moved.zone, moved.registered_at_ms) == ("y", 3)
     assert list(state.nodes) == ["n1", "n2", "n3"]
-    assert run(state, cmd.RegisterNode(new_id(), 9, "", "y")).reason is Reason.INVALID
+    assert run(state, RegisterNode(new_id(), 9, "", "y")).reason is Reason.INVALID
     assert restore([snapshot(state)]).nodes == state.nodes
 
 
@@ -154,7 +154,7 @@ def test_a_new_node_takes_the_place_of_one_without_volumes(
     publish(state, "n1", SHARED)
 
     def registered(node: str, instead_of: str) -> Any:
-        return run(state, cmd.RegisterNode(new_id(), 9, node, "z", 0, instead_of))
+        return run(state, RegisterNode(new_id(), 9, node, "z", 0, instead_of))
 
     # Two that come at once are given the same place.
     unused = publications.node_to_forget(state)
@@ -234,7 +234,7 @@ def test_unpublishing_from_all_nodes_spares_who_was_not_published(state: MetaSta
     unpublish(state)
     assert state.volumes[1].publications == ()
     assert state.volumes[1].attachments == (stranger,)
-    run(state, cmd.DeleteVolume(new_id(), "", 1, True))
+    run(state, DeleteVolume(new_id(), "", 1, True))
     assert not unpublish(state, "n1").was_published
 
 
@@ -243,7 +243,7 @@ def test_a_published_volume_is_in_use(state: MetaState) -> None:
     refused = attach(state, refuse=True)
     assert refused.reason is Reason.CONFLICT
     assert "n1" in refused.message
-    deleted = run(state, cmd.DeleteVolume(new_id(), "", 1, False))
+    deleted = run(state, DeleteVolume(new_id(), "", 1, False))
     assert deleted.reason is Reason.CONFLICT
     assert "n1" in deleted.message
     # Who takes it away takes the permission too, so that the node does not take it back.

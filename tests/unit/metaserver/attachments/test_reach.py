@@ -18,10 +18,19 @@ from hypothesis import strategies as st
 
 from curve_py import placement
 from curve_py.errors import CurveError, CurveTimeoutError
-from metaserver.domain import commands as cmd
 from metaserver.domain import reach
-from metaserver.domain.entities import AttachMode, Fence, Growth, Volume
-from metaserver.service.maps import needed_version
+from metaserver.features.attachments.attaching import Attachments
+from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.commands.publications import UnpublishVolume
+from metaserver.features.attachments.maps import needed_version
+from metaserver.features.attachments.records import AttachMode, Fence
+from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
+from metaserver.features.pools.commands import GrowPool
+from metaserver.features.pools.records import Growth
+from metaserver.features.replicas.commands import PreferLeader, WriteOffMembers
+from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume, ResizeVolume
+from metaserver.features.volumes.records import Volume
+from metaserver.features.volumes.resize import resize
 from metaserver.service.metaserver import Metaserver
 
 MIB = 1 << 20
@@ -35,7 +44,7 @@ def request():
 
 
 def creation(name, size=GIB):
-    return cmd.CreateVolume(request(), 1, name, "default", size, 16 * MIB, 1, region_chunks=1024)
+    return CreateVolume(request(), 1, name, "default", size, 16 * MIB, 1, region_chunks=1024)
 
 
 @given(
@@ -80,7 +89,7 @@ def test_a_client_needs_a_new_map_only_for_its_own_copysets():
     other = next(c for c in model.state.copysets.values() if c != own)
     for copyset, is_needed in ((other, False), (own, True)):
         heir = next(store for store in copyset.replicas if store != copyset.preferred_leader)
-        model.run(cmd.PreferLeader(copyset.copyset_id, heir))
+        model.run(PreferLeader(copyset.copyset_id, heir))
         assert (needed_version(model.state, volume) > known) is is_needed
 
 
@@ -96,17 +105,17 @@ class Volumes:
         return Metaserver(self.setup.leader, health, Network(self.world), None, b"c" * 16, "c")
 
     async def use_log_version_5(self):
-        await self.meta.change(cmd.GrowPool(request(), 1, Growth.AUTOMATIC))
+        await self.meta.change(GrowPool(request(), 1, Growth.AUTOMATIC))
 
     async def create(self, name, size=GIB):
         return (await self.meta.change(creation(name, size))).volume_id
 
     async def attach(self, volume, mode=AttachMode.EXCLUSIVE, seconds=30):
-        command = cmd.AttachVolume(request(), 1, "", volume, mode, "me", False)
-        return (await self.meta.attach(command, seconds)).attachment
+        command = AttachVolume(request(), 1, "", volume, mode, "me", False)
+        return (await Attachments(self.meta).attach(command, seconds)).attachment
 
     async def resize(self, volume, size, seconds=30):
-        return await self.meta.resize(cmd.ResizeVolume(request(), "", volume, size), seconds)
+        return await resize(self.meta, ResizeVolume(request(), "", volume, size), seconds)
 
     def reached(self, volume):
         state = self.setup.state
@@ -178,8 +187,8 @@ async def test_a_leaderless_copyset_blocks_only_what_reaches_it(volumes):
     await volumes.attach(small)  # the resize that failed does not hold it up either
 
     reached = volumes.reached(small)
-    await volumes.meta.change(cmd.DeleteVolume(request(), "", small, force=True))
-    await volumes.meta.unpublish(cmd.UnpublishVolume(request(), small, "node"), 30)
+    await volumes.meta.change(DeleteVolume(request(), "", small, force=True))
+    await Attachments(volumes.meta).unpublish(UnpublishVolume(request(), small, "node"), 30)
     assert reached <= volumes.fences.deleted_in(small)
     assert stopped not in volumes.fences.deleted_in(small)
     volumes.start_again()
@@ -191,7 +200,7 @@ async def test_every_copyset_hears_of_every_deletion_so_that_its_ranges_stay_who
     ids = [await volumes.create(f"v{number}") for number in range(100)]
     volumes.world.loss = 0.1
     for volume in ids:
-        await volumes.meta.change(cmd.DeleteVolume(request(), "", volume, force=False))
+        await volumes.meta.change(DeleteVolume(request(), "", volume, force=False))
     volumes.setup.lead(1)
     await volumes.setup.run_until(lambda: volumes.setup.leader.is_serving)
     await volumes.setup.run_until(lambda: not volumes.setup.state.deletions)
@@ -214,9 +223,9 @@ async def test_a_forced_reconfiguration_restores_the_fences_of_the_volumes_there
     volumes.fences.fence = noted
     for store in setup.state.copysets[copyset_id].replicas[:2]:
         setup.world.dead.add(store)
-        await setup.leader.submit(cmd.RemoveChunkserver(request(), store, lost=True))
+        await setup.leader.submit(RemoveChunkserver(request(), store, lost=True))
         setup.healths[0].forget(store)
-    await setup.leader.submit(cmd.WriteOffMembers(copyset_id))
+    await setup.leader.submit(WriteOffMembers(copyset_id))
     await setup.run_until(lambda: not setup.state.write_offs)
     assert told == {volume for volume in ids if copyset_id in volumes.reached(volume)} != set(ids)
 

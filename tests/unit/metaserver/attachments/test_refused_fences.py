@@ -11,9 +11,12 @@ from harness.models.recovery import Setup
 
 from curve_py.errors import NoSpaceError
 from curve_py.proto import meta_pb2 as pb
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import AttachMode
 from metaserver.domain.ports import CopysetOutcome
+from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
+from metaserver.features.replicas.commands import WriteOffMembers
+from metaserver.features.volumes.commands.lifecycle import CreateVolume
 
 
 async def test_a_refused_volume_can_be_unpublished_and_detached(cluster: Cluster) -> None:
@@ -48,7 +51,7 @@ async def test_it_does_not_keep_clients_out_of_what_lost_its_majority(
     """But one that somebody has had does, until its fence is there."""
     ids = []
     for name in (b"a", b"b"):
-        create = cmd.CreateVolume(name * 16, 1, name.decode(), "default", 1 << 30, 65536, 1)
+        create = CreateVolume(name * 16, 1, name.decode(), "default", 1 << 30, 65536, 1)
         ids.append((await setup.leader.submit(create)).volume_id)  # type: ignore[union-attr]
     full, told = {ids[0]}, setup.world.fence_volume
 
@@ -62,16 +65,16 @@ async def test_it_does_not_keep_clients_out_of_what_lost_its_majority(
     monkeypatch.setattr(setup.world, "fence_volume", fence_volume)
     for volume in ids:
         request_id = f"attach {volume:9}".encode()
-        attach = cmd.AttachVolume(request_id, 1, "", volume, AttachMode.EXCLUSIVE, "", False)
+        attach = AttachVolume(request_id, 1, "", volume, AttachMode.EXCLUSIVE, "", False)
         await setup.leader.submit(attach)
     await setup.run_until(lambda: setup.state.volumes[ids[1]].fenced_seq == 1)
     full.add(ids[1])
     copyset = next(iter(setup.state.copysets.values()))
     for store in copyset.replicas[:2]:
         setup.world.dead.add(store)
-        await setup.leader.submit(cmd.RemoveChunkserver(store, store, lost=True))
+        await setup.leader.submit(RemoveChunkserver(store, store, lost=True))
         setup.healths[0].forget(store)
-    await setup.leader.submit(cmd.WriteOffMembers(copyset.copyset_id))
+    await setup.leader.submit(WriteOffMembers(copyset.copyset_id))
     waits = setup.write_offs[0].waits
     await setup.run_until(lambda: "not taken all fences" in waits.get(copyset.copyset_id, ""))
     full.remove(ids[1])

@@ -17,13 +17,13 @@ from curve_py.features import GUARDS
 from curve_py.incarnation import Incarnation
 from curve_py.proto import transfer_pb2 as pb
 from metaserver.domain import machine
-from metaserver.domain.backup_notes import DAMAGED_MAX
 from metaserver.domain.codec import encode_command
-from metaserver.domain.entities import Agreement
-from metaserver.domain.snapshot import Capture, restore
 from metaserver.domain.state import MetaState
-from metaserver.domain.transfer_records import DamagedBackup
-from metaserver.service.backup_notes import BackupNotes
+from metaserver.domain.state_file import Capture, restore
+from metaserver.features.backups.commands.notes import DAMAGED_MAX
+from metaserver.features.backups.notes import BackupNotes
+from metaserver.features.members.records import Agreement
+from metaserver.features.transfers.records import DamagedBackup
 
 HOUR = 3600
 

@@ -8,16 +8,23 @@ from harness.commands.snapshots import World
 
 from curve_py.access.key import Role
 from curve_py.errors import ConflictError
-from metaserver.domain import transfer_commands as cmd
-from metaserver.domain.admin_commands import UpdatePool
-from metaserver.domain.backup_owners import orphans
-from metaserver.domain.commands import DeleteVolume
-from metaserver.domain.entities import PoolSettings, Reason, Schedule
-from metaserver.domain.key_records import AdoptBackups, CreateKey, KeyRecord, RevokeKey
-from metaserver.domain.snapshot import restore
-from metaserver.domain.snapshot_commands import UpdateSchedules
-from metaserver.domain.transfer_records import Owner, Remote
-from metaserver.service.schedule_changes import completed
+from metaserver.domain.results import Reason
+from metaserver.domain.state_file import restore
+from metaserver.features.access.commands import CreateKey, RevokeKey
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.backups.commands.backups import (
+    CreateBackup,
+    RunMetadataSchedule,
+    ScheduleMetadata,
+)
+from metaserver.features.backups.commands.owners import AdoptBackups, orphans
+from metaserver.features.pools.commands import UpdatePool
+from metaserver.features.pools.records import PoolSettings
+from metaserver.features.snapshots.commands.schedules import UpdateSchedules, completed
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.commands import RetryTransfer
+from metaserver.features.transfers.records import Owner, Remote
+from metaserver.features.volumes.commands.lifecycle import DeleteVolume
 
 KEY = KeyRecord("ada", Role.ADMIN, (bytes(32),), 1)
 REMOTE = Remote("s3://bucket", "sealed", recipient="age1" + 58 * "q", keep=30, owner=KEY.as_owner)
@@ -34,8 +41,8 @@ def world():
     world.run(UpdateSchedules(b"", 10, "data", 0, (DAILY,)))
     world.take("data@scheduled", schedule="1d")
     world.take("data@manual")
-    world.run(cmd.CreateBackup(b"", 10, "data@manual", 0, REMOTE))
-    world.run(cmd.ScheduleMetadata(b"", 10, DAILY))
+    world.run(CreateBackup(b"", 10, "data@manual", 0, REMOTE))
+    world.run(ScheduleMetadata(b"", 10, DAILY))
     assert len(active(world)) == 3
     yield world
     assert saved(restore([saved(world.state)])) == saved(world.state)
@@ -56,9 +63,9 @@ def test_only_an_adoption_resumes_the_backups_of_a_revoked_key(world, forget):
     world.run(replace(REVOKE, heir=Owner()))
     world.run(CreateKey(b"", replace(KEY, created_at_ms=200)))
     world.take("data@later", schedule="1d")
-    world.run(cmd.RunMetadataSchedule(10**9))
+    world.run(RunMetadataSchedule(10**9))
     world.run(UpdateSchedules(b"", 10, "data", 0, (replace(DAILY, keep=3),)))
-    assert world.run(cmd.RetryTransfer(b"", before[0].transfer_id, "")).reason is Reason.CONFLICT
+    assert world.run(RetryTransfer(b"", before[0].transfer_id, "")).reason is Reason.CONFLICT
     assert not active(world)
     assert world.state.find_volume("data@later", 0)
 

@@ -5,11 +5,12 @@ from dataclasses import replace
 import pytest
 from harness.models.recovery import Setup
 
-from metaserver.domain import admin_commands as admin
-from metaserver.domain.entities import RefusedError
-from metaserver.domain.scheduler import Tables
-from metaserver.service.assess import find_leftovers
-from metaserver.service.maintenance import LAG_ENTRIES_MAX, check_stop
+from metaserver.domain.results import RefusedError
+from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.commands.maintenance import ExpireMaintenance, SetMaintenance
+from metaserver.features.chunkservers.maintenance import LAG_ENTRIES_MAX, check_stop
+from metaserver.features.pools.commands import DeletePool
+from metaserver.features.replicas.assess import find_leftovers
 
 pytestmark = pytest.mark.usefixtures("hurry")
 LATER_MS = 1 << 50
@@ -26,7 +27,7 @@ async def setup(group, caplog):
 
 
 def maintain(setup, *stores, until_ms=LATER_MS):
-    return setup.leader.submit(admin.SetMaintenance(b"", stores, until_ms))
+    return setup.leader.submit(SetMaintenance(b"", stores, until_ms))
 
 
 async def test_leadership_leaves_for_a_maintenance_and_returns(setup):
@@ -46,7 +47,7 @@ async def test_no_leader_rebuilds_until_the_maintenance_has_expired(setup):
     thrice_gone = setup.clock + 60
     await setup.run_until(lambda: setup.clock > thrice_gone)
     assert (setup.state.moves, setup.held(store)) == ({}, 6)
-    assert not (await setup.leader.submit(admin.ExpireMaintenance(store, LATER_MS - 1))).changed
+    assert not (await setup.leader.submit(ExpireMaintenance(store, LATER_MS - 1))).changed
     await maintain(setup, store, until_ms=1)
     await setup.run_until(lambda: setup.held(store) == 0)
 
@@ -78,7 +79,7 @@ async def test_a_deleted_pool_leaves_all_stores_during_moves_and_after_an_outage
     await setup.run_until(lambda: setup.state.moves)
     world.table = lambda copyset: tuple(world.stores)
     world.deleted_pools.add(1)
-    await setup.leader.submit(admin.DeletePool(b"", 1, "default"))
+    await setup.leader.submit(DeletePool(b"", 1, "default"))
     world.loss = 0.2
     await setup.run_until(lambda: not any(world.replicas[store] for store in others))
     setup.lead(1)

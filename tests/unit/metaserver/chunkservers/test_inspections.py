@@ -16,7 +16,7 @@ from curve_py.service import meta_client
 from curve_py.types import uuid_text
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
 from metaserver.domain.ports import UnreachableError
-from metaserver.service import inspections
+from metaserver.features.chunkservers import inspections
 
 
 @pytest.fixture

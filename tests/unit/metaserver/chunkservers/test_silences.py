@@ -9,13 +9,18 @@ from typing import Any
 import pytest
 from harness.models.recovery import Setup
 
-from metaserver.domain import commands as cmd
 from metaserver.domain import machine
-from metaserver.domain.entities import Done, Silence
 from metaserver.domain.health_view import StoreState
-from metaserver.domain.snapshot import Capture, restore
+from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
-from metaserver.service import silences
+from metaserver.domain.state_file import Capture, restore
+from metaserver.features.chunkservers import silences
+from metaserver.features.chunkservers.commands.lives import (
+    NoteSilences,
+    RegisterChunkserver,
+    RemoveChunkserver,
+)
+from metaserver.features.chunkservers.records import Silence
 from metaserver.service.health import Health
 
 STORES = [bytes([n]) * 16 for n in range(1, 5)]
@@ -67,11 +72,11 @@ def test_what_was_counted_before_counts_when_this_leader_hears_nothing_either() 
 def test_silences_are_a_part_of_the_state_until_the_store_is_heard_or_removed() -> None:
     state = MetaState()
     for store in STORES:
-        machine.execute(state, cmd.RegisterChunkserver(store, "a:1", "a:1", "", "z", "s", 1, 1))
+        machine.execute(state, RegisterChunkserver(store, "a:1", "a:1", "", "z", "s", 1, 1))
     noted = tuple(Silence(store, 10_000) for store in (*STORES, b"x" * 16))
-    assert machine.execute(state, cmd.NoteSilences(noted)) == Done(changed=True)
-    assert machine.execute(state, cmd.NoteSilences(noted)) == Done(changed=False)
+    assert machine.execute(state, NoteSilences(noted)) == Done(changed=True)
+    assert machine.execute(state, NoteSilences(noted)) == Done(changed=False)
     assert list(restore(Capture(state).slices()).silences) == STORES
-    machine.execute(state, cmd.NoteSilences((Silence(STORES[0], 0),)))
-    machine.execute(state, cmd.RemoveChunkserver(b"r" * 16, STORES[1]))
+    machine.execute(state, NoteSilences((Silence(STORES[0], 0),)))
+    machine.execute(state, RemoveChunkserver(b"r" * 16, STORES[1]))
     assert list(state.silences) == STORES[2:]

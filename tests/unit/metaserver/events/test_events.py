@@ -1,39 +1,37 @@
 """Events in the state machine, and their wording."""
 
-from typing import get_args
-
 import pytest
 from hypothesis import given, settings, strategies
 
 from curve_py.service.acceptor import unmapped
 from curve_py.service.callers import actor_of
 from curve_py.types import EventKind
-from metaserver.domain import commands as cmd
 from metaserver.domain import machine
 from metaserver.domain.codec import encode_command
-from metaserver.domain.event_records import EVENTS_PER_KIND_MAX, Event
+from metaserver.domain.command import declarations
 from metaserver.domain.events import Recorded
-from metaserver.domain.snapshot import Capture, restore
 from metaserver.domain.state import MetaState
+from metaserver.domain.state_file import Capture, restore
+from metaserver.features.attachments.commands.publications import RegisterNode
+from metaserver.features.events.records import EVENTS_PER_KIND_MAX, Event
+from metaserver.features.volumes.commands.lifecycle import DeleteVolume
 from metaserver.service.event_origin import with_event
-from metaserver.service.event_texts import DESCRIBERS, QUIET, describe
 
-REGISTER = cmd.RegisterNode(b"r" * 16, 1, "node-a", "")
+REGISTER = RegisterNode(b"r" * 16, 1, "node-a", "")
 
 
 def apply(state, kind, command=None):
     return machine.apply(state, encode_command(Recorded(Event(1, kind, "some.action"), command)))
 
 
-def test_every_command_is_described_or_quiet():
-    assert set(get_args(cmd.Command)) - QUIET == set(DESCRIBERS)
+DESCRIBED = [kind for kind, declared in declarations().items() if declared.event]
 
 
-@pytest.mark.parametrize("kind", DESCRIBERS, ids=lambda kind: kind.__name__)
+@pytest.mark.parametrize("kind", sorted(DESCRIBED, key=str), ids=lambda kind: kind.__name__)
 @settings(max_examples=3, deadline=None, derandomize=True)
 @given(strategies.data())
 def test_a_command_about_unknown_things_can_be_described(kind, data):
-    text = describe(MetaState(), data.draw(strategies.builds(kind)))
+    text = declarations()[kind].event(MetaState(), data.draw(strategies.builds(kind)))
     assert text is None or all(isinstance(part, str) for part in text)
 
 
@@ -52,8 +50,8 @@ def test_a_retried_request_has_one_event():
 
 def test_a_refused_request_is_recorded_but_not_an_outdated_decision():
     state = MetaState()
-    apply(state, EventKind.DECISION, cmd.DeleteVolume(b"", "gone", 0, False))
-    apply(state, EventKind.CHANGE, cmd.DeleteVolume(b"d" * 16, "gone", 0, False))
+    apply(state, EventKind.DECISION, DeleteVolume(b"", "gone", 0, False))
+    apply(state, EventKind.CHANGE, DeleteVolume(b"d" * 16, "gone", 0, False))
     (event,) = state.events.copy_all()
     assert (event.kind, event.reason) == ("refusal", "There is no volume 'gone'.")
 

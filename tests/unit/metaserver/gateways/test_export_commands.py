@@ -9,18 +9,37 @@ from harness.commands.publications import EXCLUSIVE, READ_ONLY, SHARED, made_sta
 from harness.commands.shares import create as create_share
 from harness.commands.shares import reason
 
-from metaserver.domain import commands as cmd
-from metaserver.domain import exports, gateways
-from metaserver.domain.entities import ExportHost, Reason, VolumeContent
-from metaserver.domain.export_takeover import Standby, Trouble, choose_active
-from metaserver.domain.snapshot import restore
+from curve_py.nvme import HOSTS_MAX
+from metaserver.domain.results import Reason
+from metaserver.domain.state_file import restore
+from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume
+from metaserver.features.attachments.commands.publications import PublishVolume, UnpublishVolume
+from metaserver.features.gateways.commands import gateways
+from metaserver.features.gateways.commands.exports import (
+    CreateExport,
+    DeleteExport,
+    PublishExport,
+    UpdateExport,
+)
+from metaserver.features.gateways.commands.gateways import (
+    ActivateGateway,
+    AddExportPaths,
+    RegisterGateway,
+    RemoveGateway,
+    Standby,
+    Trouble,
+    choose_active,
+)
+from metaserver.features.gateways.records import ExportHost
+from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume, ResizeVolume
+from metaserver.features.volumes.records import VolumeContent
 
 UP = ("a", "b", "c")
 
 
 def start(state, name):
     replaces = state.gateways[name].instance_id if name in state.gateways else b""
-    return run(state, cmd.RegisterGateway(name, "127.0.0.1:4420", new_id(), replaces))
+    return run(state, RegisterGateway(name, "127.0.0.1:4420", new_id(), replaces))
 
 
 @pytest.fixture
@@ -32,15 +51,15 @@ def state():
 
 
 def export(state, volume=1, hosts=(), named=(), up=UP):
-    return run(state, cmd.CreateExport(new_id(), volume, hosts, False, False, named, up))
+    return run(state, CreateExport(new_id(), volume, hosts, False, False, named, up))
 
 
 def update(state, **fields):
-    return run(state, cmd.UpdateExport(new_id(), 1, **fields))
+    return run(state, UpdateExport(new_id(), 1, **fields))
 
 
 def attach(state, mode=EXCLUSIVE, **fields):
-    return run(state, cmd.AttachVolume(new_id(), 5, "", 1, mode, "h", False, **fields))
+    return run(state, AttachVolume(new_id(), 5, "", 1, mode, "h", False, **fields))
 
 
 def attach_active(state):
@@ -49,12 +68,12 @@ def attach_active(state):
 
 
 def publish(state, node, mode=SHARED, nqn="", up=UP, volume=1):
-    publication = cmd.PublishVolume(b"", 5, volume, node, mode, False)
-    return run(state, cmd.PublishExport(new_id(), publication, ExportHost(nqn or node), up))
+    publication = PublishVolume(b"", 5, volume, node, mode, False)
+    return run(state, PublishExport(new_id(), publication, ExportHost(nqn or node), up))
 
 
 def new_volume(state, name):
-    return run(state, cmd.CreateVolume(new_id(), 9, name, "default", 4096, 1 << 24, 1)).volume_id
+    return run(state, CreateVolume(new_id(), 9, name, "default", 4096, 1 << 24, 1)).volume_id
 
 
 def rights(known):
@@ -78,14 +97,14 @@ def change_something(state, pick):
         lambda: update(state, allow=(host,)),
         lambda: update(state, disallow=(node,)),
         lambda: update(state, sets_any_host=True, any_host=pick([False, True])),
-        lambda: run(state, cmd.ActivateGateway(1, generation, name)),
+        lambda: run(state, ActivateGateway(1, generation, name)),
     ] * 4 + [
         lambda: update(state, gateways=(name, pick(UP))),
         lambda: publish(state, node, nqn=pick(["n1", "n2"])),
-        lambda: run(state, cmd.UnpublishVolume(new_id(), 1, node)),
-        lambda: run(state, cmd.DeleteExport(new_id(), 1)),
-        lambda: run(state, cmd.RemoveGateway(new_id(), name)),
-        lambda: run(state, cmd.AddExportPaths(1, UP)),
+        lambda: run(state, UnpublishVolume(new_id(), 1, node)),
+        lambda: run(state, DeleteExport(new_id(), 1)),
+        lambda: run(state, RemoveGateway(new_id(), name)),
+        lambda: run(state, AddExportPaths(1, UP)),
     ]
     pick(changes)()
 
@@ -122,10 +141,10 @@ def test_what_takes_no_right_away_keeps_the_attachment(state):
     for change in (
         lambda: update(state, allow=(ExportHost("n1"), ExportHost("n2", "k1"))),
         lambda: update(state, sets_any_host=True, any_host=True),
-        lambda: run(state, cmd.ResizeVolume(new_id(), "v", 0, 2 << 30)),
-        lambda: run(state, cmd.AddExportPaths(1, UP)),
+        lambda: run(state, ResizeVolume(new_id(), "v", 0, 2 << 30)),
+        lambda: run(state, AddExportPaths(1, UP)),
         lambda: start(state, "b"),
-        lambda: run(state, cmd.RemoveGateway(new_id(), "b")),
+        lambda: run(state, RemoveGateway(new_id(), "b")),
     ):
         version = state.exports[1].version
         change()
@@ -139,23 +158,23 @@ def test_an_exported_volume_has_no_other_user(state):
     for refusal in (
         *(attach(state, mode) for mode in (EXCLUSIVE, SHARED, READ_ONLY)),
         publish(state, "n1"),
-        run(state, cmd.PublishVolume(new_id(), 5, 1, "n1", READ_ONLY, False)),
-        run(state, cmd.DetachVolume(new_id(), 1, own.attachment_id)),
-        run(state, cmd.DeleteVolume(new_id(), "v", 0, False)),
+        run(state, PublishVolume(new_id(), 5, 1, "n1", READ_ONLY, False)),
+        run(state, DetachVolume(new_id(), 1, own.attachment_id)),
+        run(state, DeleteVolume(new_id(), "v", 0, False)),
     ):
         assert refusal.remedy == "End the export with `curve gateway unexport v`."
     assert reason(attach(state, continues=own.attachment_id)) is Reason.FENCED
-    run(state, cmd.UnpublishVolume(new_id(), 1, ""))
+    run(state, UnpublishVolume(new_id(), 1, ""))
     assert state.volumes[1].attachments == (own,)
     assert state.volumes[1].content is VolumeContent.UNKNOWN
-    run(state, cmd.DeleteVolume(new_id(), "v", 0, True))
+    run(state, DeleteVolume(new_id(), "v", 0, True))
     assert (state.exports, state.exports_on("a")) == ({}, [])
 
 
 def test_a_volume_in_use_is_not_exported(state):
     attach(state, READ_ONLY)
     published = new_volume(state, "w")
-    run(state, cmd.PublishVolume(new_id(), 5, published, "n2", SHARED, False))
+    run(state, PublishVolume(new_id(), 5, published, "n2", SHARED, False))
     for volume in (1, published, create_share(state).volume_id):
         assert reason(export(state, volume)) is Reason.CONFLICT
         assert reason(publish(state, "n1", volume=volume)) is Reason.CONFLICT
@@ -177,12 +196,12 @@ def test_a_published_export_follows_its_publications(state):
         publish(state, "n3", EXCLUSIVE),
         publish(state, "n3", nqn="n1"),
         update(state, disallow=("n1",)),
-        run(state, cmd.DeleteExport(new_id(), 1)),
+        run(state, DeleteExport(new_id(), 1)),
     ):
         assert reason(refusal) is Reason.CONFLICT
     for node in ("n1", "n2"):
         attachment = attach_active(state)
-        assert run(state, cmd.UnpublishVolume(new_id(), 1, node)).fence_seq > attachment.fence_seq
+        assert run(state, UnpublishVolume(new_id(), 1, node)).fence_seq > attachment.fence_seq
         assert not state.volumes[1].fence.admits(attachment.epoch)
     assert not state.exports
 
@@ -201,22 +220,22 @@ def test_limits_of_gateways_paths_and_hosts(state):
     results = [start(state, f"g{number}") for number in range(gateways.GATEWAYS_MAX - 2)]
     assert list(map(reason, results[-2:])) == [None, Reason.FULL]
     assert reason(export(state, named=(*UP, "g0", "g1"))) is Reason.INVALID
-    assert export(state, hosts=tuple(ExportHost(str(n)) for n in range(exports.HOSTS_MAX))).changed
+    assert export(state, hosts=tuple(ExportHost(str(n)) for n in range(HOSTS_MAX))).changed
     assert reason(update(state, allow=(ExportHost("more"),))) is Reason.FULL
 
 
 def test_named_gateways_stay_until_the_last_is_removed(state):
     export(state, named=("c",))
-    assert not run(state, cmd.AddExportPaths(1, UP)).changed
-    run(state, cmd.RemoveGateway(new_id(), "c"))
-    run(state, cmd.AddExportPaths(1, UP))
+    assert not run(state, AddExportPaths(1, UP)).changed
+    run(state, RemoveGateway(new_id(), "c"))
+    run(state, AddExportPaths(1, UP))
     assert [(path.gateway, path.slot) for path in state.exports[1].paths] == [("a", 1), ("b", 2)]
 
 
 def test_decisions_about_an_earlier_state_change_nothing(state):
     export(state)
-    assert not run(state, cmd.ActivateGateway(1, state.exports[1].generation - 1, "b")).changed
-    assert not run(state, cmd.RegisterGateway("a", "127.0.0.1:1", new_id(), b"")).changed
+    assert not run(state, ActivateGateway(1, state.exports[1].generation - 1, "b")).changed
+    assert not run(state, RegisterGateway("a", "127.0.0.1:1", new_id(), b"")).changed
 
 
 @pytest.mark.parametrize(
@@ -237,7 +256,7 @@ def test_the_choice_of_the_active_gateway(trouble, standbys, chosen):
 
 
 def test_a_gateway_on_loopback_must_be_named_once_there_are_others(state):
-    run(state, cmd.RegisterGateway("far", "192.0.2.1:4420", new_id(), b""))
+    run(state, RegisterGateway("far", "192.0.2.1:4420", new_id(), b""))
     assert reason(export(state)) is Reason.NO_PLACEMENT
     export(state, up=(*UP, "far"))
     assert list(state.exports[1].gateways) == ["far"]

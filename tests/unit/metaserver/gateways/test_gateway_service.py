@@ -17,10 +17,10 @@ from curve_py.client import AsyncGateways, NvmeHost
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.proto import meta_pb2
 from metaserver.adapters import log_version
-from metaserver.domain.entities import Export, ExportPath
-from metaserver.domain.export_takeover import Trouble
-from metaserver.entrypoints import convert_gateways
-from metaserver.service.gateway_heartbeats import GatewayHeartbeats
+from metaserver.features.gateways import convert as convert_gateways
+from metaserver.features.gateways.commands.gateways import Trouble
+from metaserver.features.gateways.heartbeats import GatewayHeartbeats
+from metaserver.features.gateways.records import Export, ExportPath
 
 HOST = "nqn.2026-01.org.example:host"
 SECRET = base64.b64encode(b"k" * 32 + zlib.crc32(b"k" * 32).to_bytes(4, "little")).decode()

@@ -1,4 +1,4 @@
-"""The invariants of metaserver/domain/membership.py, and the list that a process goes by."""
+"""The invariants of the roster, and the list that a process goes by."""
 
 from __future__ import annotations
 
@@ -12,13 +12,20 @@ from curve_py.service.known_metaservers import KnownMetaservers
 from metaserver.adapters.roster_file import load_roster, save_roster
 from metaserver.domain import machine
 from metaserver.domain.codec import encode_command
-from metaserver.domain.entities import RefusedError
-from metaserver.domain.membership import Group, is_edited, next_roster, plan_change, plan_edit
-from metaserver.domain.roster import Member, SetRoster
-from metaserver.domain.snapshot import Capture, restore
+from metaserver.domain.results import RefusedError
 from metaserver.domain.state import MetaState
+from metaserver.domain.state_file import Capture, restore
 from metaserver.entrypoints import settings
-from metaserver.service.member_list import MemberList
+from metaserver.features.members.commands import (
+    Group,
+    SetRoster,
+    is_edited,
+    next_roster,
+    plan_change,
+    plan_edit,
+)
+from metaserver.features.members.member_list import MemberList
+from metaserver.features.members.records import Member
 
 A, B, C, D, E, F = ALL = [
     Member(bytes([n]) * 16, f"127.0.0.{n}:7201", f"127.0.0.{n}:7101") for n in range(1, 7)

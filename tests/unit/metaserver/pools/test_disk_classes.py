@@ -3,19 +3,19 @@
 import pytest
 from harness.models.scheduler import Model
 
-from metaserver.domain import admin_commands as admin
-from metaserver.domain.commands import DrainChunkserver
-from metaserver.domain.entities import FailureDomain, PoolSettings
+from metaserver.features.chunkservers.commands.lives import DrainChunkserver, SetDiskClass
+from metaserver.features.pools.commands import UpdatePool
+from metaserver.features.pools.records import FailureDomain, PoolSettings
 
 
 def add(model, server, disk_class):
     store_id = model.add(server=server)
-    model.run(admin.SetDiskClass((store_id,), disk_class))
+    model.run(SetDiskClass((store_id,), disk_class))
     return store_id
 
 
 def limit(model, disk_class):
-    model.run(admin.UpdatePool(b"", "default", PoolSettings(disk_class), ("disk_class",)))
+    model.run(UpdatePool(b"", "default", PoolSettings(disk_class), ("disk_class",)))
 
 
 def classes_in_use(model):
@@ -59,7 +59,7 @@ def test_replacement_balance_and_drain_stay_in_the_class(model):
 
 def test_an_intact_replica_waits_rather_than_share_a_server(model):
     add(model, "b", "ssd")
-    model.run(admin.SetDiskClass((min(model.state.chunkservers),), "hdd"))  # the SSD of "a"
+    model.run(SetDiskClass((min(model.state.chunkservers),), "hdd"))  # the SSD of "a"
     assert "no chunkserver of it can take" in model.settle().notes[0]
     board = model.board()
     assert not any(board.shares_domain(i, FailureDomain.SERVER) for i in board.members)

@@ -15,13 +15,20 @@ from curve_py.client import AsyncCluster
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from metaserver.adapters import log_version
-from metaserver.domain import commands as cmd
-from metaserver.domain import machine, snapshot
+from metaserver.domain import machine
+from metaserver.domain import state_file as snapshot
 from metaserver.domain.codec import encode_command
-from metaserver.domain.entities import AttachMode, Chunkserver, Growth, Refusal
-from metaserver.domain.growth import advised_count
 from metaserver.domain.placement import place
 from metaserver.domain.reach import copyset_count
+from metaserver.domain.results import Refusal
+from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.chunkservers.commands.lives import DrainChunkserver
+from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.pools.commands import ConfirmFormed, GrowPool
+from metaserver.features.pools.growth import advised_count
+from metaserver.features.pools.records import Growth
+from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume, ResizeVolume
 
 TIB = 1 << 40
 _requests = itertools.count(1000)
@@ -32,13 +39,13 @@ def request():
 
 
 def creation(name):
-    return cmd.CreateVolume(request(), 1, name, "default", GIB, 1 << 24, 1, region_chunks=1024)
+    return CreateVolume(request(), 1, name, "default", GIB, 1 << 24, 1, region_chunks=1024)
 
 
 def growth(state, count):
     pool = state.pools[1]
     placed = place(list(state.chunkservers.values()), count - pool.copyset_count, 3, None, 1)
-    return cmd.GrowPool(
+    return GrowPool(
         request(), 1, Growth.UNSTATED, pool.copyset_count, placed.stores, placed.copysets
     )
 
@@ -78,7 +85,7 @@ def test_new_volumes_use_new_copysets_only_once_they_are_formed():
     meanwhile = model.run(creation("meanwhile"))
     assert "still being formed" in machine.execute(state, growth(state, 32)).message
     for store in state.pools[1].unformed:
-        model.run(cmd.ConfirmFormed(1, store))
+        model.run(ConfirmFormed(1, store))
     before = dict(state.copysets)
     assert isinstance(machine.execute(state, late), Refusal)  # R1: no second genesis
     assert state.copysets == before
@@ -92,10 +99,10 @@ def test_a_pool_that_never_grew_is_stored_as_the_last_release_reads_it():
     model = model_of(4, copysets=4)
     model.run(creation("v"))
     model.run(creation("w"))
-    model.run(cmd.AttachVolume(request(), 1, "v", 0, AttachMode.EXCLUSIVE, "me", False))
-    resize = cmd.ResizeVolume(request(), "v", 0, TIB)
+    model.run(AttachVolume(request(), 1, "v", 0, AttachMode.EXCLUSIVE, "me", False))
+    resize = ResizeVolume(request(), "v", 0, TIB)
     model.run(resize)
-    model.run(cmd.DeleteVolume(request(), "w", 0, False))
+    model.run(DeleteVolume(request(), "w", 0, False))
     stored = b"".join(snapshot.Capture(model.state).slices())
     assert b"fence_seq" not in encode_command(resize)
     assert stored.count(b'"copyset_count"') == stored.count(b'"replica_count"')  # of pools only
@@ -113,9 +120,9 @@ async def test_a_store_that_dies_during_growth_holds_up_no_old_volume(group, hur
         await setup.run_until(lambda: setup.state.pools[1].unformed == (dead,))
         setup.lead(1)
         await setup.run_until(lambda: setup.leader.is_serving)
-        attach = cmd.AttachVolume(request(), 1, "a", 0, AttachMode.EXCLUSIVE, "me", False)
+        attach = AttachVolume(request(), 1, "a", 0, AttachMode.EXCLUSIVE, "me", False)
         await setup.leader.submit(attach)
-        await setup.leader.submit(cmd.DeleteVolume(request(), "b", 0, False))
+        await setup.leader.submit(DeleteVolume(request(), "b", 0, False))
         await setup.run_until(lambda: setup.state.volumes[attached.volume_id].fenced_seq == 1)
         await setup.run_until(lambda: deleted.volume_id not in setup.state.deletions)
         assert setup.state.pools[1].usable_count == 4
@@ -134,7 +141,7 @@ def test_old_copysets_are_rebuilt_and_drained_while_new_ones_cannot_form():
     model.run(growth(model.state, 64))
     model.sizes = dict.fromkeys(model.state.copysets, GIB)
     model.lose(lost)
-    model.run(cmd.DrainChunkserver(request(), drained, drain=True))
+    model.run(DrainChunkserver(request(), drained, drain=True))
     model.settle()
     pool = model.state.pools[1]
     assert not {lost, drained} & {
@@ -188,7 +195,7 @@ async def test_growth_waits_for_all_metaservers_and_creation_does_not(cluster, m
 async def test_only_automatic_pools_grow_when_disks_are_added(
     group, make_store, tmp_path, monkeypatch
 ):
-    monkeypatch.setattr("metaserver.domain.growth.SMALL_CLUSTER_DISKS_MAX", 3)
+    monkeypatch.setattr("metaserver.features.pools.growth.SMALL_CLUSTER_DISKS_MAX", 3)
     cluster = Cluster(group, make_store, tmp_path)
     await cluster.start_metaservers(1, grow_pools_after_seconds=0.1)
     try:

@@ -5,10 +5,14 @@ from __future__ import annotations
 import pytest
 from harness.models.scheduler import GIB, Model, cluster, starts
 
-from metaserver.domain import commands as cmd
 from metaserver.domain import machine
-from metaserver.domain.entities import FailureDomain, Move, MoveReason, Refusal
-from metaserver.domain.recovery_plan import command_of
+from metaserver.domain.results import Refusal
+from metaserver.features.chunkservers.commands.lives import DrainChunkserver, RemoveChunkserver
+from metaserver.features.pools.commands import ConfirmFormed, CreatePool
+from metaserver.features.pools.records import FailureDomain
+from metaserver.features.replicas.commands import StartMove, WriteOffMembers
+from metaserver.features.replicas.records import Move, MoveReason
+from metaserver.features.replicas.scheduler.decisions import command_of
 
 LOST = bytes([1]) * 16, bytes([2]) * 16
 
@@ -17,9 +21,9 @@ def add_unformed_pool(model: Model, copysets: int = 16) -> None:
     """Its last chunkserver has not confirmed; nothing of it is on the first one alone."""
     stores = tuple(model.state.chunkservers)
     rows = tuple(tuple((index + r) % len(stores) for r in range(3)) for index in range(copysets))
-    model.run(cmd.CreatePool(b"2" * 16, 1, "2", 3, FailureDomain.CHUNKSERVER, stores, rows))
+    model.run(CreatePool(b"2" * 16, 1, "2", 3, FailureDomain.CHUNKSERVER, stores, rows))
     for store in stores[:-1]:
-        model.run(cmd.ConfirmFormed(2, store))
+        model.run(ConfirmFormed(2, store))
     model.sizes.update(dict.fromkeys(model.state.copysets.keys() - model.sizes.keys(), GIB))
 
 
@@ -30,7 +34,7 @@ def test_others_are_drained_and_balanced_beside_a_pool_that_is_not_formed(draine
     add_unformed_pool(model, 64)
     leaving = bytes([3]) * 16
     if drained:
-        model.run(cmd.DrainChunkserver(b"d" * 16, leaving, drain=True))
+        model.run(DrainChunkserver(b"d" * 16, leaving, drain=True))
     else:
         model.add()
     made = model.settle()  # where nothing is refused
@@ -38,17 +42,17 @@ def test_others_are_drained_and_balanced_beside_a_pool_that_is_not_formed(draine
         held = [c.copyset_id >> 32 for c in model.state.copysets.values() if leaving in c.replicas]
         assert set(held) == {2}
         assert any("waits until the pool is formed" in note for note in made.notes)
-        model.run(cmd.ConfirmFormed(2, model.state.pools[2].unformed[0]))
+        model.run(ConfirmFormed(2, model.state.pools[2].unformed[0]))
         model.settle()
         assert model.load()[leaving] == 0
 
 
 def test_what_is_written_off_is_left_alone() -> None:
     model = cluster(5)
-    model.run(cmd.RemoveChunkserver(b"r" * 16, LOST[0], lost=True))
+    model.run(RemoveChunkserver(b"r" * 16, LOST[0], lost=True))
     model.lose(LOST[0])
     copyset_id = starts(model.plan())[0].copyset_id
-    model.run(cmd.WriteOffMembers(copyset_id))
+    model.run(WriteOffMembers(copyset_id))
     made = model.plan()
     assert starts(made)
     assert copyset_id not in [move.copyset_id for move in starts(made)]
@@ -61,8 +65,8 @@ def test_two_stores_that_are_lost_before_they_formed_do_not_wait_for_each_other(
     made = model.settle()
     assert any("the pool is not formed yet" in note for note in made.notes)
     assert model.state.pools[1].unformed
-    model.run(cmd.RemoveChunkserver(b"r" * 16, LOST[0], lost=True))
-    model.run(cmd.RemoveChunkserver(b"s" * 16, LOST[1], lost=True))
+    model.run(RemoveChunkserver(b"r" * 16, LOST[0], lost=True))
+    model.run(RemoveChunkserver(b"s" * 16, LOST[1], lost=True))
     model.settle()
     assert model.state.pools[1].unformed == ()
 
@@ -76,7 +80,7 @@ def test_only_who_is_removed_never_gets_its_genesis() -> None:
     def started(without_removed: bool) -> object:
         return machine.execute(
             model.state,
-            cmd.StartMove(
+            StartMove(
                 both.copyset_id,
                 LOST[0],
                 target,
@@ -90,7 +94,7 @@ def test_only_who_is_removed_never_gets_its_genesis() -> None:
         )
 
     assert isinstance(started(without_removed=True), Refusal)
-    model.run(cmd.RemoveChunkserver(b"s" * 16, LOST[1], lost=True))
+    model.run(RemoveChunkserver(b"s" * 16, LOST[1], lost=True))
     assert isinstance(started(without_removed=False), Refusal)  # as older logs mean it
     assert isinstance(started(without_removed=True), Move)
 
@@ -101,6 +105,6 @@ def test_nothing_goes_to_who_has_not_formed_the_pool() -> None:
     model.lose(LOST[0])
     made = model.plan()
     for decision in made.decisions:
-        model.run(command_of(decision, 1))
+        model.run(command_of(decision))
     assert not starts(made)
     assert any("the pool is not formed yet" in note for note in made.notes)

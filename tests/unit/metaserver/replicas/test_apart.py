@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 from harness.models.recovery import Setup
 
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import MoveReason, MoveStep
-from metaserver.domain.scheduler import Tables
-from metaserver.service.assess import assess
+from metaserver.domain.tables import Tables
+from metaserver.features.replicas.assess import assess
+from metaserver.features.replicas.commands import StartMove
+from metaserver.features.replicas.records import MoveReason, MoveStep
 
 
 @pytest.fixture
@@ -49,7 +49,7 @@ async def test_moves_that_wait_for_it_keep_no_other_waiting(setup: Setup) -> Non
         if apart in copyset.replicas:
             source = max({*copyset.replicas} - {apart, target})
             to = target if target not in copyset.replicas else setup.world.stores[6]
-            move = cmd.StartMove(copyset_id, source, to, MoveReason.BALANCE, "", 5, 7)
+            move = StartMove(copyset_id, source, to, MoveReason.BALANCE, "", 5, 7)
             await setup.leader.submit(move)
     moves = setup.state.moves.values()
     await setup.run_until(lambda: sum(move.step is MoveStep.REMOVE for move in moves) >= 32)

@@ -1,13 +1,14 @@
-"""What the scheduler makes of chunkservers' reports (service/assess.py)."""
+"""What the scheduler makes of chunkservers' reports."""
 
 from __future__ import annotations
 
 from harness.models.scheduler import GIB, LIMITS, cluster, starts
 
 from curve_py.proto import common_pb2 as pb
-from metaserver.domain.entities import MoveReason
-from metaserver.domain.scheduler import Tables, plan
-from metaserver.service.assess import assess
+from metaserver.domain.tables import Tables
+from metaserver.features.replicas.assess import assess
+from metaserver.features.replicas.records import MoveReason
+from metaserver.features.replicas.scheduler.planning import plan
 from metaserver.service.health import Health
 
 

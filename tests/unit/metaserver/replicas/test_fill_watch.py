@@ -6,9 +6,10 @@ from dataclasses import replace
 from typing import Any
 
 from curve_py.proto import common_pb2 as pb
-from metaserver.domain.entities import Chunkserver, Move, MoveReason, MoveStep
-from metaserver.domain.scheduler import Tables
-from metaserver.service.fill_watch import FillWatch
+from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.replicas.fill_watch import FillWatch
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 from metaserver.service.health import Health
 
 LEADER, TARGET, OTHER = (bytes([n]) * 16 for n in (1, 2, 3))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.models.scheduler import Model, cluster
 
-from metaserver.domain.recovery_plan import PreferLeader
+from metaserver.features.replicas.scheduler.decisions import NewLeader
 
 
 def go_on(model: Model, passes: int = 200) -> list[object]:
@@ -32,5 +32,5 @@ def test_others_are_balanced_and_led_evenly_all_the_same() -> None:
     added = model.add()
     decisions = go_on(model)
     assert model.load()[added] > 10
-    assert any(isinstance(decision, PreferLeader) for decision in decisions)
+    assert any(isinstance(decision, NewLeader) for decision in decisions)
     assert model.wishes()[added] > 0

@@ -7,23 +7,29 @@ from typing import Any
 
 from harness.models.scheduler import GIB, Model, cluster
 
-from metaserver.domain import commands as cmd
 from metaserver.domain import machine
-from metaserver.domain.entities import (
-    Chunkserver,
-    ChunkserverLife,
-    Done,
-    Move,
-    MoveReason,
-    MoveStep,
-    Refusal,
+from metaserver.domain.results import Done, Refusal
+from metaserver.features.chunkservers.commands.lives import (
+    DrainChunkserver,
+    RegisterChunkserver,
+    RemoveChunkserver,
 )
+from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
+from metaserver.features.pools.commands import ConfirmFormed
+from metaserver.features.replicas.commands import (
+    AdvanceMove,
+    CancelMove,
+    ConfirmPreferred,
+    EndMove,
+    StartMove,
+)
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 
 
 def a_move(model: Model) -> Move:
     copyset = next(iter(model.state.copysets.values()))
     target = next(s for s in model.state.chunkservers if s not in copyset.replicas)
-    command = cmd.StartMove(
+    command = StartMove(
         copyset.copyset_id, copyset.preferred_leader, target, MoveReason.DRAIN, "why", 5, 7
     )
     started = model.run(command)
@@ -43,25 +49,25 @@ def test_a_move_changes_the_table_of_clients_step_by_step() -> None:
     before = table()
     version = state.pools[1].version
     assert move.target not in before
-    assert model.run(cmd.AdvanceMove(move.copyset_id, move.move_id, MoveStep.REMOVE)) == Done(False)
-    model.run(cmd.AdvanceMove(move.copyset_id, move.move_id, MoveStep.FILL))
+    assert model.run(AdvanceMove(move.copyset_id, move.move_id, MoveStep.REMOVE)) == Done(False)
+    model.run(AdvanceMove(move.copyset_id, move.move_id, MoveStep.FILL))
     assert set(table()) == {*before, move.target}
     assert state.pools[1].version > version
     assert state.copysets[move.copyset_id].version == state.pools[1].version
-    model.run(cmd.AdvanceMove(move.copyset_id, move.move_id, MoveStep.REMOVE))
-    assert model.run(cmd.CancelMove(move.copyset_id, move.move_id, "no")) == Done(False)
+    model.run(AdvanceMove(move.copyset_id, move.move_id, MoveStep.REMOVE))
+    assert model.run(CancelMove(move.copyset_id, move.move_id, "no")) == Done(False)
     assert set(table()) == {*before, move.target}
-    model.run(cmd.EndMove(move.copyset_id, move.move_id, move.target, 5, 9))
+    model.run(EndMove(move.copyset_id, move.move_id, move.target, 5, 9))
     assert set(table()) == {*before, move.target} - {move.source}
     copyset = state.copysets[move.copyset_id]
     assert copyset.preferred_leader == move.target
     assert not copyset.preference_told
     version = copyset.version
-    model.run(cmd.ConfirmPreferred(move.copyset_id, move.target))
+    model.run(ConfirmPreferred(move.copyset_id, move.target))
     assert state.copysets[move.copyset_id].preference_told
     assert state.copysets[move.copyset_id].version == version
     # What comes late changes nothing.
-    assert model.run(cmd.EndMove(move.copyset_id, move.move_id, b"", 5, 9)) == Done(False)
+    assert model.run(EndMove(move.copyset_id, move.move_id, b"", 5, 9)) == Done(False)
     assert [f.why for f in state.finished_moves.values()] == ["why"]
 
 
@@ -74,7 +80,7 @@ def test_before_the_pool_is_formed_only_a_copyset_that_is_may_change() -> None:
         copyset = next(c for c in model.state.copysets.values() if members == set(c.replicas))
         result = machine.execute(
             model.state,
-            cmd.StartMove(
+            StartMove(
                 copyset.copyset_id, source, where, MoveReason.REPLACE, "", 0, 7, unformed=unformed
             ),
         )
@@ -89,7 +95,7 @@ def test_before_the_pool_is_formed_only_a_copyset_that_is_may_change() -> None:
     ):
         assert isinstance(refused, Refusal)
         assert "not formed yet" in refused.message
-    model.run(cmd.ConfirmFormed(1, late))
+    model.run(ConfirmFormed(1, late))
     assert isinstance(started({source, target, other}, late, unformed=False), Refusal)
     assert isinstance(started({source, target, other}, late), Move)
 
@@ -98,11 +104,11 @@ def test_a_cancelled_move_leaves_everything_as_it_was() -> None:
     model = cluster(4)
     move = a_move(model)
     before = model.state.copysets[move.copyset_id]
-    model.run(cmd.AdvanceMove(move.copyset_id, move.move_id, MoveStep.FILL))
-    model.run(cmd.CancelMove(move.copyset_id, move.move_id, "because"))
-    assert model.run(cmd.AdvanceMove(move.copyset_id, move.move_id, MoveStep.REMOVE)) == Done(False)
+    model.run(AdvanceMove(move.copyset_id, move.move_id, MoveStep.FILL))
+    model.run(CancelMove(move.copyset_id, move.move_id, "because"))
+    assert model.run(AdvanceMove(move.copyset_id, move.move_id, MoveStep.REMOVE)) == Done(False)
     assert move.target in model.state.members_of(before)  # until it is out of the configuration
-    model.run(cmd.EndMove(move.copyset_id, move.move_id, b"", 0, 9))
+    model.run(EndMove(move.copyset_id, move.move_id, b"", 0, 9))
     after = model.state.copysets[move.copyset_id]
     assert (after.replicas, after.preferred_leader) == (before.replicas, before.preferred_leader)
     assert [f.cancelled for f in model.state.finished_moves.values()] == ["because"]
@@ -112,11 +118,9 @@ def test_another_replica_may_go_when_the_target_votes() -> None:
     model = cluster(4)
     move = a_move(model)
     lost = next(s for s in model.state.copysets[move.copyset_id].replicas if s != move.source)
-    model.run(cmd.AdvanceMove(move.copyset_id, move.move_id, MoveStep.FILL))
-    model.run(
-        cmd.AdvanceMove(move.copyset_id, move.move_id, MoveStep.REMOVE, source=lost, why="lost")
-    )
-    model.run(cmd.EndMove(move.copyset_id, move.move_id, b"", 5, 9))
+    model.run(AdvanceMove(move.copyset_id, move.move_id, MoveStep.FILL))
+    model.run(AdvanceMove(move.copyset_id, move.move_id, MoveStep.REMOVE, source=lost, why="lost"))
+    model.run(EndMove(move.copyset_id, move.move_id, b"", 5, 9))
     replicas = model.state.copysets[move.copyset_id].replicas
     assert {move.source, move.target} < set(replicas)
     assert lost not in replicas
@@ -131,7 +135,7 @@ def test_until_one_is_out_another_may_go() -> None:
     lost = next(s for s in replicas if s != move.source)
 
     def advance(step: MoveStep, **fields: Any) -> bool:
-        done = model.run(cmd.AdvanceMove(move.copyset_id, move.move_id, step, why="w", **fields))
+        done = model.run(AdvanceMove(move.copyset_id, move.move_id, step, why="w", **fields))
         return bool(done.changed)
 
     assert not advance(MoveStep.REMOVE, source=lost, instead=True)  # nobody votes too much yet
@@ -142,7 +146,7 @@ def test_until_one_is_out_another_may_go() -> None:
     assert model.state.moves[move.copyset_id].leaving == move.target
     assert not advance(MoveStep.REMOVE, source=b"x" * 16, instead=True)
     assert advance(MoveStep.REMOVE, source=lost, instead=True)
-    late = cmd.EndMove(move.copyset_id, move.move_id, b"", 5, 9, out=move.source)
+    late = EndMove(move.copyset_id, move.move_id, b"", 5, 9, out=move.source)
     assert not model.run(late).changed
     assert model.run(replace(late, out=lost)).changed
     assert {*model.state.copysets[move.copyset_id].replicas} == {*replicas, move.target} - {lost}
@@ -153,18 +157,18 @@ def test_until_one_is_out_another_may_go() -> None:
 def test_a_chunkserver_is_removed_only_empty_and_for_good() -> None:
     model = cluster(4)
     store = bytes([4]) * 16
-    refused = machine.execute(model.state, cmd.RemoveChunkserver(b"1" * 16, store))
+    refused = machine.execute(model.state, RemoveChunkserver(b"1" * 16, store))
     assert isinstance(refused, Refusal)
     assert "still holds replicas" in refused.message
-    model.run(cmd.DrainChunkserver(b"2" * 16, store, True))
+    model.run(DrainChunkserver(b"2" * 16, store, True))
     model.settle()
     topology = model.state.counters.topology_version
-    model.run(cmd.RemoveChunkserver(b"3" * 16, store))
+    model.run(RemoveChunkserver(b"3" * 16, store))
     assert model.state.counters.topology_version > topology
     known = model.state.chunkservers[store]
     for command in (
-        cmd.RegisterChunkserver(store, "10.0.0.4:1", "a:1", "", "z", "s", GIB, 1),
-        cmd.DrainChunkserver(b"4" * 16, store, False),
+        RegisterChunkserver(store, "10.0.0.4:1", "a:1", "", "z", "s", GIB, 1),
+        DrainChunkserver(b"4" * 16, store, False),
     ):
         again = machine.execute(model.state, command)
         assert isinstance(again, Refusal)
@@ -174,19 +178,19 @@ def test_a_chunkserver_is_removed_only_empty_and_for_good() -> None:
 
 def test_a_drain_that_cannot_succeed_is_refused() -> None:
     model = cluster(3)
-    refused = machine.execute(model.state, cmd.DrainChunkserver(b"1" * 16, bytes([1]) * 16, True))
+    refused = machine.execute(model.state, DrainChunkserver(b"1" * 16, bytes([1]) * 16, True))
     assert isinstance(refused, Refusal)
     assert refused.message == (
         "Copysets have 3 replicas, and without this chunkserver only 2 are in service."
     )
-    unknown = machine.execute(model.state, cmd.DrainChunkserver(b"2" * 16, b"?" * 16, True))
+    unknown = machine.execute(model.state, DrainChunkserver(b"2" * 16, b"?" * 16, True))
     assert isinstance(unknown, Refusal)
 
 
 def test_a_registration_keeps_the_drain() -> None:
     model = cluster(4)
-    model.run(cmd.DrainChunkserver(b"1" * 16, bytes([1]) * 16, True))
-    moved = cmd.RegisterChunkserver(bytes([1]) * 16, "10.0.0.9:1", "a:1", "", "z", "s1", GIB, 9)
+    model.run(DrainChunkserver(b"1" * 16, bytes([1]) * 16, True))
+    moved = RegisterChunkserver(bytes([1]) * 16, "10.0.0.9:1", "a:1", "", "z", "s1", GIB, 9)
     registered = model.run(moved)
     assert isinstance(registered, Chunkserver)
     assert registered.life is ChunkserverLife.DRAINING

@@ -14,8 +14,9 @@ from harness.models.recovery import VOTERS, Setup
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import AttachMode
+from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
 
 pytestmark = pytest.mark.usefixtures("hurry")
 
@@ -61,7 +62,7 @@ class Story:
     async def attached(self, number: int) -> None:
         mode = AttachMode.EXCLUSIVE if number % 3 == 0 else AttachMode.SHARED
         volume_id = await self._volume(number)
-        attach = cmd.AttachVolume(self._id(), 1, "", volume_id, mode, "somebody", False)
+        attach = AttachVolume(self._id(), 1, "", volume_id, mode, "somebody", False)
         await self.setup.leader.submit(attach)
 
     async def _volume(self, number: int) -> int:
@@ -70,7 +71,7 @@ class Story:
         for volume in self.setup.state.volumes.values():
             if volume.name == name:
                 return int(volume.volume_id)
-        create = cmd.CreateVolume(self._id(), 1, name, "default", 1 << 30, 65536, 1)
+        create = CreateVolume(self._id(), 1, name, "default", 1 << 30, 65536, 1)
         made: Any = await self.setup.leader.submit(create)
         return int(made.volume_id)
 
@@ -78,12 +79,12 @@ class Story:
         found = [a for v in self.setup.state.volumes.values() for a in v.attachments]
         if found:
             one = found[number % len(found)]
-            detach = cmd.DetachVolume(self._id(), one.volume_id, one.attachment_id)
+            detach = DetachVolume(self._id(), one.volume_id, one.attachment_id)
             await self.setup.leader.submit(detach)
 
     async def deleted(self, number: int) -> None:
         volume_id = await self._volume(number)
-        await self.setup.leader.submit(cmd.DeleteVolume(self._id(), "", volume_id, True))
+        await self.setup.leader.submit(DeleteVolume(self._id(), "", volume_id, True))
 
     async def end(self) -> None:
         """One stays dead; everything else is well from now on."""

@@ -11,23 +11,21 @@ from harness.models.recovery import Setup
 from harness.models.scheduler import LIMITS, Model
 
 from curve_py.proto import common_pb2 as pb
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import (
-    Chunkserver,
-    ChunkserverLife,
-    Copyset,
-    FailureDomain,
-    Move,
-    MoveReason,
-)
 from metaserver.domain.health_view import HealthView
 from metaserver.domain.ports import ChangeOutcome, MemberChange
-from metaserver.domain.recovery_plan import Plan, StartMove
-from metaserver.domain.scheduler import Tables, plan
-from metaserver.service import recovery
-from metaserver.service.assess import Leftover, assess, find_leftovers
+from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.commands.lives import DrainChunkserver, RemoveChunkserver
+from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
+from metaserver.features.pools.commands import ConfirmFormed, CreatePool
+from metaserver.features.pools.records import Copyset, FailureDomain
+from metaserver.features.replicas import duties as recovery
+from metaserver.features.replicas.assess import Leftover, assess, find_leftovers
+from metaserver.features.replicas.commands import CancelMove, StartMove
+from metaserver.features.replicas.journal import Journal
+from metaserver.features.replicas.records import Move, MoveReason
+from metaserver.features.replicas.scheduler.decisions import Plan
+from metaserver.features.replicas.scheduler.planning import plan
 from metaserver.service.health import Health
-from metaserver.service.journal import Journal
 
 pytestmark = pytest.mark.usefixtures("hurry")
 
@@ -418,7 +416,7 @@ async def test_a_target_that_leads_already_can_still_be_given_up(
         if what == "votes" and not cancels:
             world.groups[copyset].leader = store
             move = setup.state.moves[copyset]
-            cancel = cmd.CancelMove(copyset, move.move_id, "changed my mind")
+            cancel = CancelMove(copyset, move.move_id, "changed my mind")
             cancels.append(asyncio.create_task(setup.leader.submit(cancel)))
 
     world.on_change = change
@@ -497,12 +495,12 @@ def test_damaged_and_unfilled_replicas_do_not_count_as_healthy() -> None:
 def test_a_removed_chunkserver_is_replaced_in_a_pool_that_was_made_meanwhile() -> None:
     model = Model()
     stores = [model.add() for _ in range(4)]
-    model.run(cmd.DrainChunkserver(b"1" * 16, stores[0], True))
-    model.run(cmd.RemoveChunkserver(b"2" * 16, stores[0]))
+    model.run(DrainChunkserver(b"1" * 16, stores[0], True))
+    model.run(RemoveChunkserver(b"2" * 16, stores[0]))
     placement = ((0, 1, 2),)
-    model.run(cmd.CreatePool(b"p" * 16, 1, "p", 3, FailureDomain.SERVER, tuple(stores), placement))
+    model.run(CreatePool(b"p" * 16, 1, "p", 3, FailureDomain.SERVER, tuple(stores), placement))
     for store in stores[1:]:
-        model.run(cmd.ConfirmFormed(1, store))
+        model.run(ConfirmFormed(1, store))
     (copyset_id,) = model.state.copysets
     health = Health(lambda: 0.0, gone_after_seconds=20)
     for store in stores[1:]:
@@ -544,7 +542,7 @@ async def test_what_stands_still_is_not_looked_at_again_and_every_change_is(
     make: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looks = 0
-    look = recovery.plan
+    look = plan
 
     def counted(*arguments: Any) -> Plan:
         nonlocal looks
@@ -610,7 +608,7 @@ def test_the_estimate_is_measured_and_honest() -> None:
 
 def test_the_journal_keeps_what_is_new_and_not_more() -> None:
     journal = Journal()
-    start = StartMove(1 << 32, b"a", b"b", MoveReason.DRAIN, "it is drained", 5)
+    start = StartMove(1 << 32, b"a", b"b", MoveReason.DRAIN, "it is drained", 5, 0)
     for _ in range(3):
         journal.note(1, Plan((), ("stuck",), 0, 0), {}, {}, HealthView())
     journal.note(2, Plan((start,), (), 0, 0), {}, {}, HealthView())

@@ -10,19 +10,20 @@ from harness.models.scheduler import GIB, LIMITS, Model, cluster, starts
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from metaserver.domain import commands as cmd
-from metaserver.domain import machine, scheduler
-from metaserver.domain.board import Board
+from metaserver.domain import machine
 from metaserver.domain.codec import encode_command
-from metaserver.domain.entities import (
-    ChunkserverLife,
-    FailureDomain,
-    MoveReason,
-)
 from metaserver.domain.health_view import HealthView, StoreState, StoreView
-from metaserver.domain.recovery_plan import CancelMove, Limits, Plan
-from metaserver.domain.scheduler import Tables, plan
-from metaserver.domain.snapshot import Capture, restore
+from metaserver.domain.state_file import Capture, restore
+from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.commands.lives import DrainChunkserver, RemoveChunkserver
+from metaserver.features.chunkservers.records import ChunkserverLife
+from metaserver.features.pools.commands import ConfirmFormed
+from metaserver.features.pools.records import FailureDomain
+from metaserver.features.replicas.commands import CancelMove
+from metaserver.features.replicas.records import MoveReason
+from metaserver.features.replicas.scheduler.board import Board
+from metaserver.features.replicas.scheduler.decisions import Limits, Plan
+from metaserver.features.replicas.scheduler.planning import plan
 
 
 def test_a_new_cluster_is_left_alone() -> None:
@@ -92,7 +93,7 @@ def test_a_store_that_is_lost_before_its_pool_was_formed_is_replaced() -> None:
     for move in starts(made):
         assert late not in model.state.copysets[move.copyset_id].replicas
     assert any("the pool is not formed yet" in note for note in made.notes)
-    model.run(cmd.ConfirmFormed(1, late))
+    model.run(ConfirmFormed(1, late))
     assert model.state.pools[1].unformed == (lost,)
     model.settle()
     assert model.load()[lost] == 0
@@ -113,7 +114,7 @@ def test_without_a_majority_nothing_is_moved() -> None:
 def test_who_has_lost_a_replica_for_good_is_told_of_the_way_out() -> None:
     """The log of another one may be damaged (R3): the two that are left are no majority then."""
     model = cluster(3)
-    model.run(cmd.RemoveChunkserver(b"r" * 16, bytes([1]) * 16, lost=True))
+    model.run(RemoveChunkserver(b"r" * 16, bytes([1]) * 16, lost=True))
     model.lose(bytes([1]) * 16)
     model.lose(bytes([2]) * 16, StoreState.DOWN)
     assert any("see curve copyset recover" in note for note in model.plan().notes)
@@ -121,7 +122,7 @@ def test_who_has_lost_a_replica_for_good_is_told_of_the_way_out() -> None:
 
 def test_more_lost_copysets_than_a_pass_looks_at(monkeypatch: pytest.MonkeyPatch) -> None:
     """Those that lost most come first, and nobody leads them."""
-    monkeypatch.setattr(scheduler, "_LOST_MAX", 4)
+    monkeypatch.setattr("metaserver.features.replicas.scheduler.repair._LOST_MAX", 4)
     model = cluster(5)
     model.lose(bytes([1]) * 16)
     model.lose(bytes([2]) * 16)
@@ -196,12 +197,12 @@ def test_a_repair_is_not_kept_waiting_by_a_move_for_balance() -> None:
 def test_draining_empties_and_undraining_fills_again() -> None:
     model = cluster(5)
     store = bytes([3]) * 16
-    model.run(cmd.DrainChunkserver(b"d" * 16, store, True))
+    model.run(DrainChunkserver(b"d" * 16, store, True))
     made = model.plan()
     assert {move.reason for move in starts(made)} == {MoveReason.DRAIN}
     model.settle()
     assert model.load()[store] == 0
-    model.run(cmd.DrainChunkserver(b"u" * 16, store, False))
+    model.run(DrainChunkserver(b"u" * 16, store, False))
     model.settle()
     assert model.load()[store] >= 9
     assert model.wishes()[store] >= 2
@@ -210,7 +211,7 @@ def test_draining_empties_and_undraining_fills_again() -> None:
 def test_a_drain_waits_for_full_replication() -> None:
     """Never below it: a copyset with a silent replica stays where it is."""
     model = cluster(5)
-    model.run(cmd.DrainChunkserver(b"d" * 16, bytes([3]) * 16, True))
+    model.run(DrainChunkserver(b"d" * 16, bytes([3]) * 16, True))
     model.lose(bytes([1]) * 16, StoreState.DOWN)
     made = model.plan()
     for move in starts(made):
@@ -474,7 +475,7 @@ def happen(model: Model, what: str, number: int, request: int) -> None:
         case "drain" | "undrain":
             machine.apply(  # may be refused
                 model.state,
-                encode_command(cmd.DrainChunkserver(request_id, store, what == "drain")),
+                encode_command(DrainChunkserver(request_id, store, what == "drain")),
             )
         case "add":
             model.add("abcd"[number % 4], "xyz"[number % 3])

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from harness.models.scheduler import GIB, Model, cluster, starts
 
-from metaserver.domain.entities import MoveReason
-from metaserver.domain.recovery_plan import Limits
+from metaserver.features.replicas.records import MoveReason
+from metaserver.features.replicas.scheduler.decisions import Limits
 
 
 def test_a_larger_store_gets_more() -> None:

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 from harness.models.recovery import Setup
 
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import MoveReason
-from metaserver.domain.scheduler import Tables
-from metaserver.service.assess import find_strays
+from metaserver.domain.tables import Tables
+from metaserver.features.replicas.assess import find_strays
+from metaserver.features.replicas.commands import StartMove
+from metaserver.features.replicas.records import MoveReason
 
 
 @pytest.fixture
@@ -42,7 +42,7 @@ async def test_not_who_is_on_its_way_nor_who_votes(setup: Setup) -> None:
     copyset_id, store = stranger(setup)
     setup.world.lazy.add(store)
     source = setup.state.copysets[copyset_id].replicas[0]
-    move = cmd.StartMove(copyset_id, source, store, MoveReason.BALANCE, "", 5, 7)
+    move = StartMove(copyset_id, source, store, MoveReason.BALANCE, "", 5, 7)
     await setup.leader.submit(move)
     await setup.run_until(lambda: store in setup.world.groups[copyset_id].learners)
     until = setup.clock + 5.0

@@ -8,16 +8,21 @@ from typing import Any
 import pytest
 from harness.models.recovery import Setup
 
-from metaserver.domain import commands as cmd
-from metaserver.domain.entities import AttachMode, Done, MoveReason, Refusal
+from metaserver.domain.results import Done, Refusal
+from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
+from metaserver.features.replicas.commands import StartMove, WriteOffMembers
+from metaserver.features.replicas.records import MoveReason
+from metaserver.features.volumes.commands.lifecycle import CreateVolume
 
 
 @pytest.fixture
 async def setup(group: Any, hurry: None) -> AsyncIterator[Setup]:
     made = Setup(group, 5, 16, metaservers=2)
     await made.start()
-    await made.leader.submit(cmd.CreateVolume(b"v" * 16, 1, "v", "default", 1 << 30, 65536, 1))
-    attach = cmd.AttachVolume(b"a" * 16, 1, "v", 0, AttachMode.EXCLUSIVE, "me", False)
+    await made.leader.submit(CreateVolume(b"v" * 16, 1, "v", "default", 1 << 30, 65536, 1))
+    attach = AttachVolume(b"a" * 16, 1, "v", 0, AttachMode.EXCLUSIVE, "me", False)
     await made.leader.submit(attach)
     yield made
     await made.close()
@@ -26,7 +31,7 @@ async def setup(group: Any, hurry: None) -> AsyncIterator[Setup]:
 async def lose(setup: Setup, *stores: bytes) -> None:
     setup.world.dead.update(stores)
     for store in stores:
-        await setup.leader.submit(cmd.RemoveChunkserver(bytes([9, store[0]]) * 8, store, lost=True))
+        await setup.leader.submit(RemoveChunkserver(bytes([9, store[0]]) * 8, store, lost=True))
         setup.healths[setup.number].forget(store)
 
 
@@ -39,7 +44,7 @@ async def test_they_go_on_with_what_is_left_and_are_made_whole(setup: Setup) -> 
     assert all(len(setup.write_offs[0].survivors(copyset)) == 1 for copyset in needed)
     setup.world.loss = 0.3
     for copyset in needed:
-        order = cmd.WriteOffMembers(copyset)
+        order = WriteOffMembers(copyset)
         assert await setup.leader.submit(order) == Done(changed=True)
         assert await setup.leader.submit(order) == Done(changed=False)
     setup.lead(1)
@@ -60,7 +65,7 @@ async def test_not_while_a_majority_may_come_back(setup: Setup) -> None:
     await lose(setup, first)
     assert setup.write_offs[0].needed() == []
     whole = next(c for c in setup.state.copysets.values() if first not in c.replicas)
-    refused = await setup.leader.submit(cmd.WriteOffMembers(whole.copyset_id))
+    refused = await setup.leader.submit(WriteOffMembers(whole.copyset_id))
     assert isinstance(refused, Refusal)
     assert "has lost no replica" in refused.message
 
@@ -74,7 +79,7 @@ async def test_damaged_replicas_make_no_majority(setup: Setup) -> None:
     await setup.run_until(lambda: len(setup.write_offs[0].needed()) == 7)
     for copyset in setup.write_offs[0].needed():
         assert {damaged, lost} <= set(setup.state.copysets[copyset].replicas)
-        assert await setup.leader.submit(cmd.WriteOffMembers(copyset)) == Done(changed=True)
+        assert await setup.leader.submit(WriteOffMembers(copyset)) == Done(changed=True)
     await setup.run_until(lambda: not setup.state.write_offs and setup.settled())
 
 
@@ -84,13 +89,13 @@ async def test_a_majority_that_was_there_after_all_lets_clients_in(setup: Setup)
     gone, late, _ = copyset.replicas
     target = next(s for s in setup.world.stores if s not in copyset.replicas)
     setup.world.lazy.add(target)
-    move = cmd.StartMove(copyset.copyset_id, gone, target, MoveReason.BALANCE, "", 5, 7)
+    move = StartMove(copyset.copyset_id, gone, target, MoveReason.BALANCE, "", 5, 7)
     await setup.leader.submit(move)
     await setup.run_until(lambda: target in setup.state.members_of(copyset))
     setup.world.dead.add(late)
     await lose(setup, gone, target)
     await setup.run_until(lambda: copyset.copyset_id in setup.write_offs[0].needed())
-    await setup.leader.submit(cmd.WriteOffMembers(copyset.copyset_id))
+    await setup.leader.submit(WriteOffMembers(copyset.copyset_id))
     setup.world.dead.remove(late)
     await setup.run_until(lambda: not setup.state.write_offs)
     assert late in setup.world.groups[copyset.copyset_id].voters
@@ -101,14 +106,12 @@ async def test_every_survivor_is_heard_before_one_leads(setup: Setup) -> None:
     copyset = next(iter(setup.state.copysets.values()))
     target = next(s for s in setup.world.stores if s not in copyset.replicas)
     setup.world.lazy.add(target)  # a move that has begun, and whose target is not filled
-    move = cmd.StartMove(
-        copyset.copyset_id, copyset.replicas[0], target, MoveReason.BALANCE, "", 5, 7
-    )
+    move = StartMove(copyset.copyset_id, copyset.replicas[0], target, MoveReason.BALANCE, "", 5, 7)
     await setup.leader.submit(move)
     await setup.run_until(lambda: target in setup.state.members_of(copyset))
     setup.world.deaf.add(target)
     await lose(setup, *copyset.replicas[:2])
-    await setup.leader.submit(cmd.WriteOffMembers(copyset.copyset_id))
+    await setup.leader.submit(WriteOffMembers(copyset.copyset_id))
     waits = setup.write_offs[0].waits
     await setup.run_until(lambda: "how good its replica is" in waits.get(copyset.copyset_id, ""))
     await lose(setup, target)
@@ -131,13 +134,11 @@ async def test_who_was_out_before_does_not_stay_in_the_table(setup: Setup) -> No
     world.on_change = on_change
     world.log_of = lambda copyset, store: (store[0], store)  # type: ignore[method-assign]
     target = next(store for store in world.stores if store not in copyset.replicas)
-    await setup.leader.submit(
-        cmd.StartMove(copyset_id, source, target, MoveReason.BALANCE, "", 5, 7)
-    )
+    await setup.leader.submit(StartMove(copyset_id, source, target, MoveReason.BALANCE, "", 5, 7))
     await setup.run_until(lambda: world.dead)
     await lose(setup, *others)
     await setup.run_until(lambda: setup.state.moves[copyset_id].source != source)
     world.loss = 0.0
-    await setup.leader.submit(cmd.WriteOffMembers(copyset_id))
+    await setup.leader.submit(WriteOffMembers(copyset_id))
     await setup.run_until(lambda: not {*setup.state.copysets[copyset_id].replicas} & {*others})
     assert world.groups[copyset_id].voters >= {*setup.state.copysets[copyset_id].replicas}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 from types import SimpleNamespace
-from typing import get_args
 from unittest.mock import AsyncMock
 
 import pytest
@@ -13,37 +12,14 @@ from curve_py.errors import ConflictError
 from curve_py.placement import copyset_index
 from curve_py.proto.common_pb2 import StoreReport
 from curve_py.types import CHUNK_BYTES, REGION_CHUNKS
-from metaserver.domain import admin_commands as admin
-from metaserver.domain import commands as cmd
-from metaserver.domain import machine
-from metaserver.domain import snapshot_commands as layers
+from metaserver.domain import fates, machine
+from metaserver.domain.cluster import InitCluster
 from metaserver.domain.codec import encode_command
-from metaserver.domain.entities import (
-    Agreement,
-    AttachMode,
-    Export,
-    FailureDomain,
-    Fence,
-    MoveStep,
-    PoolSettings,
-    Publication,
-    Refusal,
-    RefusedError,
-    Share,
-    ShareDirectory,
-    VolumeContent,
-    VolumeIds,
-)
-from metaserver.domain.events import Recorded
-from metaserver.domain.image_copies import COPY_PLACEMENTS
 from metaserver.domain.ports import CopysetOutcome, UnreachableError
-from metaserver.domain.restoration import Difference, Restoration
-from metaserver.domain.restore.fates import FATES
-from metaserver.domain.restore.layouts import Stated
-from metaserver.domain.restore.numbers import Numbers
-from metaserver.domain.restore.reconcile import reconcile
-from metaserver.domain.restore.seed import commands_of
-from metaserver.domain.restore.survey import (
+from metaserver.domain.results import Refusal, RefusedError
+from metaserver.domain.state import MetaState
+from metaserver.domain.state_file import Capture, restore
+from metaserver.domain.survey import (
     NEW_LAYER_BIT,
     Contents,
     SeenLayer,
@@ -51,14 +27,32 @@ from metaserver.domain.restore.survey import (
     SeenStore,
     Survey,
 )
-from metaserver.domain.snapshot import Capture, restore
-from metaserver.domain.state import MetaState
-from metaserver.domain.transfer_records import Content, Remote, TransferState
-from metaserver.service import surveyor
-from metaserver.service.foreign_stores import ForeignStores
+from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.maps import Maps
+from metaserver.features.attachments.records import AttachMode, Fence, Publication
+from metaserver.features.chunkservers.commands.lives import RegisterChunkserver
+from metaserver.features.chunkservers.foreign_stores import ForeignStores
+from metaserver.features.clones.commands.loads import LoadVolume
+from metaserver.features.gateways.records import Export
+from metaserver.features.members.records import Agreement
+from metaserver.features.pools.commands import ConfirmFormed, CreatePool, DeletePool, UpdatePool
+from metaserver.features.pools.records import FailureDomain, PoolSettings, VolumeIds
+from metaserver.features.replicas.lost_layers import LostLayers
+from metaserver.features.replicas.records import MoveStep
+from metaserver.features.restore import surveyor
+from metaserver.features.restore.commands import commands_of, possibly_undone
+from metaserver.features.restore.reconciling.layouts import Stated
+from metaserver.features.restore.reconciling.numbers import Numbers
+from metaserver.features.restore.reconciling.reconcile import reconcile
+from metaserver.features.restore.records import Difference, Restoration
+from metaserver.features.shares.records import Share, ShareDirectory
+from metaserver.features.snapshots.commands.image_copies import COPY_PLACEMENTS
+from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
+from metaserver.features.transfers.records import Content, Remote, TransferState
+from metaserver.features.trash.commands import ExpireVolume, RestoreVolume
+from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
+from metaserver.features.volumes.records import VolumeContent
 from metaserver.service.health import Health
-from metaserver.service.lost_layers import LostLayers
-from metaserver.service.maps import Maps
 
 NOW_MS = 1_800_000_000_000
 A, B, C, D, STRANGER = (bytes([number]) * 16 for number in range(1, 6))
@@ -72,13 +66,13 @@ def home(placement_id, region=0):
 
 
 def new_volume(name, size=CHUNK_BYTES):
-    return cmd.CreateVolume(
+    return CreateVolume(
         b"", 1, name, "default", size, CHUNK_BYTES, 1, (), VolumeContent.NEW, REGION_CHUNKS
     )
 
 
 def attach(state, name):
-    command = cmd.AttachVolume(b"", 1, name, 0, AttachMode.SHARED, "test", False)
+    command = AttachVolume(b"", 1, name, 0, AttachMode.SHARED, "test", False)
     return machine.execute(state, command).attachment
 
 
@@ -91,12 +85,12 @@ class Scene:
 
     def __init__(self):
         self.backup = MetaState()
-        self.do(cmd.InitCluster(b"c" * 16, "test", 1))
+        self.do(InitCluster(b"c" * 16, "test", 1))
         for store in (A, B, C, D):
             address = f"127.0.0.1:{store[0]}"
-            self.do(cmd.RegisterChunkserver(store, address, address, "", "z", address, 1, 1))
+            self.do(RegisterChunkserver(store, address, address, "", "z", address, 1, 1))
         rows = ((0, 1, 2),) * COUNT
-        self.do(cmd.CreatePool(b"", 1, "default", 3, FailureDomain.SERVER, (A, B, C), rows))
+        self.do(CreatePool(b"", 1, "default", 3, FailureDomain.SERVER, (A, B, C), rows))
         self.backup.put_volume(replace(self.do(new_volume("a", TWO_REGIONS)), placement_id=PLACE))
         self.voters = dict.fromkeys(self.backup.copysets, (A, B, C))
         self.contents = {copyset_id: Contents() for copyset_id in self.voters}
@@ -159,13 +153,10 @@ def scene():
     return Scene()
 
 
-def test_every_command_has_one_fate():
-    declared = [name for names in FATES for name in names.split()]
-    commands = {each.__name__ for each in (*get_args(cmd.Command), *machine._HANDLERS, Recorded)}
-    assert set(declared) == commands, (
-        "Give the command a row in metaserver/domain/restore/fates.py."
-    )
-    assert len(declared) == len(commands)
+def test_the_report_names_everything_that_a_restore_can_undo():
+    undone = {each.subject for each in vars(fates).values() if isinstance(each, fates.Undone)}
+    assert {each.subject for each in possibly_undone(uses_keys=True)} == undone
+    assert {each.subject for each in possibly_undone(uses_keys=False)} == undone - {"keys"}
 
 
 def test_stores_of_two_clusters_with_one_id_are_not_mixed(scene):
@@ -293,7 +284,7 @@ def test_a_deletion_that_reached_one_copyset_is_finished(scene):
 
 
 def test_a_pending_snapshot_stays_only_with_all_its_cuts(scene):
-    scene.do(layers.BeginSnapshots(5, 1, (layers.NewSnapshot("a", 0, "s"),)))
+    scene.do(BeginSnapshots(5, 1, (NewSnapshot("a", 0, "s"),)))
     scene.cut(home(PLACE), 2, scene.backup.counters.version)
     assert 2 in scene.restored()[0].deletions
     scene.cut(home(PLACE, 1), 2, scene.backup.counters.version)
@@ -319,7 +310,7 @@ def test_a_deleted_snapshot_that_two_volumes_share_stays_in_the_tree(scene):
     scene.branch(home(PLACE), 3, 1, 101)
     state, _ = scene.restored()
     assert state.lineage.parent_of(1) == state.lineage.parent_of(3) != 0
-    machine.execute(state, cmd.DeleteVolume(b"", "recovered-3", 0, False))
+    machine.execute(state, DeleteVolume(b"", "recovered-3", 0, False))
     assert not state.lineage.layers
 
 
@@ -404,7 +395,7 @@ async def test_a_forced_reconfiguration_spares_the_volumes_that_a_restore_skippe
     state.agreement = Agreement(1, 1)
     state.restoration = Restoration(b"", NOW_MS, 1000 * NOW_MS, ())
     deleted_id = machine.execute(state, new_volume("b")).volume_id
-    machine.execute(state, cmd.DeleteVolume(b"", "b", 0, False))
+    machine.execute(state, DeleteVolume(b"", "b", 0, False))
     store = AsyncMock()
     store.layer_serials.return_value = {9: 5, deleted_id: 5}
     store.delete_volume.return_value = CopysetOutcome((FIRST,), ())
@@ -415,7 +406,7 @@ async def test_a_forced_reconfiguration_spares_the_volumes_that_a_restore_skippe
 def test_a_load_of_the_backup_goes_on_until_its_base_is_deleted(scene):
     content = Content("raw", "1", 4096)
     remote = Remote("file:///image")
-    scene.do(cmd.LoadVolume(b"", volume=new_volume("b"), remote=remote, content=content))
+    scene.do(LoadVolume(b"", volume=new_volume("b"), remote=remote, content=content))
     state, _ = scene.restored()
     assert state.load_of(2).is_active
     assert state.volumes[2].is_branching
@@ -448,18 +439,18 @@ def test_stale_permissions_and_orders_of_shares_and_exports_end(scene):
 
 
 def test_the_trash_of_a_backup_does_not_expire_by_its_old_time(scene):
-    scene.do(admin.UpdatePool(b"", "default", PoolSettings(trash_seconds=1), ("trash_seconds",)))
-    scene.do(cmd.DeleteVolume(b"", "a", 0, False, trash_at_ms=1))
+    scene.do(UpdatePool(b"", "default", PoolSettings(trash_seconds=1), ("trash_seconds",)))
+    scene.do(DeleteVolume(b"", "a", 0, False, trash_at_ms=1))
     scene.write(home(PLACE), 1)
     state, kinds = scene.restored()
     assert kinds == ["trash_held"]
-    assert not machine.execute(state, admin.ExpireVolume(1, NOW_MS + 86_400_000)).changed
-    assert not machine.execute(state, admin.RestoreVolume(b"", "a", 0)).fence.admits(7)
+    assert not machine.execute(state, ExpireVolume(1, NOW_MS + 86_400_000)).changed
+    assert not machine.execute(state, RestoreVolume(b"", "a", 0)).fence.admits(7)
 
 
 def test_a_pool_counts_as_deleted_only_if_all_stores_lack_it(scene):
     for store in (A, B, C):
-        scene.do(cmd.ConfirmFormed(1, store))
+        scene.do(ConfirmFormed(1, store))
     scene.voters, scene.contents = {}, {}
     state, kinds = scene.restored()
     assert (kinds, state.volumes, state.deleted_pools) == (["pool_deleted"], {}, {})
@@ -469,8 +460,8 @@ def test_a_pool_counts_as_deleted_only_if_all_stores_lack_it(scene):
 
 async def test_what_is_left_of_a_deleted_pool_is_not_recovered(scene, monkeypatch):
     monkeypatch.setattr(surveyor, "_GATHER_SECONDS", 0)
-    scene.do(cmd.DeleteVolume(b"", "a", 0, False))
-    scene.do(admin.DeletePool(b"", 1, "default"))
+    scene.do(DeleteVolume(b"", "a", 0, False))
+    scene.do(DeletePool(b"", 1, "default"))
     seen = SeenStore(scene.backup.chunkservers[A], {FIRST: SeenReplica()})
     asking = surveyor.Surveyor(AsyncMock(describe_store=AsyncMock(return_value=seen)))
     asking.hear(b"c" * 16, seen.chunkserver)

@@ -9,11 +9,29 @@ from harness.commands.shares import create, reason
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from metaserver.domain import commands as cmd
-from metaserver.domain import shares
-from metaserver.domain.entities import AttachMode, Reason, ShareStep
-from metaserver.domain.share_takeover import Servers, choose_server
-from metaserver.domain.snapshot import restore
+from metaserver.domain.results import Reason
+from metaserver.domain.state_file import restore
+from metaserver.features.attachments.commands.attaching import AttachVolume
+from metaserver.features.attachments.commands.publications import PublishVolume, RegisterNode
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.shares.commands import shares
+from metaserver.features.shares.commands.shares import (
+    ConfirmDirectoriesRemoved,
+    CreateShareDirectory,
+    DeleteShareDirectory,
+    PublishShare,
+    SetShareClientAddress,
+    UnpublishShare,
+)
+from metaserver.features.shares.commands.takeover import (
+    AssignShare,
+    ConfirmServing,
+    Servers,
+    TakeShare,
+    choose_server,
+)
+from metaserver.features.shares.records import ShareStep
+from metaserver.features.volumes.commands.lifecycle import DeleteVolume
 
 SHARE = 2  # the volume id, after the plain volume of made_state
 NODES = ("n1", "n2", "n3")
@@ -31,24 +49,24 @@ def state():
 
 
 def assign(state, node):
-    return run(state, cmd.AssignShare(SHARE, state.shares[SHARE].generation, node, "10.0.0.1"))
+    return run(state, AssignShare(SHARE, state.shares[SHARE].generation, node, "10.0.0.1"))
 
 
 def take(state, node):
-    return run(state, cmd.TakeShare(new_id(), 5, SHARE, node))
+    return run(state, TakeShare(new_id(), 5, SHARE, node))
 
 
 def attach(state, node, published=True):
     mode = AttachMode.EXCLUSIVE
-    return run(state, cmd.AttachVolume(new_id(), 5, "", SHARE, mode, "h", False, node, published))
+    return run(state, AttachVolume(new_id(), 5, "", SHARE, mode, "h", False, node, published))
 
 
 def publish(state, node, directory=0, read_only=False, single=False):
-    return run(state, cmd.PublishShare(new_id(), SHARE, directory, node, read_only, single))
+    return run(state, PublishShare(new_id(), SHARE, directory, node, read_only, single))
 
 
 def add_directory(state, name, keep=False):
-    return run(state, cmd.CreateShareDirectory(new_id(), SHARE, name, 1 << 20, True, keep, ()))
+    return run(state, CreateShareDirectory(new_id(), SHARE, name, 1 << 20, True, keep, ()))
 
 
 def is_fenced(fence, epoch):
@@ -89,8 +107,8 @@ def test_late_commands_of_an_earlier_generation_change_nothing(state):
     assign(state, "n1")
     generation = take(state, "n1").generation
     assign(state, "n2")
-    assert not run(state, cmd.ConfirmServing(SHARE, generation)).changed
-    assert not run(state, cmd.AssignShare(SHARE, generation, "n3", "10.0.0.3")).changed
+    assert not run(state, ConfirmServing(SHARE, generation)).changed
+    assert not run(state, AssignShare(SHARE, generation, "n3", "10.0.0.3")).changed
     assert (state.shares[SHARE].server, state.shares[SHARE].step) == ("n2", ShareStep.ASSIGNED)
 
 
@@ -98,7 +116,7 @@ def test_a_volume_attached_by_hand_is_not_taken_or_deleted(state):
     assign(state, "n1"), take(state, "n1"), attach(state, "n1")
     attach(state, "n2", published=False)
     assert reason(take(state, "n1")) is Reason.CONFLICT
-    assert reason(run(state, cmd.DeleteVolume(new_id(), "s", 0, False))) is Reason.CONFLICT
+    assert reason(run(state, DeleteVolume(new_id(), "s", 0, False))) is Reason.CONFLICT
     assert choose_server(state.shares[SHARE], state.volumes[SHARE], Servers({"n1": 1})) == ""
 
 
@@ -143,10 +161,10 @@ def test_publications_of_a_share_and_its_directories(state):
     assert reason(publish(state, "n2", two)) is None
     assert reason(publish(state, "n2", 99)) is Reason.NOT_FOUND
     assert reason(publish(state, "unknown")) is Reason.NOT_FOUND
-    assert reason(run(state, cmd.DeleteShareDirectory(new_id(), SHARE, one))) is Reason.CONFLICT
-    run(state, cmd.UnpublishShare(new_id(), SHARE, one, ""))
+    assert reason(run(state, DeleteShareDirectory(new_id(), SHARE, one))) is Reason.CONFLICT
+    run(state, UnpublishShare(new_id(), SHARE, one, ""))
     assert [bool(state.shares_published_to(node)) for node in NODES] == [False, True, False]
-    as_volume = cmd.PublishVolume(new_id(), 5, SHARE, "n3", AttachMode.SHARED, False)
+    as_volume = PublishVolume(new_id(), 5, SHARE, "n3", AttachMode.SHARED, False)
     assert reason(run(state, as_volume)) is Reason.CONFLICT
 
 
@@ -159,30 +177,30 @@ def test_a_deleted_directory_keeps_its_name_until_its_files_are_gone(state):
     gone, kept = add_directory(state, "gone"), add_directory(state, "kept", keep=True)
     live = add_directory(state, "live")
     for directory in (gone, kept):
-        run(state, cmd.DeleteShareDirectory(new_id(), SHARE, directory.directory_id))
+        run(state, DeleteShareDirectory(new_id(), SHARE, directory.directory_id))
     assert reason(add_directory(state, "gone")) is Reason.EXISTS
-    run(state, cmd.ConfirmDirectoriesRemoved(SHARE, (gone.directory_id, live.directory_id)))
+    run(state, ConfirmDirectoriesRemoved(SHARE, (gone.directory_id, live.directory_id)))
     assert state.shares[SHARE].directories == (live,)
     assert add_directory(state, "gone").directory_id > live.directory_id
 
 
 def test_a_share_in_use_is_deleted_only_by_force(state):
     assign(state, "n1"), take(state, "n1"), attach(state, "n1"), publish(state, "n2")
-    assert reason(run(state, cmd.DeleteVolume(new_id(), "s", 0, False))) is Reason.CONFLICT
-    assert reason(run(state, cmd.DeleteVolume(new_id(), "s", 0, True))) is None
+    assert reason(run(state, DeleteVolume(new_id(), "s", 0, False))) is Reason.CONFLICT
+    assert reason(run(state, DeleteVolume(new_id(), "s", 0, True))) is None
     assert (state.shares, state.shares_published_to("n2")) == ({}, [])
 
 
 def test_a_served_share_does_not_use_up_the_volumes_of_its_node(state):
-    run(state, cmd.RegisterNode(new_id(), 3, "n1", "z", volumes_max=1))
+    run(state, RegisterNode(new_id(), 3, "n1", "z", volumes_max=1))
     assign(state, "n1"), take(state, "n1")
-    command = cmd.PublishVolume(new_id(), 5, 1, "n1", AttachMode.EXCLUSIVE, True)
+    command = PublishVolume(new_id(), 5, 1, "n1", AttachMode.EXCLUSIVE, True)
     assert reason(run(state, command)) is None
 
 
 def test_a_snapshot_holds_the_shares(state):
     assign(state, "n1"), take(state, "n1"), add_directory(state, "d"), publish(state, "n2", 1)
-    run(state, cmd.SetShareClientAddress("n2", "10.0.0.2"))
+    run(state, SetShareClientAddress("n2", "10.0.0.2"))
     restored = restore([snapshot(state)])
     assert restored.shares_published_to("n2") == [state.shares[SHARE]]
     assert snapshot(restored) == snapshot(state)

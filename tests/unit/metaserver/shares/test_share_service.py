@@ -9,7 +9,7 @@ from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundEr
 from curve_py.proto import meta_pb2
 from curve_py.proto import share_pb2 as pb
 from metaserver.adapters import log_version
-from metaserver.service.share_heartbeats import ShareHeartbeats
+from metaserver.features.shares.heartbeats import ShareHeartbeats
 
 
 class Node:

@@ -11,26 +11,42 @@ from harness.commands.snapshots import GIB, World
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from metaserver.domain import commands as cmd
-from metaserver.domain import image_copies, schedules
-from metaserver.domain import snapshot_commands as layers
-from metaserver.domain.clones import branch_items
-from metaserver.domain.entities import (
-    COPY_HOLDER,
-    Attached,
-    AttachMode,
-    Deleted,
-    Postponed,
-    Reason,
-    Refusal,
-    Schedule,
-    SnapshotsTaken,
-    VolumeContent,
-)
+from metaserver.domain import schedules
 from metaserver.domain.reach import reached_copysets
-from metaserver.domain.snapshot import restore
+from metaserver.domain.results import Postponed, Reason, Refusal
 from metaserver.domain.state import MetaState
-from metaserver.domain.volume_snapshots import CHAIN_SNAPSHOTS_MAX
+from metaserver.domain.state_file import restore
+from metaserver.features.attachments.commands.publications import (
+    PublishVolume,
+    RegisterNode,
+    SetVolumeContent,
+)
+from metaserver.features.attachments.records import Attached, AttachMode
+from metaserver.features.clones.commands.clones import ConfirmBranched, FlattenVolume, branch_items
+from metaserver.features.gateways.commands.exports import CreateExport, DeleteExport
+from metaserver.features.gateways.commands.gateways import RegisterGateway
+from metaserver.features.shares.commands.shares import (
+    CreateShare,
+    CreateShareDirectory,
+    PublishShare,
+    UnpublishShare,
+)
+from metaserver.features.shares.commands.takeover import AssignShare, TakeShare
+from metaserver.features.snapshots.commands import image_copies
+from metaserver.features.snapshots.commands.image_copies import BeginImageCopy
+from metaserver.features.snapshots.commands.schedules import NoteScheduleFailure, UpdateSchedules
+from metaserver.features.snapshots.commands.snapshots import (
+    CHAIN_SNAPSHOTS_MAX,
+    AbortSnapshots,
+    BeginSnapshots,
+    DiscardHidden,
+    FinishSnapshots,
+    MarkSnapshotDamaged,
+    NewSnapshot,
+)
+from metaserver.features.snapshots.records import COPY_HOLDER, Schedule, SnapshotsTaken
+from metaserver.features.volumes.commands.lifecycle import DeleteVolume, ResizeVolume
+from metaserver.features.volumes.records import Deleted, VolumeContent
 
 
 @pytest.fixture
@@ -65,26 +81,26 @@ def test_a_group_appears_at_once_and_is_not_counted_as_volumes(world):
 
 def test_a_failed_attempt_is_deleted_and_cannot_finish(world):
     (first_id,) = world.begin("a@s").snapshot_ids
-    world.run(layers.AbortSnapshots(world.attempt))
+    world.run(AbortSnapshots(world.attempt))
     assert list(world.state.deletions) == [first_id]
-    finish = layers.FinishSnapshots(b"r" * 16, world.attempt)
+    finish = FinishSnapshots(b"r" * 16, world.attempt)
     assert isinstance(world.run(finish), Postponed)
     world.begin("a@s")
     taken = world.run(replace(finish, attempt=world.attempt))
     assert taken.snapshot_ids[0] > first_id
     assert world.run(finish) == taken
-    assert not world.run(layers.AbortSnapshots(world.attempt)).changed
+    assert not world.run(AbortSnapshots(world.attempt)).changed
 
 
 def test_changes_wait_for_a_pending_snapshot(world):
     world.take("a@old")
     world.begin("a@s")
     attempt = world.attempt
-    resize = cmd.ResizeVolume(world.request(), "a", 0, 2 * GIB)
+    resize = ResizeVolume(world.request(), "a", 0, 2 * GIB)
     for result in (world.run(resize), world.roll_back("a@old"), world.begin("a@t")):
         assert isinstance(result, Postponed)
     assert isinstance(world.attach("a"), Attached)
-    world.run(layers.FinishSnapshots(world.request(), attempt))
+    world.run(FinishSnapshots(world.request(), attempt))
     assert world.run(resize).size_bytes == 2 * GIB
     assert world.get("a@s").size_bytes == GIB
 
@@ -111,23 +127,23 @@ def test_bad_requests_are_refused_without_a_trace(world):
 
 def test_a_snapshot_can_only_be_read(world):
     (snapshot_id,) = world.take("a@s").snapshot_ids
-    world.run(cmd.RegisterNode(world.request(), 9, "n", "z"))
+    world.run(RegisterNode(world.request(), 9, "n", "z"))
     for result in (
         world.attach("a@s"),
         world.attach("a@s", AttachMode.SHARED),
-        world.run(cmd.PublishVolume(b"", 9, snapshot_id, "n", AttachMode.EXCLUSIVE, True)),
-        world.run(cmd.ResizeVolume(b"", "a@s", 0, 2 * GIB)),
-        world.run(cmd.DeleteVolume(b"", "", snapshot_id, True)),
-        world.run(cmd.SetVolumeContent(b"", snapshot_id, VolumeContent.XFS)),
-        world.run(layers.FlattenVolume(b"", "a@s", 0)),
-        world.run(layers.BeginSnapshots(99, 9, (layers.NewSnapshot("a@s", 0, "t"),))),
+        world.run(PublishVolume(b"", 9, snapshot_id, "n", AttachMode.EXCLUSIVE, True)),
+        world.run(ResizeVolume(b"", "a@s", 0, 2 * GIB)),
+        world.run(DeleteVolume(b"", "", snapshot_id, True)),
+        world.run(SetVolumeContent(b"", snapshot_id, VolumeContent.XFS)),
+        world.run(FlattenVolume(b"", "a@s", 0)),
+        world.run(BeginSnapshots(99, 9, (NewSnapshot("a@s", 0, "t"),))),
     ):
         assert is_refused(result, Reason.INVALID, "is a snapshot")
-    world.run(cmd.RegisterGateway("g", "127.0.0.1:1", b"i" * 16, b""))
-    world.run(cmd.CreateExport(b"", snapshot_id, (), True, False, (), ("g",)))
+    world.run(RegisterGateway("g", "127.0.0.1:1", b"i" * 16, b""))
+    world.run(CreateExport(b"", snapshot_id, (), True, False, (), ("g",)))
     assert world.state.exports[snapshot_id].read_only
     assert is_refused(world.delete("a@s"), Reason.CONFLICT, "unexport")
-    world.run(cmd.DeleteExport(b"", snapshot_id))
+    world.run(DeleteExport(b"", snapshot_id))
     assert isinstance(world.attach("a@s", AttachMode.READ_ONLY), Attached)
     assert is_refused(world.delete("a@s"), Reason.CONFLICT, "attached")
     assert world.delete("a@s", force=True) == Deleted(snapshot_id)
@@ -144,7 +160,7 @@ def test_a_snapshot_outlives_its_volume(world):
 def test_a_damaged_snapshot_can_only_be_deleted(world):
     (snapshot_id,) = world.take("a@s").snapshot_ids
     epoch = world.attach("a@s", AttachMode.READ_ONLY).attachment.epoch
-    world.run(layers.MarkSnapshotDamaged(snapshot_id))
+    world.run(MarkSnapshotDamaged(snapshot_id))
     assert not world.get("a@s").fence.admits(epoch)
     reader = world.attach("a@s", AttachMode.READ_ONLY)
     for result in (reader, world.clone("a@s", "c"), world.roll_back("a@s")):
@@ -199,7 +215,7 @@ def test_a_clone_without_a_part_of_its_snapshot_is_deleted(world):
 
 def test_a_rollback_empties_the_copysets_that_the_snapshot_does_not_reach(world):
     (snapshot_id,) = world.take("a@s").snapshot_ids
-    world.run(cmd.ResizeVolume(b"", "a", 0, 200 * GIB))
+    world.run(ResizeVolume(b"", "a", 0, 200 * GIB))
     world.take("a@newer")
     world.attach("a")
     assert is_refused(world.roll_back("a@s"), Reason.CONFLICT, "attached")
@@ -220,7 +236,7 @@ def test_content_is_inherited_and_restored(world):
     volume_id = world.create("n", content=VolumeContent.NEW).volume_id
     world.take("n@blank")
     world.begin("n@during")
-    world.run(cmd.SetVolumeContent(b"", volume_id, VolumeContent.EXT4))
+    world.run(SetVolumeContent(b"", volume_id, VolumeContent.EXT4))
     world.finish()
     world.take("n@after")
     contents = [world.clone(f"n@{name}", name).content for name in ("blank", "during", "after")]
@@ -243,13 +259,13 @@ def test_clones_of_an_unchanged_volume_share_one_hidden_snapshot(world):
 
 def test_the_clone_of_a_share_is_a_share_and_a_rollback_restarts_its_server(world):
     volume = replace(create("share", 0), request_id=b"")
-    share_id = world.run(cmd.CreateShare(b"", volume, "10.0.0.9", ("10.0.0.0/8",), True)).volume_id
+    share_id = world.run(CreateShare(b"", volume, "10.0.0.9", ("10.0.0.0/8",), True)).volume_id
     world.take("share@empty")
-    world.run(cmd.CreateShareDirectory(b"", share_id, "d", GIB, False, False, ()))
-    world.run(cmd.RegisterNode(b"", 9, "n", "z"))
-    world.run(cmd.PublishShare(b"", share_id, 1, "n", False, False))
-    world.run(cmd.AssignShare(share_id, 0, "n", "10.0.0.1"))
-    world.run(cmd.TakeShare(b"", 9, share_id, "n"))
+    world.run(CreateShareDirectory(b"", share_id, "d", GIB, False, False, ()))
+    world.run(RegisterNode(b"", 9, "n", "z"))
+    world.run(PublishShare(b"", share_id, 1, "n", False, False))
+    world.run(AssignShare(share_id, 0, "n", "10.0.0.1"))
+    world.run(TakeShare(b"", 9, share_id, "n"))
     epoch = world.attach("share", node_id="n", published=True).attachment.epoch
     world.take("share@s")
     before = world.state.shares[share_id]
@@ -260,7 +276,7 @@ def test_the_clone_of_a_share_is_a_share_and_a_rollback_restarts_its_server(worl
     assert clone.port not in (0, before.port)
 
     assert is_refused(world.roll_back("share@s"), Reason.CONFLICT, "Stop the Pods")
-    world.run(cmd.UnpublishShare(b"", share_id, 1, "n"))
+    world.run(UnpublishShare(b"", share_id, 1, "n"))
     assert is_refused(world.roll_back("share@empty"), Reason.CONFLICT, "curve volume clone")
     assert not world.roll_back("share@s").fence.admits(epoch)
     assert world.state.shares[share_id].generation > before.generation
@@ -270,7 +286,7 @@ def test_the_clone_of_a_share_is_a_share_and_a_rollback_restarts_its_server(worl
 
 
 def put(world, *wanted, remove=()):
-    return world.run(layers.UpdateSchedules(b"", 1000, "a", 0, wanted, remove))
+    return world.run(UpdateSchedules(b"", 1000, "a", 0, wanted, remove))
 
 
 def test_a_schedule_keeps_its_newest_and_its_attached_snapshots(world):
@@ -283,7 +299,7 @@ def test_a_schedule_keeps_its_newest_and_its_attached_snapshots(world):
         world.take(f"a@{number}", schedule="often")
     assert world.snapshot_names() == ["a@hand", "a@other", "a@1", "a@3", "a@4"]
     world.detach("a@1")
-    world.run(layers.MarkSnapshotDamaged(world.get("a@4").volume_id))
+    world.run(MarkSnapshotDamaged(world.get("a@4").volume_id))
     world.take("a@5", schedule="often")
     assert world.snapshot_names() == ["a@hand", "a@other", "a@3", "a@4", "a@5"]
 
@@ -292,7 +308,7 @@ def test_a_schedule_keeps_its_phase_and_makes_up_no_run(world):
     (schedule,) = put(world, Schedule("s", 10, 5)).schedules
     assert [schedules.is_due(schedule, at) for at in (10_999, 11_000)] == [False, True]
     assert schedules.is_due(replace(schedule, next_at_ms=10**9), 11_000)  # a clock was wrong
-    world.run(layers.NoteScheduleFailure(1, "s", "why"))
+    world.run(NoteScheduleFailure(1, "s", "why"))
     assert world.state.snapshots.failing == {1}
     world.take("a@late", schedule="s", at_ms=95_500)
     assert world.get("a").schedules == (Schedule("s", 10, 5, 101_000),)
@@ -330,7 +346,7 @@ def test_clones_go_to_the_least_used_finished_copy(world):
         world.clone("a@s", f"c{number}")
     assert image_copies.is_crowded(state, image)
     assert image_copies.copies_max(state, image) == 0  # three stores have nothing to gain
-    copy = world.run(layers.BeginImageCopy(9, image.volume_id, 777))
+    copy = world.run(BeginImageCopy(9, image.volume_id, 777))
     world.attach("a@s", AttachMode.READ_ONLY, holder=COPY_HOLDER)
     assert world.clone("a@s", "meanwhile").placement_id == image.placement_id
     (copy_id,) = world.take(f"{copy.name}@", hidden=True).snapshot_ids
@@ -370,20 +386,20 @@ def step(world, kind, *arguments):
     volume = world.get(arguments[0]) if arguments else None
     if kind == "settle":
         index = world.state.snapshots
-        commands = [layers.AbortSnapshots(attempt) for attempt in sorted(index.attempts())]
+        commands = [AbortSnapshots(attempt) for attempt in sorted(index.attempts())]
         commands += [
-            layers.ConfirmBranched(i, world.state.volumes[i].branch.serial)
+            ConfirmBranched(i, world.state.volumes[i].branch.serial)
             for i in sorted(index.branching)
         ]
-        return [world.run(c) for c in (*commands, *map(layers.DiscardHidden, sorted(index.hidden)))]
+        return [world.run(c) for c in (*commands, *map(DiscardHidden, sorted(index.hidden)))]
     if kind == "hide":
         return world.take(f"{arguments[0]}@", hidden=True)
     if kind == "schedule":
-        world.run(layers.UpdateSchedules(b"", 9, arguments[0], 0, (Schedule("s", 10, 1),)))
+        world.run(UpdateSchedules(b"", 9, arguments[0], 0, (Schedule("s", 10, 1),)))
         return world.take(f"{arguments[0]}@s{world.state.counters.version}", schedule="s")
     if kind == "copy":
         image = world.get(f"{arguments[0]}@1")
-        copy = image and world.run(layers.BeginImageCopy(9, image.volume_id, 777))
+        copy = image and world.run(BeginImageCopy(9, image.volume_id, 777))
         return copy and world.take(f"{copy.name}@", hidden=True)
     if (kind in ("flatten", "confirm") and not volume) or (kind == "confirm" and not volume.branch):
         return None

@@ -13,18 +13,29 @@ from harness.wait import eventually_async
 
 from curve_py.client.snapshot_diagnosis import snapshot_findings
 from curve_py.errors import CurveTimeoutError
-from metaserver.domain import commands as cmd
-from metaserver.domain import image_copies as copy_policy
-from metaserver.domain import snapshot_commands as layers
-from metaserver.domain.entities import AttachMode, Schedule, WriteOff
 from metaserver.domain.layer_ports import NO_HOLD, LayerStep
 from metaserver.domain.ports import CopysetOutcome
-from metaserver.entrypoints.convert_snapshots import summary_message
-from metaserver.service import image_copies, schedules
-from metaserver.service.clones import Clones
-from metaserver.service.layer_orders import LayerOrders
+from metaserver.features.attachments.attaching import Attachments
+from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.clones.commands.clones import CloneVolume, RollbackVolume
+from metaserver.features.clones.duties import Clones
+from metaserver.features.replicas.records import WriteOff
+from metaserver.features.snapshots import copying as image_copies
+from metaserver.features.snapshots import scheduling as schedules
+from metaserver.features.snapshots.commands import image_copies as copy_policy
+from metaserver.features.snapshots.commands.schedules import UpdateSchedules
+from metaserver.features.snapshots.commands.snapshots import (
+    BeginSnapshots,
+    DeleteSnapshot,
+    NewSnapshot,
+)
+from metaserver.features.snapshots.layer_orders import LayerOrders
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.snapshots.taking import VolumeSnapshots
+from metaserver.features.status.rpc import snapshot_summary
+from metaserver.features.volumes.commands.lifecycle import ResizeVolume
 from metaserver.service.metaserver import Metaserver
-from metaserver.service.volume_snapshots import VolumeSnapshots
 
 HOLD, CUT, BRANCH = LayerStep.HOLD, LayerStep.CUT, LayerStep.BRANCH
 pytestmark = pytest.mark.usefixtures("hurry")
@@ -87,12 +98,12 @@ class SnapshotLeader(Leader):
         return self.replicator.state
 
     def take(self, *names, request_id=b"", seconds=20):
-        new = tuple(layers.NewSnapshot(n.split("@")[0], 0, n.split("@")[1]) for n in names)
-        wanted = layers.BeginSnapshots(0, 0, new)
+        new = tuple(NewSnapshot(n.split("@")[0], 0, n.split("@")[1]) for n in names)
+        wanted = BeginSnapshots(0, 0, new)
         return self.taker.take(request_id or self.request(), wanted, seconds)
 
     def clone(self, source, name):
-        return self.clones.clone(layers.CloneVolume(self.request(), 1, source, 0, name), 20)
+        return self.clones.clone(CloneVolume(self.request(), 1, source, 0, name), 20)
 
     async def lead_anew(self):
         self.group.elect(None)
@@ -157,10 +168,10 @@ async def test_nothing_is_cut_during_a_forced_reconfiguration(leader):
 
 
 async def test_a_new_leader_deletes_a_pending_snapshot_and_a_resize_waits(leader):
-    begin = layers.BeginSnapshots(7, 1, (layers.NewSnapshot("a", 0, "s"),))
+    begin = BeginSnapshots(7, 1, (NewSnapshot("a", 0, "s"),))
     leader.taker._attempts.add(7)  # as if a call were taking it
     (snapshot_id,) = (await leader.meta.change(begin)).snapshot_ids
-    resize = cmd.ResizeVolume(leader.request(), "a", 0, 2 << 30)
+    resize = ResizeVolume(leader.request(), "a", 0, 2 << 30)
     with pytest.raises(CurveTimeoutError, match="has not finished"):
         await leader.meta.change(resize)
     leader.taker._attempts.clear()
@@ -171,11 +182,11 @@ async def test_a_new_leader_deletes_a_pending_snapshot_and_a_resize_waits(leader
 
 async def test_a_rollback_waits_for_the_fence_and_a_new_leader_finishes_it(leader):
     await leader.take("a@s")
-    attach = cmd.AttachVolume(leader.request(), 1, "a", 0, AttachMode.EXCLUSIVE, "h", False)
-    attachment = (await leader.meta.attach(attach, 20)).attachment
+    attach = AttachVolume(leader.request(), 1, "a", 0, AttachMode.EXCLUSIVE, "h", False)
+    attachment = (await Attachments(leader.meta).attach(attach, 20)).attachment
     leader.chunkservers.ill = {1}  # the fence does not arrive
-    await leader.meta.detach(cmd.DetachVolume(b"", attachment.volume_id, attachment.attachment_id))
-    rollback = layers.RollbackVolume(leader.request(), "a@s", 0)
+    await leader.meta.change(DetachVolume(b"", attachment.volume_id, attachment.attachment_id))
+    rollback = RollbackVolume(leader.request(), "a@s", 0)
     with pytest.raises(CurveTimeoutError, match="cannot be attached"):
         await leader.clones.roll_back(rollback, 0.2)
     assert BRANCH not in leader.layers.steps()
@@ -188,8 +199,8 @@ async def test_a_hidden_snapshot_stays_only_while_it_can_serve_more_clones(leade
     clones = await asyncio.gather(*(leader.clone("a", f"c{number}") for number in range(5)))
     assert leader.state.snapshots.hidden == {clone.branch.snapshot_id for clone in clones}
     assert leader.layers.steps().count(CUT) == 1
-    attach = cmd.AttachVolume(leader.request(), 1, "a", 0, AttachMode.EXCLUSIVE, "h", False)
-    await leader.meta.attach(attach, 20)
+    attach = AttachVolume(leader.request(), 1, "a", 0, AttachMode.EXCLUSIVE, "h", False)
+    await Attachments(leader.meta).attach(attach, 20)
     await leader.clone("a", "in-use")
     assert leader.layers.steps().count(CUT) == 2
     await eventually_async(lambda: not leader.state.snapshots.hidden)
@@ -199,10 +210,10 @@ async def test_a_failing_schedule_is_reported_and_recovers(leader, monkeypatch):
     monkeypatch.setattr(schedules, "_RUN_SECONDS", 0.2)
     monkeypatch.setattr(schedules, "_RETRY_SECONDS_MAX", 0.05)
     leader.chunkservers.ill = {1}
-    long_ago = layers.UpdateSchedules(b"", 1, "a", 0, (Schedule("yearly", 365 * 86400, 2),))
+    long_ago = UpdateSchedules(b"", 1, "a", 0, (Schedule("yearly", 365 * 86400, 2),))
     await leader.meta.change(long_ago)
     await eventually_async(lambda: leader.state.snapshots.failing)
-    (found,) = snapshot_findings(summary_message(leader.state))
+    (found,) = snapshot_findings(snapshot_summary(leader.state))
     assert (found.code, found.subject) == ("schedule_failing", "a")
     assert "no leader" in found.message
     leader.chunkservers.ill = set()
@@ -224,5 +235,5 @@ async def test_a_new_leader_begins_an_image_copy_again(leader, monkeypatch):
     leader.copier.may_finish.set()
     await eventually_async(lambda: leader.state.find_volume(leader.copier.calls[1][1], 0) is None)
     assert (await leader.clone("a@image", "later")).placement_id != original
-    await leader.meta.change(layers.DeleteSnapshot(b"", "a@image", 0, False))
+    await leader.meta.change(DeleteSnapshot(b"", "a@image", 0, False))
     await eventually_async(lambda: not leader.state.snapshots.hidden)

@@ -13,13 +13,13 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from curve_py.proto import common_pb2 as pb
 from curve_py.proto import meta_pb2
-from metaserver.domain import commands as cmd
-from metaserver.domain.scheduler import Tables
-from metaserver.entrypoints import cluster_metrics
+from metaserver.domain.tables import Tables
+from metaserver.features.replicas.journal import Progress
+from metaserver.features.status import cluster_metrics
+from metaserver.features.status.pool_space import space_by_pool
+from metaserver.features.volumes.commands.lifecycle import CreateVolume
 from metaserver.service import health as health_module
 from metaserver.service.health import Health
-from metaserver.service.journal import Progress
-from metaserver.service.pool_space import space_by_pool
 
 
 def by_name(families):
@@ -91,7 +91,7 @@ def test_a_pool_is_as_full_as_its_fullest_store_and_refuses_writes_without_a_maj
 
 
 def test_overcommitment_counts_every_pool_on_the_same_stores(reports):
-    reports.model.run(cmd.CreateVolume(b"v" * 16, 1, "v", "default", 150 * GIB, 1 << 24, 1))
+    reports.model.run(CreateVolume(b"v" * 16, 1, "v", "default", 150 * GIB, 1 << 24, 1))
     names = ("volumes", "volume_bytes", "used_bytes", "capacity_bytes", "overcommit_ratio")
     expected = [1, 150 * GIB, 8 * GIB, 100 * GIB, 1.5]
     assert reports.values(*(f"pool_{name}" for name in names)) == expected

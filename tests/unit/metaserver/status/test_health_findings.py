@@ -11,7 +11,7 @@ from curve_py.client.diagnosis import Survey, diagnose
 from curve_py.errors import UnavailableError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
-from metaserver.service.copyset_condition import CopysetCounts, classify
+from metaserver.features.status.copyset_condition import CopysetCounts, classify
 
 STORES = [bytes([number]) * 16 for number in range(1, 5)]
 UP = pb.CHUNKSERVER_STATE_UP

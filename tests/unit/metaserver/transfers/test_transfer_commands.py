@@ -11,15 +11,27 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from curve_py.placement import CHUNK_BYTES, chunk_of, volume_ranges
-from metaserver.domain import commands, snapshot_commands
-from metaserver.domain import transfer_commands as cmd
-from metaserver.domain.backups import overdue
-from metaserver.domain.clones import branch_items
-from metaserver.domain.entities import AttachMode, Deleted, Reason, Schedule
-from metaserver.domain.restore.transfers import delay_schedules
+from metaserver.domain.results import Reason
 from metaserver.domain.schedules import is_due
-from metaserver.domain.snapshot import restore
-from metaserver.domain.transfer_records import Progress
+from metaserver.domain.state_file import restore
+from metaserver.features.attachments.records import AttachMode
+from metaserver.features.backups.commands.backups import (
+    CreateBackup,
+    RunMetadataSchedule,
+    ScheduleMetadata,
+    overdue,
+)
+from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
+from metaserver.features.clones.commands.clones import branch_items
+from metaserver.features.replicas.commands import WriteOffMembers
+from metaserver.features.restore.reconciling.transfers import delay_schedules
+from metaserver.features.snapshots.commands.schedules import UpdateSchedules
+from metaserver.features.snapshots.commands.snapshots import DiscardHidden
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer
+from metaserver.features.transfers.records import Progress
+from metaserver.features.volumes.commands.lifecycle import DeleteVolume
+from metaserver.features.volumes.records import Deleted
 
 
 @pytest.fixture
@@ -38,7 +50,7 @@ def only(world):
 
 def report(world, transfer, ended=True, at_ms=20, **progress):
     ids = transfer.transfer_id, transfer.run
-    return world.run(cmd.ReportTransfer(at_ms, *ids, Progress(**progress), ended))
+    return world.run(ReportTransfer(at_ms, *ids, Progress(**progress), ended))
 
 
 def test_a_base_stays_until_the_present_run_has_loaded_it(world):
@@ -54,9 +66,9 @@ def test_a_base_stays_until_the_present_run_has_loaded_it(world):
     assert load(world).volume_id == volume.volume_id
     assert only(world).progress == Progress(loaded_bytes=4096)
     report(world, first)
-    world.run(snapshot_commands.DiscardHidden(first.base_id))
-    world.run(commands.DeleteVolume(world.request(), "", first.base_id, True))
-    world.run(cmd.CancelTransfer(world.request(), 30, first.transfer_id))
+    world.run(DiscardHidden(first.base_id))
+    world.run(DeleteVolume(world.request(), "", first.base_id, True))
+    world.run(CancelTransfer(world.request(), 30, first.transfer_id))
     assert first.base_id in world.state.volumes
     report(world, only(world))
     assert first.base_id in world.state.deletions
@@ -69,8 +81,8 @@ def test_a_forced_reconfiguration_starts_a_load_from_the_beginning(world):
     world.confirm("new")
     report(world, before := only(world), ended=False, loaded_bytes=GIB)
     copyset = next(iter(world.state.copysets.values()))
-    world.run(commands.RemoveChunkserver(world.request(), copyset.replicas[0], True))
-    world.run(commands.WriteOffMembers(copyset_id=copyset.copyset_id, request_id=b""))
+    world.run(RemoveChunkserver(world.request(), copyset.replicas[0], True))
+    world.run(WriteOffMembers(copyset_id=copyset.copyset_id, request_id=b""))
     report(world, before)
     assert only(world).progress.loaded_bytes == 0
 
@@ -111,9 +123,9 @@ def test_an_unfinished_backup_keeps_its_key_and_follows_its_schedule(world):
     schedule = Schedule("s", 10, 1, backup=replace(REMOTE, recipient="age1" + "q" * 58))
     world.create("data", schedules=(schedule,))
     world.take("data@1", schedule="s")
-    plain = cmd.CreateBackup(world.request(), 9, "data@1", 0, REMOTE)
+    plain = CreateBackup(world.request(), 9, "data@1", 0, REMOTE)
     assert world.run(plain).reason is Reason.CONFLICT
-    update = snapshot_commands.UpdateSchedules(b"", 9, "data", 0)
+    update = UpdateSchedules(b"", 9, "data", 0)
     world.run(replace(update, put=(replace(schedule, keep=5),)))
     assert (only(world).remote.keep, only(world).run) == (5, 2)
     world.run(replace(update, remove=("s",)))
@@ -125,7 +137,7 @@ def test_an_unfinished_backup_keeps_its_key_and_follows_its_schedule(world):
 def test_no_schedule_is_due_after_a_restore_of_the_metadata(world):
     schedule = Schedule("s", 60, 1, backup=REMOTE)
     world.create("data", schedules=(schedule,))
-    world.run(cmd.ScheduleMetadata(world.request(), 9, schedule))
+    world.run(ScheduleMetadata(world.request(), 9, schedule))
     assert [each.kind for each in delay_schedules(world.state, 10**9)] == ["schedules_restored"]
     for each in (world.state.metadata_schedule, *world.get("data").schedules):
         assert (is_due(each, 10**9 + 59_999), is_due(each, 10**9 + 60_000)) == (False, True)
@@ -133,11 +145,11 @@ def test_no_schedule_is_due_after_a_restore_of_the_metadata(world):
 
 def test_the_same_metadata_schedule_changes_nothing(world):
     schedule = Schedule("metadata", 60, 1, backup=REMOTE)
-    assert world.run(cmd.ScheduleMetadata(world.request(), 1000, schedule)).changed
+    assert world.run(ScheduleMetadata(world.request(), 1000, schedule)).changed
     report(world, only(world))
-    assert not world.run(cmd.ScheduleMetadata(world.request(), 2000, schedule)).changed
-    assert not world.run(cmd.RunMetadataSchedule(60_999)).changed
-    world.run(cmd.RunMetadataSchedule(61_000))
+    assert not world.run(ScheduleMetadata(world.request(), 2000, schedule)).changed
+    assert not world.run(RunMetadataSchedule(60_999)).changed
+    world.run(RunMetadataSchedule(61_000))
     assert only(world).kind == "metadata"
 
 

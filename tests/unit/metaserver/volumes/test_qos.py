@@ -10,7 +10,7 @@ from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import QosLimits
 from metaserver.adapters import log_version
 from metaserver.domain.codec import decode_command, encode_command
-from metaserver.domain.commands import SetVolumeQos
+from metaserver.features.volumes.commands.lifecycle import SetVolumeQos
 
 
 @pytest.fixture

@@ -1,0 +1,157 @@
+"""Between the messages that several features share and the records. Pure, any thread."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Any
+
+from curve_py.errors import InvalidError, UnsupportedError
+from curve_py.proto import common_pb2, meta_pb2
+from curve_py.proto.snapshot_pb2 import SnapshotSchedule
+from curve_py.proto.transfer_pb2 import BackupTarget
+from curve_py.qos import NO_LIMITS
+from curve_py.types import PROTOCOL_VERSION, volume_uuid
+from metaserver.domain.reach import copyset_count
+from metaserver.domain.snapshot_index import By
+from metaserver.domain.state import MetaState
+from metaserver.domain.transfers import is_paused
+from metaserver.features.attachments.records import Attachment, AttachMode
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.records import Remote
+from metaserver.features.volumes.records import Volume, VolumeContent
+from metaserver.service.metaserver import ATTACH_SECONDS
+
+_MODES = {
+    AttachMode.EXCLUSIVE: meta_pb2.ATTACH_MODE_EXCLUSIVE,
+    AttachMode.SHARED: meta_pb2.ATTACH_MODE_SHARED,
+    AttachMode.READ_ONLY: meta_pb2.ATTACH_MODE_READ_ONLY,
+}
+_MODE_OF = {value: mode for mode, value in _MODES.items()}
+_CONTENTS = {
+    VolumeContent.UNKNOWN: meta_pb2.VOLUME_CONTENT_UNSPECIFIED,
+    VolumeContent.NEW: meta_pb2.VOLUME_CONTENT_NEW,
+    VolumeContent.RAW: meta_pb2.VOLUME_CONTENT_RAW,
+    VolumeContent.EXT4: meta_pb2.VOLUME_CONTENT_EXT4,
+    VolumeContent.XFS: meta_pb2.VOLUME_CONTENT_XFS,
+}
+_CONTENT_OF = {value: content for content, value in _CONTENTS.items()}
+
+
+def check_header(header: common_pb2.RequestHeader) -> None:
+    """Raises UnsupportedError for a version that this server does not speak."""
+    if header.protocol_version > PROTOCOL_VERSION:
+        raise UnsupportedError(
+            f"The request has protocol version {header.protocol_version}; this metaserver speaks "
+            f"{PROTOCOL_VERSION}.",
+            "Update the metaservers first.",
+        )
+
+
+def request_id_of(header: common_pb2.RequestHeader) -> bytes:
+    """Of a request that changes something (R16). Raises InvalidError."""
+    if len(header.request_id) != 16:
+        raise InvalidError("A request that changes something needs a request id of 16 bytes.")
+    return header.request_id
+
+
+def mode_of(value: meta_pb2.AttachMode) -> AttachMode:
+    mode = _MODE_OF.get(value)
+    if mode is None:
+        raise InvalidError("An attach says whether it is exclusive, shared or read-only.")
+    return mode
+
+
+def any_content_of(value: meta_pb2.VolumeContent) -> VolumeContent:
+    return _CONTENT_OF.get(value, VolumeContent.UNKNOWN)
+
+
+def attachment_message(volume: Volume, attachment: Attachment) -> meta_pb2.Attachment:
+    active = volume.is_active(attachment)
+    return meta_pb2.Attachment(
+        id=attachment.attachment_id,
+        volume_id=attachment.volume_id,
+        epoch=attachment.epoch,
+        mode=_MODES[attachment.mode],
+        state=meta_pb2.ATTACH_STATE_ACTIVE if active else meta_pb2.ATTACH_STATE_PENDING,
+        holder=attachment.holder,
+        attached_at_ms=attachment.attached_at_ms,
+        node_id=attachment.node_id,
+    )
+
+
+def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
+    export = state.exports.get(volume.volume_id)
+    host_nqns = {host.node_id: host.nqn for host in export.hosts} if export else {}
+    return meta_pb2.Volume(
+        id=volume.volume_id,
+        name=volume.name,
+        pool_id=volume.pool_id,
+        pool_name=state.pools[volume.pool_id].name,
+        size_bytes=volume.size_bytes,
+        stripe_unit_bytes=volume.stripe_unit_bytes,
+        stripe_count=volume.stripe_count,
+        region_chunks=volume.region_chunks,
+        placement_id=volume.placement_id,
+        created_at_ms=volume.created_at_ms,
+        version=volume.version,
+        attachments=[attachment_message(volume, a) for a in volume.attachments],
+        uuid=volume_uuid(state.cluster.cluster_id, volume.volume_id) if state.cluster else "",
+        labels=dict(volume.labels),
+        content=_CONTENTS[volume.content],
+        publications=[
+            meta_pb2.Publication(
+                node_id=publication.node_id,
+                mode=_MODES[publication.mode],
+                single_node=publication.single_node,
+                published_at_ms=publication.published_at_ms,
+                host_nqn=host_nqns.get(publication.node_id, ""),
+            )
+            for publication in volume.publications
+        ],
+        is_share=volume.volume_id in state.shares,
+        is_exported=export is not None,
+        is_snapshot=volume.snapshot is not None,
+        source_name=volume.source_name,
+        source_id=volume.source_id,
+        flattening=volume.flattening,
+        load_id=load.transfer_id if (load := state.load_of(volume.volume_id)) else 0,
+        snapshot_count=len(state.snapshots.find(By.VOLUME_ID, volume.volume_id)),
+        schedules=[schedule_message(state, each) for each in volume.schedules],
+        qos=None if volume.qos == NO_LIMITS else asdict(volume.qos),
+        copyset_count=copyset_count(state.pools[volume.pool_id], volume),
+    )
+
+
+def check_reference(name: str, volume_id: int) -> None:
+    if not name and not volume_id:
+        raise InvalidError("The request names no volume.")
+
+
+def seconds_left(context: Any) -> float:
+    """A little less than the caller waits, so that it gets an answer and not a deadline."""
+    left = context.time_remaining()
+    return ATTACH_SECONDS if left is None else max(0.05, left - 0.1)
+
+
+def schedule_message(state: MetaState, schedule: Schedule) -> SnapshotSchedule:
+    return SnapshotSchedule(
+        name=schedule.name,
+        every_seconds=schedule.every_seconds,
+        keep=schedule.keep,
+        next_at_ms=schedule.next_at_ms,
+        failure=schedule.failure,
+        backup=target_message(state, schedule.backup) if schedule.backup else None,
+        backed_up_at_ms=schedule.backed_up_at_ms,
+    )
+
+
+def target_message(state: MetaState, remote: Remote) -> BackupTarget:
+    """Without the secrets."""
+    return BackupTarget(
+        url=remote.url,
+        recipient=remote.recipient,
+        bytes_per_second=remote.bytes_per_second,
+        keep=remote.keep,
+        owner=remote.owner.key if remote.owner else None,
+        paused=is_paused(state, remote),
+    )

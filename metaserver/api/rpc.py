@@ -1,0 +1,140 @@
+"""How a feature declares an RPC: a method of its `Calls`, with `rpc` above it.
+
+Invariant: no key may make a call that is not declared. The cluster's secret may make every call,
+and an admin of all pools every call that is not for SERVERS. An entry for Role.ADMIN in a grant is
+therefore about an admin of one pool. A key's pool is checked for each call, besides the condition.
+Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple, TypeVar, get_type_hints
+
+from curve_py.access.credential import Credential
+from curve_py.access.key import Role
+from curve_py.durations import format_duration
+from curve_py.proto import meta_pb2
+from curve_py.proto.snapshot_pb2 import SnapshotSchedule
+from curve_py.proto.transfer_pb2 import BackupTarget
+from metaserver.adapters.sealing import seal
+from metaserver.api.convert import check_reference, volume_message
+from metaserver.domain.command import Command, Condition
+from metaserver.domain.key_scope import check_pool, forbid
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import NOTHING, TOUCHES, Touches
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.records import Remote
+from metaserver.features.volumes.records import Volume
+from metaserver.service.acting_key import acting_owner
+from metaserver.service.metaserver import Metaserver
+from metaserver.service.replicator import Replicator
+
+Grant = dict[Role, Condition]
+_Method = TypeVar("_Method", bound=Callable[..., Any])
+
+
+def always(_state: MetaState, _key: KeyRecord, _request: Any) -> None:
+    """The role is enough."""
+
+
+def to(*roles: Role, when: Condition = always) -> Grant:
+    return dict.fromkeys(roles, when)
+
+
+SERVERS = None  # only with the cluster's secret
+CLUSTER_ADMINS = to()
+ADMINS = to(Role.ADMIN)
+PROVISIONERS = to(Role.ADMIN, Role.PROVISIONER)
+VIEWERS = to(*PROVISIONERS, Role.VIEWER)
+ALL = to(*Role)  # for what a client needs to find the leader, or to explain an error
+MOUNTERS = (Role.NODE, Role.SHARE_SERVER)
+CLIENTS = (Role.PROVISIONER, Role.NODE, Role.GATEWAY, Role.WORKER)
+
+
+class Rpc(NamedTuple):
+    grant: Grant | None
+    on_followers: bool = False  # a follower's state may be too old to judge any other call
+    unsigned: str = ""  # the call's path, if its handler checks another proof of identity
+
+
+RPCS: dict[str, Rpc] = {}  # by method, of all gRPC services
+UNDECLARED = Rpc(SERVERS)
+
+
+def rpc(
+    grant: Grant | None,
+    touches: Touches = NOTHING,
+    *,
+    on_followers: bool = False,
+    unsigned: str = "",
+) -> Callable[[_Method], _Method]:
+    """Declares the handler of the RPC with the method's name, and who may call it."""
+
+    def declare(method: _Method) -> _Method:
+        RPCS[method.__name__] = Rpc(grant, on_followers, unsigned)
+        TOUCHES[get_type_hints(method)["request"]] = touches
+        return method
+
+    return declare
+
+
+def check_role(key: KeyRecord, method: str) -> Condition:
+    """Returns the condition that is left to check. Raises RefusedError."""
+    if (grant := RPCS.get(method, UNDECLARED).grant) is None:
+        forbid(key, f"call {method}", "Only servers make this call, with the cluster's keyring.")
+    return always if key.is_unlimited else grant.get(key.role) or forbid(key, f"call {method}")
+
+
+def check_call(state: MetaState, key: KeyRecord, method: str, request: Any) -> None:
+    """Raises RefusedError."""
+    check_role(key, method)(state, key, request)
+    check_pool(state, key, request)
+
+
+@dataclass
+class Calls:
+    """The RPCs of one feature. Each parses its request, does the work and converts the result."""
+
+    _meta: Metaserver
+    _credential: Credential = field(repr=False)
+
+    @property
+    def _replicator(self) -> Replicator:
+        return self._meta.replicator
+
+    @property
+    def _state(self) -> MetaState:
+        return self._meta.replicator.state
+
+    async def _volume_of(self, request: Any) -> Volume:
+        """The volume that a request names with `name` or `volume_id`."""
+        check_reference(request.name, request.volume_id)
+        return await self._meta.get_volume(request.name, request.volume_id)
+
+    def _volume_message(self, volume: Volume) -> meta_pb2.Volume:
+        return volume_message(self._state, volume)
+
+    async def _change_volume(self, command: Command[Volume]) -> meta_pb2.Volume:
+        return self._volume_message(await self._meta.change(command))
+
+    def _remote_of(self, target: BackupTarget) -> Remote:
+        sealed, owner = seal(self._credential, target.secrets), acting_owner(self._state)
+        rate = target.bytes_per_second
+        return Remote(target.url, sealed, rate, target.recipient, target.keep, owner)
+
+    async def _schedules_of(self, messages: Sequence[SnapshotSchedule]) -> tuple[Schedule, ...]:
+        found = tuple(
+            Schedule(
+                each.name or format_duration(each.every_seconds),
+                each.every_seconds,
+                each.keep,
+                backup=self._remote_of(each.backup) if each.HasField("backup") else None,
+            )
+            for each in messages
+        )
+        if any(schedule.backup for schedule in found):
+            await self._meta.features.require_loading()
+        return found

@@ -1,0 +1,136 @@
+"""The commands that found the cluster, and with which it agrees on a feature.
+
+Invariants: both masks of the agreement only gain bits, and `enabled` is a subset of `required`.
+docs/formats/control-plane.md has the steps of an agreement.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from curve_py.features import GUARDS, LAYERS, LOADING
+from metaserver.domain import fates
+from metaserver.domain.command import QUIET, Command, handles
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
+from metaserver.domain.results import Done
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import NOTHING
+from metaserver.features.members.records import Agreement, Cluster
+
+# Above a version that somebody has: more changes than were made since.
+VERSIONS_AHEAD = 1 << 32
+# Nobody has one above it, and what is raised above it still fits 64 bits.
+VERSION_MAX = 1 << 62
+
+# The request id of InitCluster says which version has founded the cluster. A field could not say
+# so: older metaservers may be among the founders, and they stop at unknown fields.
+FOUNDING_REQUEST_ID = b"founded by log10"
+_FOUNDERS_FEATURES = {
+    b"founded by log 5": LAYERS.bit | LOADING.bit,  # version 0.2.0
+    FOUNDING_REQUEST_ID: LAYERS.bit | LOADING.bit | GUARDS.bit,
+}
+
+
+def automatic_features(state: MetaState) -> int:
+    """The features that the cluster enables by itself, which are those that its founder knew.
+
+    An upgrade alone therefore never rules out a downgrade. The state remembers its founding for
+    REMEMBERED_MAX requests.
+    """
+    for request_id, features in _FOUNDERS_FEATURES.items():
+        founding = state.remembered.get(request_id)
+        if founding is not None and founding.command == InitCluster.__name__:
+            return features
+    return 0
+
+
+def has_layers(state: MetaState) -> bool:
+    return bool(state.agreement.enabled & LAYERS.bit)
+
+
+def has_guards(state: MetaState) -> bool:
+    """Whether commands, fields and rules of log version 10 may be used."""
+    return bool(state.agreement.enabled & GUARDS.bit)
+
+
+@since(LOG_0_2)
+@since(LOG_0_3, "log_version")
+@dataclass(frozen=True, slots=True)
+class RequireFeatures(Command[Done]):
+    """Begins an agreement. Older programs are shut out from here on.
+
+    Without any feature, it only raises the log version, or records its request id.
+    """
+
+    features: int
+    request_id: bytes = b""
+    log_version: int = 0  # shuts out metaservers of version 0.2.0
+
+
+@handles(RequireFeatures, NOTHING, fates.REPORTED, QUIET)
+def require_features(state: MetaState, command: RequireFeatures) -> Done:
+    known = state.agreement
+    return _put(state, replace(known, required=known.required | command.features))
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class ConfirmFeatures(Command[Done]):
+    """Ends an agreement: every store has durably enabled these required features."""
+
+    features: int
+    request_id: bytes = b""
+
+
+@handles(ConfirmFeatures, NOTHING, fates.REPORTED, QUIET)
+def confirm_features(state: MetaState, command: ConfirmFeatures) -> Done:
+    known = state.agreement
+    enabled = known.enabled | command.features & known.required
+    return _put(state, replace(known, enabled=enabled))
+
+
+def _put(state: MetaState, agreement: Agreement) -> Done:
+    if agreement == state.agreement:
+        return Done(changed=False)
+    state.agreement = agreement
+    state.next_version()
+    state.changes.topology = True
+    return Done(changed=True)
+
+
+@dataclass(frozen=True, slots=True)
+class InitCluster(Command[Cluster]):
+    """The first command of a cluster; later ones change nothing."""
+
+    cluster_id: bytes
+    name: str
+    at_ms: int
+    request_id: bytes = b""
+
+
+@handles(InitCluster, NOTHING, fates.FOUNDED, QUIET)
+def init_cluster(state: MetaState, command: InitCluster) -> Cluster:
+    if state.cluster is None:
+        state.cluster = Cluster(command.cluster_id, command.name, command.at_ms)
+        state.next_version()
+        state.changes.topology = True
+    return state.cluster
+
+
+@dataclass(frozen=True, slots=True)
+class RaiseVersions(Command[Done]):
+    """Somebody has a newer table than the state: these metaservers came back from an older one.
+    `version` is above all that were given out since, so that nobody takes a new table for an old.
+    """
+
+    version: int
+    request_id: bytes = b""
+
+
+@handles(RaiseVersions, NOTHING, fates.RENUMBERED, QUIET)
+def raise_versions(state: MetaState, command: RaiseVersions) -> Done:
+    if command.version <= state.counters.version:
+        return Done(changed=False)
+    state.counters.version = state.counters.topology_version = command.version
+    state.changes.topology = True
+    return Done(changed=True)

@@ -1,0 +1,48 @@
+"""The words of an event, and phrases that the events of several features share. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable
+from dataclasses import asdict
+from typing import Any, NamedTuple
+
+from curve_py.durations import format_duration
+from metaserver.domain.state import MetaState
+from metaserver.features.snapshots.records import Schedule
+
+TIME_WAS_OVER = "Its time was over."
+
+
+class Text(NamedTuple):
+    action: str
+    subject: str = ""
+    detail: str = ""
+    reason: str = ""
+
+
+def volume_name(state: MetaState, volume_id: int) -> str:
+    volume = state.volumes.get(volume_id)
+    return volume.name if volume else f"#{volume_id}"
+
+
+def store_names(state: MetaState, *store_ids: bytes) -> str:
+    stores = ((each, state.chunkservers.get(each)) for each in store_ids)
+    return joined(*(f"{s.data_address} on {s.server}" if s else each.hex() for each, s in stores))
+
+
+def joined(*parts: str) -> str:
+    return ", ".join(filter(None, parts))
+
+
+def prefixed(verb: str, items: Iterable[str]) -> str:
+    return joined(*(f"{verb} {item}" for item in items))
+
+
+def changes(record: Any, changed: Container[str]) -> str:
+    values = asdict(record)
+    return joined(*(f"{name} {values[name] or 'none'}" for name in values if name in changed))
+
+
+def schedule_text(schedule: Schedule) -> str:
+    every = f"{schedule.name} every {format_duration(schedule.every_seconds)}"
+    return f"{every} to {schedule.backup.place}" if schedule.backup else every

@@ -1,1 +1,0 @@
-"""Decides what a key may call and see (docs/reference/roles.md)."""

@@ -1,0 +1,238 @@
+"""Puts a metaserver together from its settings, its adapters and its features. No logic.
+
+Thread: the asyncio loop of the process, which must be running.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from prometheus_client.registry import Collector
+
+from curve_py.access.credential import Credential
+from curve_py.incarnation import read_incarnation
+from metaserver.adapters import log_version
+from metaserver.adapters.child_worker import ChildWorker
+from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
+from metaserver.adapters.image_copier import ClientImageCopier
+from metaserver.adapters.keyring_gateway import deliver
+from metaserver.adapters.member_views import ask_members
+from metaserver.adapters.raft_node import open_native
+from metaserver.adapters.survey_gateway import GrpcSurveyGateway
+from metaserver.api.servicer import Servicer
+from metaserver.domain.ports import ChunkserverGateway, RaftNode
+from metaserver.entrypoints.settings import MetaserverSettings
+from metaserver.features.access.join_rpc import JoinCalls
+from metaserver.features.access.login_rpc import LoginCalls
+from metaserver.features.access.rpc import KeyCalls
+from metaserver.features.access.security import Security
+from metaserver.features.access.security_rpc import SecurityCalls
+from metaserver.features.attachments.attaching import Attachments
+from metaserver.features.attachments.fences import Fences
+from metaserver.features.attachments.rpc import AttachmentCalls
+from metaserver.features.backups.duties import back_up_metadata
+from metaserver.features.backups.notes import BackupNotes
+from metaserver.features.backups.rpc import BackupCalls
+from metaserver.features.chunkservers.foreign_stores import ForeignStores
+from metaserver.features.chunkservers.inspections import Inspections
+from metaserver.features.chunkservers.maintenance import Maintenance, follow_maintenance
+from metaserver.features.chunkservers.marks import StoreMarks
+from metaserver.features.chunkservers.peers import Peers
+from metaserver.features.chunkservers.rpc import ChunkserverCalls
+from metaserver.features.chunkservers.silences import Silences
+from metaserver.features.clones.duties import Clones
+from metaserver.features.clones.rpc import CloneCalls
+from metaserver.features.events.duties import Observer
+from metaserver.features.events.rpc import EventCalls
+from metaserver.features.gateways.duties import Gateways
+from metaserver.features.gateways.metrics import GatewayMetrics
+from metaserver.features.gateways.rpc import GatewayCalls
+from metaserver.features.members.duties import Membership
+from metaserver.features.members.member_list import MemberList
+from metaserver.features.members.records import Member
+from metaserver.features.members.rpc import MemberCalls
+from metaserver.features.pools.duties import Forming, Pools
+from metaserver.features.pools.headroom import Headroom
+from metaserver.features.pools.rpc import PoolCalls
+from metaserver.features.replicas.duties import Recovery
+from metaserver.features.replicas.lost_layers import LostLayers
+from metaserver.features.replicas.rpc import ReplicaCalls
+from metaserver.features.replicas.write_offs import WriteOffs
+from metaserver.features.restore.restoring import MetadataRestore
+from metaserver.features.restore.rpc import RestoreCalls
+from metaserver.features.restore.surveyor import Surveyor
+from metaserver.features.shares.duties import Shares
+from metaserver.features.shares.metrics import ShareMetrics
+from metaserver.features.shares.rpc import ShareCalls
+from metaserver.features.snapshots.copying import ImageCopies
+from metaserver.features.snapshots.layer_orders import LayerOrders
+from metaserver.features.snapshots.rpc import SnapshotCalls
+from metaserver.features.snapshots.scheduling import Schedules
+from metaserver.features.snapshots.taking import VolumeSnapshots
+from metaserver.features.status.activity import ActivityMeter
+from metaserver.features.status.cluster_metrics import ClusterMetrics
+from metaserver.features.status.rpc import StatusCalls
+from metaserver.features.status.transfer_metrics import TransferMetrics
+from metaserver.features.transfers.rpc import TransferCalls
+from metaserver.features.transfers.workers import Workers
+from metaserver.features.trash.duties import empty_trash
+from metaserver.features.trash.rpc import TrashCalls
+from metaserver.features.volumes.deletions import Deletions
+from metaserver.features.volumes.rpc import VolumeCalls
+from metaserver.service.agreements import Features
+from metaserver.service.health import Health
+from metaserver.service.metaserver import Metaserver
+from metaserver.service.replicator import Duty, Replicator
+
+
+@dataclass(frozen=True, slots=True)
+class Parts:
+    node: RaftNode
+    replicator: Replicator
+    metaserver: Metaserver
+    recovery: Recovery
+    security: Security
+    gateway: GrpcChunkserverGateway
+    child_worker: ChildWorker
+    status: StatusCalls
+    servicer: Servicer
+    cluster_metrics: ClusterMetrics
+    collectors: Sequence[Collector]
+
+
+def open_node(
+    settings: MetaserverSettings, members: Sequence[Member], credential: Credential
+) -> RaftNode:
+    """The native raft node. Raises CurveError."""
+    return open_native(
+        data_dir=settings.data_dir,
+        node_id=settings.node_id,
+        listen=settings.peer_listen,
+        members=[(member.node_id, member.peer_address) for member in members],
+        leaving=[member.node_id for member in members if member.leaving],
+        secret=credential.secret(),
+        bootstrap=settings.bootstrap or settings.restore or settings.rescue,
+        rescue=settings.rescue,
+        join=settings.join,
+        wal_bytes=settings.wal_bytes,
+    )
+
+
+def basic_duties(replicator: Replicator, gateway: ChunkserverGateway, health: Health) -> list[Duty]:
+    """The duties that bring the chunkservers in line with the state, and that end what expires."""
+    peers, deletions = Peers(replicator, gateway, health), Deletions(replicator, gateway, health)
+    return [
+        peers.be_reached,
+        peers.keep_peers,
+        Forming(replicator, gateway, peers).run,
+        Fences(replicator, gateway, health).run,
+        deletions.run,
+        deletions.spread,
+        partial(empty_trash, replicator),
+        partial(follow_maintenance, replicator, health),
+    ]
+
+
+def assemble(
+    node: RaftNode, listed: MemberList, credential: Credential, settings: MetaserverSettings
+) -> Parts:
+    """Everything above the node, not yet running."""
+    ask_log_versions = partial(log_version.ask_members, listed.members, credential)
+    replicator = Replicator(node, listed.address_of, ask_log_versions)
+    health = Health(
+        gone_after_seconds=settings.gone_after_seconds, on_news=replicator.watches.notify_news
+    )
+    gateway = GrpcSurveyGateway(credential, lambda: replicator.state.agreement.required)
+    features, failover_seconds = (
+        Features(replicator, health, gateway),
+        settings.gateway_failover_seconds,
+    )
+    meta = Metaserver(
+        replicator,
+        health,
+        gateway,
+        features,
+        settings.cluster_id,
+        settings.cluster_name,
+        failover_seconds,
+    )
+    staying = listed.staying_addresses
+    membership = Membership(replicator, node, listed, partial(ask_members, credential))
+    marks, foreign_stores = StoreMarks(replicator, health), ForeignStores(health)
+    recovery = Recovery(replicator, gateway, health, settings.recovery)
+    write_offs = WriteOffs(replicator, gateway, health, LostLayers(replicator, gateway, gateway))
+    pools = Pools(meta, foreign_stores, settings.grow_pools_after_seconds)
+    shares = Shares(meta, settings.share_failover_seconds)
+    gateways = Gateways(meta, failover_seconds)
+    orders = LayerOrders(replicator, gateway, health)
+    taker = VolumeSnapshots(meta, orders)
+    clones = Clones(meta, orders, taker)
+    child_worker = ChildWorker(staying, credential)
+    workers = Workers(replicator, health, child_worker.start if settings.start_worker else None)
+    notes = BackupNotes(replicator, read_incarnation(settings.secret_file))
+    security = Security(replicator, health, credential, staying, deliver)
+    restore = MetadataRestore(replicator, Surveyor(gateway), security)
+    activity = ActivityMeter(replicator, health, gateway.take_io_counters)
+    cluster_metrics = ClusterMetrics(replicator, health, recovery.journal)
+    replicator.duties = [
+        meta.found_cluster,  # first, because it empties `health`
+        *membership.all(),
+        *features.all(),
+        meta.instances.listen,
+        *basic_duties(replicator, gateway, health),
+        Silences(replicator, health).note,
+        marks.commit,
+        *recovery.all(),
+        write_offs.carry_on,
+        pools.keep_growing,
+        shares.supervise,
+        gateways.supervise,
+        taker.abort_abandoned,
+        *clones.all(),
+        Schedules(replicator, taker).run,
+        ImageCopies(meta, taker, ClientImageCopier(staying, credential)).run,
+        workers.supervise,
+        partial(back_up_metadata, replicator),
+        security.lead,
+        Observer(replicator, health).run,
+        cluster_metrics.while_leading,
+    ]
+    base = meta, credential
+    inspections, hear = Inspections(replicator, gateway, health), restore.surveyor.hear
+    exports, tasks, keys = (
+        GatewayCalls(*base, gateways),
+        TransferCalls(*base, workers),
+        KeyCalls(*base),
+    )
+    journal, address = recovery.journal, settings.advertised
+    status = StatusCalls(
+        *base, node, listed, foreign_stores, journal, workers, notes, activity, address
+    )
+    calls = [
+        VolumeCalls(*base, shares.check_unmounted),
+        AttachmentCalls(*base, Attachments(meta), exports.publish),
+        ShareCalls(*base, shares, listed.members),
+        TrashCalls(*base),
+        SnapshotCalls(*base, taker, orders),
+        BackupCalls(*base, tasks, notes),
+        CloneCalls(*base, clones, shares, notes),
+        ChunkserverCalls(*base, marks, foreign_stores, Maintenance(meta), inspections, hear),
+        PoolCalls(*base, pools, Headroom(replicator, gateway, health)),
+        ReplicaCalls(*base, journal, write_offs, workers),
+        SecurityCalls(*base, security),
+        JoinCalls(*base, keys),
+        LoginCalls(replicator, keys, settings.kubernetes_audience, settings.kubernetes_accounts),
+        MemberCalls(*base, membership, listed, node),
+        EventCalls(*base),
+        RestoreCalls(*base, restore),
+    ]
+    collectors = [
+        ShareMetrics(replicator, shares.heartbeats),
+        GatewayMetrics(replicator, gateways.heartbeats),
+        TransferMetrics(replicator, workers, notes, cluster_metrics),
+    ]
+    servicer = Servicer(replicator, [*calls, exports, tasks, keys, status])
+    services = node, replicator, meta, recovery, security, gateway, child_worker
+    return Parts(*services, status, servicer, cluster_metrics, collectors)

@@ -1,0 +1,1 @@
+"""Keys, security settings, and how hosts and Pods get credentials."""

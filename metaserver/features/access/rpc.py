@@ -1,0 +1,135 @@
+"""The RPCs about keys, and about the names that services hold.
+
+Invariant: a command about keys enters the log only once the keyring says that the cluster uses
+keys. All metaservers then read version 9 of the log.
+"""
+
+from __future__ import annotations
+
+import heapq
+from dataclasses import fields, replace
+from typing import Any
+
+from curve_py.access.key import Role
+from curve_py.access.keyring import Adoption
+from curve_py.errors import ConflictError, CurveTimeoutError, InvalidError
+from curve_py.proto import keys_pb2 as pb
+from curve_py.proto import meta_pb2
+from curve_py.proto.common_pb2 import Empty
+from curve_py.service.callers import caller
+from curve_py.types import EventKind
+from metaserver.api import copies
+from metaserver.api.conditions import without_pool
+from metaserver.api.convert import request_id_of, seconds_left
+from metaserver.api.rpc import ALL, CLUSTER_ADMINS, SERVERS, VIEWERS, Calls, rpc, to
+from metaserver.domain.event_texts import Text
+from metaserver.features.access.commands import CreateKey, RevokeKey, need_key
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.backups.commands.owners import orphans
+from metaserver.features.backups.rpc import orders_message
+from metaserver.features.events.records import Event
+from metaserver.service.acting_key import acting_owner
+from metaserver.service.event_origin import event_of
+from metaserver.service.metaserver import now_ms
+
+_PAGE_MAX = 1000
+
+
+class KeyCalls(Calls):
+    @rpc(CLUSTER_ADMINS)
+    async def CreateKey(self, request: pb.CreateKeyRequest, _: Any) -> pb.KeyInfo:
+        request_id = request_id_of(request.header)
+        if request.role not in list(Role):
+            remedy = f"Use one of: {', '.join(Role)}."
+            raise InvalidError(f"There is no role {request.role!r:.40}.", remedy)
+        self._replicator.require_leader()
+        if not self._uses_keys():
+            raise ConflictError(
+                "The cluster does not use keys yet.", "`curve key create` prepares it for them."
+            )
+        if not self._state.events.is_recording:
+            await self._replicator.record(event_of(Text("events.start"), caller.get()))
+        role, public_keys = Role(request.role), (request.public_key,)
+        key = KeyRecord(request.name, role, public_keys, now_ms(), request.pool, request.subject)
+        await self._meta.change(CreateKey(request_id, key, request.enrol))
+        return _message(need_key(self._state, request.name))
+
+    @rpc(to(*VIEWERS, when=without_pool))
+    async def ListKeys(self, request: pb.ListKeysRequest, _: Any) -> pb.KeyList:
+        keys, after = (await self._replicator.read_barrier()).keys, request.after_name
+        names = heapq.nsmallest(_PAGE_MAX + 1, (name for name in keys if name > after))
+        page = [_message(keys[name]) for name in names[:_PAGE_MAX]]
+        return pb.KeyList(keys=page, more=len(names) > _PAGE_MAX)
+
+    @rpc(CLUSTER_ADMINS)
+    async def RevokeKey(self, request: pb.RevokeKeyRequest, context: Any) -> pb.KeyInfo:
+        request_id = request_id_of(request.header)
+        self._replicator.require_leader()
+        if not self._uses_keys():
+            need_key(self._state, request.name)
+        heir = acting_owner(self._state) if request.adopt else None
+        if heir and heir.key and heir.key == request.name:
+            raise InvalidError("A key cannot adopt its own backups.", "Revoke it with another key.")
+        done = await self._meta.change(
+            RevokeKey(request_id, now_ms(), request.name, request.forget, heir)
+        )
+        try:
+            for volume_id in done.fenced_volume_ids:
+                await self._meta.shut_out(volume_id, seconds_left(context))
+        except CurveTimeoutError:
+            raise CurveTimeoutError(
+                "The key is revoked, but not every copyset has fenced its attachments yet.",
+                "The metaservers keep trying. `curve health` shows which copysets are down.",
+            ) from None
+        state, answer = self._state, _message(done.key)
+        left = (pair for pair in orphans(state, [done.key]) if pair[1] == done.key.name)
+        answer.backups.CopyFrom(orders_message(state, left))
+        return answer
+
+    @rpc(ALL)
+    async def GetOwnKey(self, request: pb.GetOwnKeyRequest, _: Any) -> pb.KeyInfo:
+        await self._replicator.read_barrier()
+        asker = caller.get()
+        return (
+            _message(need_key(self._state, asker.key))
+            if asker and asker.key
+            else pb.KeyInfo(role=Role.ADMIN)
+        )
+
+    @rpc(SERVERS)
+    async def RecordRefusal(self, request: pb.RecordRefusalRequest, _: Any) -> Empty:
+        self._replicator.require_leader()
+        if self._state.events.is_recording:
+            told = {field.name: getattr(request.event, field.name) for field in fields(Event)}
+            await self._replicator.record(replace(Event(**told), kind=EventKind.REFUSAL))
+        return Empty()
+
+    def _uses_keys(self) -> bool:
+        return self._credential.keyring().access >= Adoption.USED
+
+    @rpc(ALL)  # api/copies.py limits the names that a key competes for
+    async def HoldName(
+        self, request: meta_pb2.HoldNameRequest, _: Any
+    ) -> meta_pb2.HoldNameResponse:
+        self._replicator.require_leader()
+        instances, instance, who = self._meta.instances, request.header.instance, caller.get()
+        assert who is not None
+        name = copies.name_of(self._state, who, instance)
+        verdict = instances.judge(name, instance, who.address)
+        return meta_pb2.HoldNameResponse(
+            standing=verdict.standing,
+            refusal=verdict.refusal,
+            remedy=verdict.remedy,
+            again_ms=int(1000 * instances.again_seconds(name, verdict)),
+        )
+
+
+def _message(key: KeyRecord) -> pb.KeyInfo:
+    return pb.KeyInfo(
+        name=key.name,
+        role=key.role,
+        pool=key.pool,
+        subject=key.subject,
+        created_at_ms=key.created_at_ms,
+        revoked_at_ms=key.revoked_at_ms,
+    )

@@ -1,0 +1,1 @@
+"""Who may read and write a volume: attachments, publications, fences and maps."""

@@ -1,0 +1,302 @@
+"""The commands about which nodes may use a volume, and about what is known of its content.
+
+A publication is the permission of one node to attach. It outlives the node's attachments, for
+example across restarts of its agent. Invariants: several nodes have a publication only if none is
+for a single node; ending one fences every attachment of that node (R12); content never becomes NEW
+again.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Any
+
+from curve_py.access.key import Role
+from curve_py.types import NODE_CHARACTERS_MAX
+from metaserver.domain import fates
+from metaserver.domain.command import Command, handles
+from metaserver.domain.event_texts import Text
+from metaserver.domain.export_fencing import end_export, store_export
+from metaserver.domain.fencing import REVOKED_MAX, conflicting, without_attachments
+from metaserver.domain.key_scope import check_writer
+from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.results import Reason, RefusedError
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import NOTHING, VOLUME_ID
+from metaserver.features.attachments.records import (
+    NODE_CHARACTERS_MAX_FORMERLY,
+    Attachment,
+    AttachMode,
+    Node,
+    Publication,
+    Published,
+    Unpublished,
+)
+from metaserver.features.volumes.records import (
+    Volume,
+    VolumeContent,
+    check_mode,
+    freeing,
+    unpublishing,
+)
+
+# In logs from before the leader said to how many nodes a volume may be published.
+PUBLICATIONS_MAX_FORMERLY = 64
+
+# As many as epochs may be revoked: all nodes may attach anew before the one with the oldest
+# attachment does.
+PUBLICATIONS_MAX = REVOKED_MAX
+NODES_MAX = 65_536
+NO_NODE = "-" * (NODE_CHARACTERS_MAX + 1)  # no node has such an id
+_FORGET_FROM = NODES_MAX - 1024  # several may come at once
+_PUBLICATIONS_AT_ONCE = 48  # of one volume, not applied yet; the attacher has 32 workers
+
+
+@since(LOG_0_2, "characters_max")
+@dataclass(frozen=True, slots=True)
+class RegisterNode(Command[Node]):
+    """New, or another than before."""
+
+    request_id: bytes
+    at_ms: int
+    node_id: str
+    zone: str
+    volumes_max: int = 0
+    instead_of: str = ""  # a node that is forgotten for it, unless volumes are published to that
+    characters_max: int = NODE_CHARACTERS_MAX_FORMERLY  # a longer id or zone is refused
+
+
+@handles(
+    RegisterNode, NOTHING, fates.ATTACHMENTS, lambda _, c: Text("node.register", c.node_id, c.zone)
+)
+def register_node(state: MetaState, command: RegisterNode) -> Node:
+    known = state.nodes.get(command.node_id)
+    if known is not None and (known.zone, known.volumes_max) == (
+        command.zone,
+        command.volumes_max,
+    ):
+        return known
+    for what, text in (("id", command.node_id), ("zone", command.zone)):
+        if not 1 <= len(text) <= command.characters_max:
+            raise RefusedError(
+                Reason.INVALID, f"A node's {what} has 1 to {NODE_CHARACTERS_MAX} characters."
+            )
+    if known is None:
+        if command.instead_of in state.nodes and not state.published_to(command.instead_of):
+            del state.nodes[command.instead_of]
+        if len(state.nodes) >= NODES_MAX:
+            raise RefusedError(Reason.CONFLICT, f"A cluster knows at most {NODES_MAX} nodes.")
+    registered_at_ms = known.registered_at_ms if known else command.at_ms
+    node = Node(command.node_id, command.zone, registered_at_ms, command.volumes_max)
+    state.nodes[command.node_id] = node
+    state.next_version()
+    return node
+
+
+def node_characters_max(command: RegisterNode) -> int:
+    """The limit that the leader puts into the command. Earlier versions stop at a command that
+    names another limit than theirs, so the leader names it only for a node that needs it.
+    """
+    length = max(len(command.node_id), len(command.zone))
+    if NODE_CHARACTERS_MAX_FORMERLY < length <= NODE_CHARACTERS_MAX:
+        return NODE_CHARACTERS_MAX
+    return NODE_CHARACTERS_MAX_FORMERLY
+
+
+def node_to_forget(state: MetaState) -> str:
+    """For a new one, when there are very many: nobody says when a machine is no more.
+
+    Of those that no volume is published to, the one that was registered first. A node that is there
+    registers again before long.
+    """
+    if len(state.nodes) < _FORGET_FROM:
+        return ""
+    return next((node_id for node_id in state.nodes if not state.published_to(node_id)), "")
+
+
+def publications_max(volume: Volume) -> int:
+    """To how many nodes a publication may bring it. As fencing.revoked_max: another number than
+    earlier versions stop at is said only where they might refuse.
+    """
+    if len(volume.publications) < PUBLICATIONS_MAX_FORMERLY - _PUBLICATIONS_AT_ONCE:
+        return PUBLICATIONS_MAX_FORMERLY
+    return PUBLICATIONS_MAX
+
+
+def attached_by_hand(volume: Volume | None, node_id: str) -> Attachment | None:
+    """What the node has without a publication: no controller knows of it. Not for commands."""
+    if volume is None or not node_id or volume.publication(node_id) is not None:
+        return None
+    return next((a for a in volume.attachments if a.node_id == node_id), None)
+
+
+def need_node(state: MetaState, node_id: str) -> Node:
+    node = state.nodes.get(node_id)
+    if node is None:
+        keys = state.keys.values()
+        if any(k.role is Role.NODE and k.subject == node_id and k.public_keys for k in keys):
+            return Node(node_id, zone="", registered_at_ms=0)
+        raise RefusedError(
+            Reason.NOT_FOUND,
+            f"There is no node '{node_id}'.",
+            "A node registers when its CSI driver starts."
+            + " Any other node needs a key: see `curve key list`." * bool(keys),
+        )
+    return node
+
+
+def _has_most_volumes(state: MetaState, node: Node) -> bool:
+    """The shares that a node serves do not count, because Kubernetes does not know of them."""
+    count = state.published_to(node.node_id)
+    if not 0 < node.volumes_max <= count:
+        return False
+    served = sum(state.volumes[i].publication(node.node_id) is not None for i in state.shares)
+    return count - served >= node.volumes_max
+
+
+@dataclass(frozen=True, slots=True)
+class PublishVolume(Command[Published]):
+    """Permits a node to attach it."""
+
+    request_id: bytes
+    at_ms: int
+    volume_id: int
+    node_id: str
+    mode: AttachMode
+    single_node: bool
+    publications_max: int = PUBLICATIONS_MAX_FORMERLY  # refused if there would be more
+
+
+def node_and_mode(command: PublishVolume) -> str:
+    return f"to {command.node_id}, {command.mode}"
+
+
+@handles(PublishVolume, VOLUME_ID, fates.ATTACHMENTS, "volume.publish", node_and_mode)
+def publish_volume(state: MetaState, command: PublishVolume) -> Published:
+    state.check_not_exported(state.need_volume("", command.volume_id))
+    return add_publication(state, command)
+
+
+def add_publication(state: MetaState, command: PublishVolume) -> Published:
+    volume = state.need_volume("", command.volume_id)
+    check_mode(volume, command.mode)
+    node = need_node(state, command.node_id)
+    if volume.volume_id in state.shares:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{volume.name}' is a share, so only its share server attaches it.",
+            f"Use the CSI id that `curve share show {volume.name}` prints.",
+        )
+    single_node = command.single_node or command.mode is AttachMode.EXCLUSIVE
+    known = volume.publication(command.node_id)
+    if known is not None:
+        if (known.mode, known.single_node) != (command.mode, single_node):
+            raise RefusedError(
+                Reason.EXISTS,
+                f"Volume '{volume.name}' is published to node {command.node_id} already, "
+                f"{known.mode}.",
+                f"Unpublish it first: {unpublishing(volume.name, command.node_id)}.",
+            )
+        return Published(volume.volume_id, known)
+    for other in volume.publications:
+        if single_node or other.single_node:
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"Volume '{volume.name}' is published to node {other.node_id}, {other.mode}.",
+                "Kubernetes unpublishes it when its pods there have ended; if it has forgotten "
+                f"them: {unpublishing(volume.name, other.node_id)}.",
+            )
+    strangers = [a for a in volume.attachments if a.node_id != command.node_id]
+    for attachment in conflicting(strangers, command.mode):
+        if volume.publication(attachment.node_id) is None and volume.volume_id not in state.exports:
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"Volume '{volume.name}' is attached {attachment.mode} by {attachment.holder}.",
+                f"{freeing(volume, attachment)}.",
+            )
+    if len(volume.publications) >= command.publications_max:
+        raise RefusedError(
+            Reason.CONFLICT, f"A volume is published to at most {command.publications_max} nodes."
+        )
+    if _has_most_volumes(state, node):
+        raise RefusedError(
+            Reason.FULL,
+            f"Node {node.node_id} has {node.volumes_max} volumes, as many as it may.",
+            "Use another node, or unpublish one of them.",
+        )
+    publication = Publication(command.node_id, command.mode, single_node, command.at_ms)
+    publications = tuple(sorted((*volume.publications, publication), key=lambda each: each.node_id))
+    state.put_volume(replace(volume, version=state.next_version(), publications=publications))
+    return Published(volume.volume_id, publication)
+
+
+@dataclass(frozen=True, slots=True)
+class UnpublishVolume(Command[Unpublished]):
+    """Takes the permission back and puts the node's attachments out (R12)."""
+
+    request_id: bytes
+    volume_id: int
+    node_id: str  # empty: all nodes that have one
+
+
+def from_node(command: Any) -> str:
+    return f"from {command.node_id or 'all nodes'}"
+
+
+@handles(UnpublishVolume, VOLUME_ID, fates.ACCESS_ENDED, "volume.unpublish", from_node)
+def unpublish_volume(state: MetaState, command: UnpublishVolume) -> Unpublished:
+    """From one node, or with an empty `node_id` from all that it is published to."""
+    volume = state.volumes.get(command.volume_id)
+    if volume is None:
+        return Unpublished(command.volume_id, was_published=False, fence_seq=0)
+    nodes = {p.node_id for p in volume.publications}
+    if command.node_id:
+        nodes = {command.node_id}
+    kept = tuple(p for p in volume.publications if p.node_id not in nodes)
+    remaining = tuple(a for a in volume.attachments if a.node_id not in nodes)
+    was_published = kept != volume.publications
+    if was_published or remaining != volume.attachments:
+        volume = replace(volume, version=state.next_version(), publications=kept)
+        state.put_volume(without_attachments(volume, remaining))
+    if was_published and (export := state.exports.get(volume.volume_id)):
+        if kept:  # the NVMe hosts of the ended publications go with them
+            hosts = tuple(host for host in export.hosts if volume.publication(host.node_id))
+            store_export(state, replace(export, hosts=hosts))
+        else:
+            end_export(state, export.volume_id)
+    # Also when there was nothing left to do: an earlier one may have been cut off while it waited.
+    return Unpublished(volume.volume_id, was_published, state.volumes[volume.volume_id].fence_seq)
+
+
+@dataclass(frozen=True, slots=True)
+class SetVolumeContent(Command[Volume]):
+    request_id: bytes
+    volume_id: int
+    content: VolumeContent
+
+
+@handles(
+    SetVolumeContent,
+    VOLUME_ID,
+    fates.CONTENT_SEEN,
+    "volume.content",
+    lambda c: c.content.value,
+    guard=check_writer,
+)
+def set_content(state: MetaState, command: SetVolumeContent) -> Volume:
+    volume = state.need_volume("", command.volume_id)
+    if volume.content is command.content:
+        return volume
+    state.need_plain_volume("", command.volume_id, f"marked {command.content}")
+    if volume.content not in (VolumeContent.NEW, VolumeContent.UNKNOWN):
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{volume.name}' holds {volume.content}, so it is not marked "
+            f"{command.content}.",
+            "Use a new volume.",
+        )
+    if command.content is VolumeContent.NEW:
+        raise RefusedError(Reason.INVALID, "A volume that was used never becomes new again.")
+    volume = replace(volume, content=command.content, version=state.next_version())
+    state.put_volume(volume)
+    return volume

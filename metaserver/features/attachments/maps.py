@@ -1,0 +1,133 @@
+"""Volume maps from the state (docs/formats/volume-map.md).
+
+Owns: the encoded table of each pool, which is most of a map. A volume's map has the prefix of the
+table that the volume was created with, so most volumes share it. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from curve_py.access.keyring import Keyring
+from curve_py.access.ticket import issue_ticket
+from curve_py.qos import NO_LIMITS, AttachmentQos
+from curve_py.volume_map import MapCopyset, MapStore, Ticket, VolumeMap, encode, encode_table
+from metaserver.domain.reach import copyset_count, reached_copysets
+from metaserver.domain.state import MetaState
+from metaserver.features.attachments.records import Attachment, AttachMode
+from metaserver.features.pools.records import Pool
+from metaserver.features.volumes.records import Volume
+
+
+@dataclass(frozen=True, slots=True)
+class EncodedMap:
+    volume_id: int
+    map_version: int
+    encoded: bytes
+    qos: AttachmentQos | None
+    ticket: Ticket | None
+    exclusive: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Table:
+    pool_version: int
+    topology_version: int
+    stores: tuple[MapStore, ...]
+    copysets: tuple[MapCopyset, ...]
+    encoded: bytes
+
+
+class Maps:
+    """Invariant: a table is as of its versions, which rise with whatever is in it."""
+
+    def __init__(self) -> None:
+        self._tables: dict[tuple[int, int], _Table] = {}  # by pool and length of the prefix
+
+    def encode(
+        self,
+        state: MetaState,
+        volume: Volume,
+        attachment: Attachment,
+        issuer: Keyring | None = None,
+    ) -> EncodedMap:
+        """What the holder of `attachment` needs to reach every byte. `issuer` adds a ticket."""
+        pool = state.pools[volume.pool_id]
+        table = self._table(state, pool, copyset_count(pool, volume))
+        volume_map = VolumeMap(
+            map_version=state.map_version(volume),
+            volume_id=volume.volume_id,
+            placement_id=volume.placement_id,
+            size_bytes=volume.size_bytes,
+            epoch=attachment.epoch,
+            stripe_unit_bytes=volume.stripe_unit_bytes,
+            stripe_count=volume.stripe_count,
+            region_chunks=volume.region_chunks,
+            pool_id=volume.pool_id,
+            read_only=attachment.mode is AttachMode.READ_ONLY,
+            stores=table.stores,
+            copysets=table.copysets,
+        )
+        encoded = encode(volume_map, table.encoded)
+        ticket = issue_ticket(issuer, volume_map) if issuer else None
+        return EncodedMap(
+            volume.volume_id,
+            volume_map.map_version,
+            encoded,
+            _qos_of(volume),
+            ticket,
+            attachment.mode is AttachMode.EXCLUSIVE,
+        )
+
+    def _table(self, state: MetaState, pool: Pool, count: int) -> _Table:
+        topology_version = state.counters.topology_version
+        known = self._tables.get((pool.pool_id, count))
+        if known and (known.pool_version, known.topology_version) == (
+            pool.version,
+            topology_version,
+        ):
+            return known
+        table = _make_table(state, pool, count)
+        self._tables[pool.pool_id, count] = table
+        return table
+
+
+def needed_version(state: MetaState, volume: Volume) -> int:
+    """A client with a map of this version or a later one knows all that its I/O depends on.
+
+    A change of a copyset that the volume does not reach is left out. Otherwise each move in a large
+    pool would send a map to every attached volume.
+    """
+    newest = max(copyset.version for copyset in reached_copysets(state, volume))
+    return max(volume.version, state.counters.topology_version, newest)
+
+
+def _qos_of(volume: Volume) -> AttachmentQos | None:
+    """Each attach and detach raises the volume's version, so all clients learn the new counts."""
+    if volume.qos == NO_LIMITS:
+        return None
+    writer_count = sum(each.mode is not AttachMode.READ_ONLY for each in volume.attachments)
+    return AttachmentQos(volume.qos, max(len(volume.attachments), 1), max(writer_count, 1))
+
+
+def _make_table(state: MetaState, pool: Pool, count: int) -> _Table:
+    copysets = list(state.copysets_of(pool, stop=count))
+    members = [state.members_of(copyset) for copyset in copysets]
+    store_ids = sorted({store for stores in members for store in stores})
+    position = {store: index for index, store in enumerate(store_ids)}
+    map_stores = tuple(
+        MapStore(store, state.chunkservers[store].data_address) for store in store_ids
+    )
+    map_copysets = tuple(
+        MapCopyset(
+            tuple(position[store] for store in stores), stores.index(copyset.preferred_leader)
+        )
+        for copyset, stores in zip(copysets, members, strict=True)
+    )
+    return _Table(
+        pool.version,
+        state.counters.topology_version,
+        map_stores,
+        map_copysets,
+        encode_table(map_stores, map_copysets),
+    )

@@ -1,0 +1,91 @@
+"""The records of attachments, fences, nodes and publications."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+# In logs from before the leader said how long a node's id may be.
+NODE_CHARACTERS_MAX_FORMERLY = 192
+
+
+class AttachMode(StrEnum):
+    EXCLUSIVE = "exclusive"
+    SHARED = "shared"
+    READ_ONLY = "read_only"
+
+
+@dataclass(frozen=True, slots=True)
+class Fence:
+    """Epochs in [floor, ceiling] that are not revoked are valid.
+
+    Only rises (R12): what was invalid stays so.
+    """
+
+    floor: int
+    ceiling: int
+    revoked: tuple[int, ...]  # sorted, within [floor, ceiling]
+
+    def admits(self, epoch: int) -> bool:
+        return self.floor <= epoch <= self.ceiling and epoch not in self.revoked
+
+
+NO_EPOCHS = Fence(floor=1, ceiling=0, revoked=())
+
+
+@dataclass(frozen=True, slots=True)
+class Attachment:
+    attachment_id: int
+    volume_id: int
+    epoch: int
+    mode: AttachMode
+    holder: str
+    attached_at_ms: int
+    fence_seq: int  # active once the volume's fenced_seq has reached it
+    node_id: str = ""  # whose agent it is; a node has one attachment of a volume at most
+    key: str = ""  # that has attached it; empty for the cluster's secret
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    """A machine that volumes can be published to."""
+
+    node_id: str
+    zone: str
+    registered_at_ms: int
+    volumes_max: int = 0  # published to it at once; 0: no limit
+
+
+@dataclass(frozen=True, slots=True)
+class Publication:
+    """The permission of a node to attach the volume."""
+
+    node_id: str
+    mode: AttachMode  # the most that it may attach
+    single_node: bool  # no other node may have one beside it
+    published_at_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Attached:
+    attachment: Attachment
+    fenced: tuple[Attachment, ...]  # whom it put out
+
+
+@dataclass(frozen=True, slots=True)
+class Detached:
+    volume_id: int
+    was_attached: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Published:
+    volume_id: int
+    publication: Publication
+
+
+@dataclass(frozen=True, slots=True)
+class Unpublished:
+    volume_id: int
+    was_published: bool
+    fence_seq: int  # once this one is everywhere the node can do nothing more

@@ -1,0 +1,245 @@
+"""The RPCs about attachments, publications, nodes and volume maps (R12)."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import asdict, dataclass, replace
+from typing import Any
+
+from curve_py.access.key import Role
+from curve_py.access.keyring import Adoption, Keyring
+from curve_py.errors import FencedError, InvalidError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.gateway_pb2 import HostAccess
+from curve_py.service.callers import caller
+from metaserver.api.conditions import as_own_node
+from metaserver.api.convert import (
+    any_content_of,
+    attachment_message,
+    check_header,
+    check_reference,
+    mode_of,
+    request_id_of,
+    seconds_left,
+)
+from metaserver.api.rpc import ADMINS, CLIENTS, MOUNTERS, PROVISIONERS, VIEWERS, Calls, rpc, to
+from metaserver.domain import key_scope
+from metaserver.domain.key_scope import check_writer, forbid, holds
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import VOLUME, VOLUME_ID
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.attachments.attaching import Attachments
+from metaserver.features.attachments.commands.attaching import (
+    AttachVolume,
+    DetachVolume,
+    check_attach,
+    check_detach,
+)
+from metaserver.features.attachments.commands.publications import (
+    PublishVolume,
+    RegisterNode,
+    SetVolumeContent,
+    UnpublishVolume,
+    node_characters_max,
+    node_to_forget,
+)
+from metaserver.features.attachments.maps import EncodedMap
+from metaserver.features.attachments.records import Node
+from metaserver.features.volumes.records import VolumeContent
+from metaserver.service.acting_key import own_request_id
+from metaserver.service.metaserver import now_ms
+
+_HOLDER_CHARACTERS_MAX = 256
+
+
+def _ticket_issuer(keyring: Keyring) -> Keyring | None:
+    """None if this call gets no ticket. A ticket is a secret, so it travels only over TLS."""
+    who = caller.get()
+    return keyring if keyring.access >= Adoption.USED and who and who.tls else None
+
+
+def own_attachment(state: MetaState, key: KeyRecord, request: Any) -> None:
+    found = key_scope.named_attachment(state, request)
+    if found and not holds(state, key, found):
+        forbid(key, "get the map of another client's attachment")
+
+
+def attachable(state: MetaState, key: KeyRecord, request: Any) -> None:
+    command = AttachVolume(
+        request_id=b"",
+        at_ms=0,
+        name=request.name,
+        volume_id=request.volume_id,
+        mode=mode_of(request.mode),
+        holder=request.holder,
+        refuse_when_attached=request.refuse_when_attached,
+        node_id=request.node_id,
+        continues=request.continues_attachment_id,
+        gateway=request.gateway,
+    )
+    check_attach(state, key, command)
+
+
+def map_message(encoded: EncodedMap) -> pb.VolumeMap:
+    return pb.VolumeMap(
+        volume_id=encoded.volume_id,
+        map_version=encoded.map_version,
+        encoded=encoded.encoded,
+        qos=asdict(encoded.qos) if encoded.qos else None,
+        ticket=asdict(encoded.ticket) if encoded.ticket else None,
+        exclusive=encoded.exclusive,
+    )
+
+
+def node_message(node: Node) -> pb.Node:
+    return pb.Node(
+        node_id=node.node_id,
+        zone=node.zone,
+        registered_at_ms=node.registered_at_ms,
+        volumes_max=node.volumes_max,
+    )
+
+
+def content_of(value: pb.VolumeContent) -> VolumeContent:
+    content = any_content_of(value)
+    if content in (VolumeContent.UNKNOWN, VolumeContent.NEW):
+        raise InvalidError("A volume is marked as raw, ext4 or xfs.")
+    return content
+
+
+@dataclass
+class AttachmentCalls(Calls):
+    _attachments: Attachments
+    _publish_export: Callable[[PublishVolume, HostAccess, float], Awaitable[None]]
+
+    @rpc(ADMINS | to(*CLIENTS, when=attachable), VOLUME)
+    async def AttachVolume(
+        self, request: pb.AttachVolumeRequest, context: Any
+    ) -> pb.AttachVolumeResponse:
+        check_reference(request.name, request.volume_id)
+        if not request.holder or len(request.holder) > _HOLDER_CHARACTERS_MAX:
+            raise InvalidError(
+                f"An attach names its holder in 1 to {_HOLDER_CHARACTERS_MAX} characters."
+            )
+        command = AttachVolume(
+            request_id=request_id_of(request.header),
+            at_ms=now_ms(),
+            name=request.name,
+            volume_id=request.volume_id,
+            mode=mode_of(request.mode),
+            holder=request.holder,
+            refuse_when_attached=request.refuse_when_attached,
+            node_id=request.node_id,
+            published=request.published,
+            continues=request.continues_attachment_id,
+            gateway=request.gateway,
+            gateway_generation=request.gateway_generation if request.gateway else 0,
+        )
+        answer = await self._attachments.attach(
+            command, seconds_left(context), request.continues_epoch
+        )
+        issuer = _ticket_issuer(self._credential.keyring())
+        return pb.AttachVolumeResponse(
+            attachment=attachment_message(answer.volume, answer.attachment),
+            map=map_message(self._attachments.encode_map(answer.volume, answer.attachment, issuer)),
+            fenced=[attachment_message(answer.volume, a) for a in answer.fenced],
+        )
+
+    @rpc(ADMINS | to(*CLIENTS, when=check_detach), VOLUME_ID)
+    async def DetachVolume(
+        self, request: pb.DetachVolumeRequest, context: Any
+    ) -> pb.DetachVolumeResponse:
+        if len(request.attach_request_id) not in (0, 16):
+            raise InvalidError("A request id has 16 bytes.")
+        result = await self._meta.change(
+            DetachVolume(
+                request_id=request_id_of(request.header),
+                volume_id=request.volume_id,
+                attachment_id=request.attachment_id,
+                attach_request_id=own_request_id(request.attach_request_id),
+            )
+        )
+        if request.wait_fenced:
+            await self._meta.shut_out(result.volume_id, seconds_left(context))
+        return pb.DetachVolumeResponse(was_attached=result.was_attached)
+
+    @rpc(to(Role.NODE, when=as_own_node))
+    async def RegisterNode(self, request: pb.RegisterNodeRequest, _: Any) -> pb.Node:
+        request_id, node_id = request_id_of(request.header), request.node_id
+        command = RegisterNode(request_id, now_ms(), node_id, request.zone, request.volumes_max)
+        state = await self._replicator.read_barrier()
+        node = state.nodes.get(command.node_id)
+        if node is None or (node.zone, node.volumes_max) != (command.zone, command.volumes_max):
+            command = replace(command, characters_max=node_characters_max(command))
+            node = await self._meta.change(replace(command, instead_of=node_to_forget(state)))
+        return node_message(node)
+
+    @rpc(VIEWERS)
+    async def ListNodes(self, request: pb.ListNodesRequest, _: Any) -> pb.ListNodesResponse:
+        state = await self._replicator.read_barrier()
+        return pb.ListNodesResponse(nodes=[node_message(n) for n in state.nodes.values()])
+
+    @rpc(PROVISIONERS, VOLUME_ID)
+    async def PublishVolume(self, request: pb.PublishVolumeRequest, context: Any) -> pb.Volume:
+        check_reference("", request.volume_id)
+        command = PublishVolume(
+            request_id=request_id_of(request.header),
+            at_ms=now_ms(),
+            volume_id=request.volume_id,
+            node_id=request.node_id,
+            mode=mode_of(request.mode),
+            single_node=request.single_node,
+        )
+        if request.HasField("nvme_host"):
+            await self._publish_export(command, request.nvme_host, seconds_left(context))
+        else:
+            await self._attachments.publish(command)
+        volume = await self._meta.get_volume("", request.volume_id)
+        return self._volume_message(volume)
+
+    @rpc(PROVISIONERS, VOLUME_ID)
+    async def UnpublishVolume(
+        self, request: pb.UnpublishVolumeRequest, context: Any
+    ) -> pb.UnpublishVolumeResponse:
+        check_reference("", request.volume_id)
+        command = UnpublishVolume(request_id_of(request.header), request.volume_id, request.node_id)
+        result = await self._attachments.unpublish(command, seconds_left(context))
+        return pb.UnpublishVolumeResponse(was_published=result.was_published)
+
+    @rpc(PROVISIONERS | to(*MOUNTERS, when=check_writer), VOLUME_ID)
+    async def SetVolumeContent(self, request: pb.SetVolumeContentRequest, _: Any) -> pb.Volume:
+        check_reference("", request.volume_id)
+        request_id, content = request_id_of(request.header), content_of(request.content)
+        return await self._change_volume(SetVolumeContent(request_id, request.volume_id, content))
+
+    @rpc(to(Role.ADMIN, *CLIENTS, when=own_attachment), VOLUME_ID)
+    async def GetVolumeMap(self, request: pb.GetVolumeMapRequest, _: Any) -> pb.VolumeMap:
+        issuer = _ticket_issuer(self._credential.keyring())
+        return map_message(
+            await self._attachments.volume_map(
+                request.volume_id, request.attachment_id, request.epoch, issuer
+            )
+        )
+
+    @rpc(to(Role.ADMIN, *CLIENTS, when=own_attachment), VOLUME_ID)
+    async def WatchVolumeMap(
+        self, request: pb.WatchVolumeMapRequest, _: Any
+    ) -> AsyncIterator[pb.VolumeMapEvent]:
+        check_header(request.header)
+        # The stream ends with this keyring, so that the caller must be admitted under the next one
+        # before it gets a ticket of that one.
+        keyring = self._credential.keyring()
+        maps = self._attachments.watch_map(
+            request.volume_id,
+            request.attachment_id,
+            request.epoch,
+            request.known_map_version,
+            _ticket_issuer(keyring),
+            request.known_ticket_generation,
+            lambda: self._credential.held() is keyring,
+        )
+        try:
+            async for encoded in maps:
+                yield pb.VolumeMapEvent(map=map_message(encoded))
+        except FencedError as error:
+            yield pb.VolumeMapEvent(lost=pb.AttachmentLost(reason=error.message))

@@ -1,0 +1,156 @@
+"""What becomes of a key's backups when the key is revoked, and how an admin adopts them.
+
+A backup sends data to a place that its owner has chosen. Invariant: no backup is active or begins
+while its owner is revoked (`transfers.is_paused`). Loads have no owner, because they send nothing,
+and stopping one would fail the reads of its volume. Each function visits all schedules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+
+from curve_py.access.key import Role
+from curve_py.errors import ErrorKind
+from metaserver.domain import fates, schedules, transfers
+from metaserver.domain.command import Command, handles
+from metaserver.domain.event_texts import joined
+from metaserver.domain.key_scope import in_pool
+from metaserver.domain.log_version import LOG_0_3, since
+from metaserver.domain.results import Done, Reason, RefusedError
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import Touches
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.records import (
+    Owner,
+    Remote,
+    Transfer,
+    TransferKind,
+    TransferState,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class BackupOrder:
+    """A schedule that backs up, or an unfinished backup."""
+
+    record: Schedule | Transfer
+    remote: Remote
+    volume_id: int  # 0: the metadata
+    volume_name: str
+    since_ms: int
+
+
+def orders(state: MetaState) -> Iterator[BackupOrder]:
+    """Also those of volumes in the trash, whose schedules come back with them."""
+    if (each := state.metadata_schedule) and each.backup:
+        yield BackupOrder(each, each.backup, 0, "", each.backups_since_ms)
+    for volume_id in sorted({*state.snapshots.scheduled, *state.trash}):
+        name = state.volumes[volume_id].name
+        for each in state.volumes[volume_id].schedules:
+            if each.backup:
+                yield BackupOrder(each, each.backup, volume_id, name, each.backups_since_ms)
+    for task in state.transfers.open.values():
+        if task.kind is not TransferKind.LOAD:
+            snapshot = state.volumes.get(task.snapshot_id)
+            name = snapshot.name.partition("@")[0] if snapshot else ""
+            yield BackupOrder(task, task.remote, task.volume_id, name, task.started_at_ms)
+
+
+def orphans(state: MetaState, among: Iterable[KeyRecord]) -> Iterator[tuple[BackupOrder, str]]:
+    """The paused orders, each with its owner's name. Then those without a recorded owner, each with
+    the name of a revoked key `among` these that could have given it.
+    """
+    unowned = []
+    for order in orders(state):
+        if order.remote.owner is None:
+            unowned.append(order)
+        elif transfers.is_paused(state, order.remote):
+            yield order, order.remote.owner.key
+    if not unowned:
+        return
+    revoked = (k for k in among if k.revoked_at_ms and k.role in (Role.ADMIN, Role.PROVISIONER))
+    latest = {(k.role, k.pool): k for k in sorted(revoked, key=lambda k: k.revoked_at_ms)}
+    for order in unowned:
+        if suspect := next((k for k in latest.values() if _could_give(state, k, order)), None):
+            yield order, suspect.name
+
+
+def _could_give(state: MetaState, key: KeyRecord, order: BackupOrder) -> bool:
+    snapshot_id = order.record.snapshot_id if isinstance(order.record, Transfer) else 0
+    is_allowed = in_pool(state, key, order.volume_id, snapshot_id)
+    return order.since_ms <= key.revoked_at_ms and (
+        is_allowed if order.volume_id else key.is_unlimited
+    )
+
+
+def disown(state: MetaState, key: KeyRecord, heir: Owner | None, at_ms: int) -> None:
+    """For a key that is being revoked. An heir gets nothing that an earlier revocation paused."""
+    owned = [each for each in orders(state) if each.remote.owner == key.as_owner]
+    for order in owned if key.public_keys else ():
+        if heir is not None:
+            _hand_over(state, order, heir)
+        elif isinstance(task := order.record, Transfer):
+            why = transfers.paused_refusal(task.remote).refusal
+            kind = ErrorKind.CONFLICT.value
+            progress = replace(task.progress, error=why.message, error_kind=kind, remedy=why.remedy)
+            stopped = replace(task, progress=progress)
+            transfers.end(state, stopped, TransferState.FAILED, at_ms)
+
+
+def adoptable(state: MetaState, command: AdoptBackups) -> list[BackupOrder]:
+    """Raises RefusedError if the command selects nothing."""
+
+    def is_selected(order: BackupOrder) -> bool:
+        is_named = order.volume_name == command.volume_name if order.volume_id else command.metadata
+        if (owner := order.remote.owner) is None:
+            return is_named or command.unowned
+        return transfers.is_paused(state, order.remote) and (is_named or owner.key == command.key)
+
+    if selected := list(filter(is_selected, orders(state))):
+        return selected
+    raise RefusedError(
+        Reason.NOT_FOUND,
+        "No such backup is paused or lacks an owner.",
+        "`curve health` names the backups that wait for adoption.",
+    )
+
+
+@since(LOG_0_3)
+@dataclass(frozen=True, slots=True)
+class AdoptBackups(Command[Done]):
+    """Gives `owner` the paused or unowned backups that any of the other fields selects."""
+
+    request_id: bytes
+    owner: Owner
+    volume_name: str = ""
+    key: str = ""
+    metadata: bool = False
+    unowned: bool = False
+
+
+def _selection(command: AdoptBackups) -> str:
+    of_key = command.key and f"of key {command.key}"
+    return joined(of_key, "of the metadata" * command.metadata, "unowned" * command.unowned)
+
+
+@handles(AdoptBackups, Touches(names=("volume_name",)), fates.SCHEDULES, "backup.adopt", _selection)
+def adopt_backups(state: MetaState, command: AdoptBackups) -> Done:
+    for order in adoptable(state, command):
+        _hand_over(state, order, command.owner)
+    return Done(changed=True)
+
+
+def _hand_over(state: MetaState, order: BackupOrder, owner: Owner) -> None:
+    record, remote = order.record, replace(order.remote, owner=owner)
+    if isinstance(record, Transfer):
+        if transfers.is_paused(state, order.remote):
+            transfers.restart(state, replace(record, remote=remote))
+        else:
+            state.put_transfer(replace(record, remote=remote))
+    elif order.volume_id:
+        schedules.store(state, state.volumes[order.volume_id], replace(record, backup=remote))
+    else:
+        state.metadata_schedule = replace(record, backup=remote)
+        state.next_version()

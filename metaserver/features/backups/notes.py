@@ -1,0 +1,153 @@
+"""What the cluster knows about backups in repositories: damage, restores, and its own claims.
+
+Invariant: while one metaserver leads, it never admits both the deletion and a restore of a backup.
+Without the feature `guards`, only the leader's memory has the damage, and the token of a claim is
+not random. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import secrets
+import time
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+from typing import NamedTuple
+
+from curve_py.errors import ConflictError
+from curve_py.incarnation import Incarnation
+from metaserver.domain.cluster import has_guards
+from metaserver.features.backups.commands.notes import (
+    NoteBackupDamage,
+    RenewBackupClaim,
+    update_damaged,
+)
+from metaserver.features.transfers.records import DamagedBackup
+from metaserver.service.acting_key import is_visible
+from metaserver.service.metaserver import now_ms
+from metaserver.service.replicator import Replicator
+
+_DAY_MS = 86_400_000
+_SHOWN_MS = 30 * _DAY_MS  # after the last report; the repository may no longer exist
+_DELETING_SECONDS = 120.0  # by then, the repository itself shows the deletion
+_DELETING_MAX = 65536
+
+
+class Restore(NamedTuple):
+    backup: str  # VOLUME@ID
+    reader: str  # as in its mark
+    volume_id: int = 0
+    ended: bool = False
+
+
+class BackupNotes:
+    """One per process."""
+
+    def __init__(self, replicator: Replicator, incarnation: Incarnation) -> None:
+        self._replicator = replicator
+        self._from_file = incarnation
+        self._unlogged: dict[str, DamagedBackup] = {}
+        self._deleting: dict[tuple[str, str], float] = {}  # until when, by URL and backup
+        self._starting: list[Restore] = []  # their commands may not be applied yet
+
+    # --- Damage ---------------------------------------------------------------------------------
+
+    def damaged(self) -> dict[str, DamagedBackup]:
+        """By VOLUME@ID."""
+        return self._unlogged | self._replicator.state.damaged_backups
+
+    def shown(self) -> list[DamagedBackup]:
+        """The damaged backups about which `curve health` warns."""
+        state, since_ms = self._replicator.state, now_ms() - _SHOWN_MS
+        recent = (each for each in self.damaged().values() if each.reported_at_ms > since_ms)
+        return [
+            e for e in recent if e.volume_id in state.volumes and is_visible(state, e.volume_id)
+        ]
+
+    async def note(self, damaged: Collection[DamagedBackup], intact: Collection[str]) -> None:
+        """A repeated report is committed once a day."""
+        state = self._replicator.state
+        known = self.damaged()
+        stored = state.damaged_backups if has_guards(state) else self._unlogged
+
+        def is_news(each: DamagedBackup) -> bool:
+            old = stored.get(each.backup)
+            if old is None or each.reported_at_ms > old.reported_at_ms + _DAY_MS:
+                return True
+            return each != replace(old, reported_at_ms=each.reported_at_ms)
+
+        command = NoteBackupDamage(
+            tuple(filter(is_news, damaged)),
+            tuple(b for b in intact if b in known and is_visible(state, known[b].volume_id)),
+        )
+        if has_guards(state) and (command.damaged or command.intact):
+            await self._replicator.submit(command)
+            command = NoteBackupDamage((), (*command.intact, *(e.backup for e in damaged)))
+        update_damaged(self._unlogged, command)
+
+    # --- Restores and deletions -----------------------------------------------------------------
+
+    def restores(self) -> Iterator[Restore]:
+        """A failed load has not ended, because it can be retried."""
+        table = self._replicator.state.transfers
+        for load in (*table.loads.values(), *table.ended.values()):
+            if load.content and load.content.format == "backup":
+                reader, ended = f"{load.started_at_ms}@{load.name}", load.transfer_id in table.ended
+                yield Restore(load.content.version, reader, load.volume_id, ended)
+        yield from self._starting
+
+    @contextlib.contextmanager
+    def starting_restore(self, url: str, backup: str, volume_name: str) -> Iterator[None]:
+        """Raises ConflictError if a deletion came first."""
+        if self._deleting.get((url, backup), 0.0) > time.monotonic():
+            raise ConflictError(
+                f"Backup '{backup}' is being deleted.", "Choose another one: curve backup list"
+            )
+        self._starting.append(restore := Restore(backup, f"0@{volume_name}"))
+        try:
+            yield
+        finally:
+            self._starting.remove(restore)
+
+    def begin_deleting(self, url: str, backups: set[str]) -> list[Restore]:
+        """Returns the restores that need one of the backups. The others can no longer get one."""
+        needed = [each for each in self.restores() if each.backup in backups and not each.ended]
+        now = time.monotonic()
+        for backup in backups - {each.backup for each in needed}:
+            self._deleting[url, backup] = now + _DELETING_SECONDS
+        self._deleting = dict([e for e in self._deleting.items() if e[1] > now][-_DELETING_MAX:])
+        return needed
+
+    def spare(self, url: str, backups: Collection[str]) -> None:
+        for backup in backups:
+            self._deleting.pop((url, backup), None)
+
+    # --- Claims ---------------------------------------------------------------------------------
+
+    def incarnation(self) -> Incarnation:
+        """The state has it too, for metaservers that are added later and lack the file."""
+        state = self._replicator.state
+        restored_at_ms = state.restoration.at_ms if state.restoration else 0
+        known = [self._from_file, state.incarnation, Incarnation(0, restored_at_ms)]
+        return Incarnation(max(e.copied_at_ms for e in known), max(e.restored_at_ms for e in known))
+
+    async def renew_claim(
+        self, volume_id: int, place: str, found: Collection[str]
+    ) -> tuple[str, list[str]]:
+        """Returns the new token, and those of `found` that are this cluster's. A token from before
+        a restore is not, because the original may still use it.
+        """
+        state, incarnation = self._replicator.state, self.incarnation()
+        fixed = str(incarnation.restored_at_ms)
+        record = state.claim_tokens.get(volume_id)
+        known = [each for each in record.tokens if each.startswith(f"{fixed}-")] if record else []
+        own = [each for each in (fixed, *known) if each in found]
+        if not has_guards(state):
+            return fixed, own
+        prefix = f"{fixed}-{place}-"
+        token = prefix + secrets.token_hex(8)
+        # The newest token stays in any case, because a second worker may be about to write it.
+        older = [each for each in known if each.startswith(prefix)][:-1]
+        dropped = tuple(each for each in older if each not in found)
+        await self._replicator.submit(RenewBackupClaim(volume_id, token, dropped, incarnation))
+        return token, own

@@ -1,0 +1,142 @@
+"""Finds the backup repositories that the cluster knows, and the credentials to open one with.
+
+Invariant: stored credentials, and those of the metaserver's host, are used only for the endpoint,
+bucket and prefix of a schedule or an unfinished transfer that uses them itself. For any other
+bucket, the caller brings credentials, and a key that is limited to a pool always does.
+Thread: the asyncio loop; `off_loop` runs what blocks.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+
+from anyio import to_thread
+
+from curve_py.access.key import Role
+from curve_py.backup.location import Location, parse_location
+from curve_py.client.calls import Result
+from curve_py.errors import BusyError, InvalidError, UnauthenticatedError, UnavailableError
+from curve_py.host_errors import explain
+from curve_py.proto.transfer_pb2 import TransferSecrets
+from metaserver.adapters.sealing import unseal
+from metaserver.api.conditions import check_url
+from metaserver.api.gatekeeper import judging
+from metaserver.api.rest.backend import Backend
+from metaserver.api.rest.shapes import PAGE_MAX
+from metaserver.domain.key_scope import forbid
+from metaserver.domain.state import MetaState
+from metaserver.domain.transfers import is_paused
+from metaserver.features.transfers.records import Remote, Transfer, TransferKind
+from metaserver.service.acting_key import acting_key, is_visible
+from metaserver.service.passes import in_slices
+
+_ANSWER_SECONDS = 30.0
+_CALLS_MAX = 16
+_calls = threading.BoundedSemaphore(_CALLS_MAX)
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Access:
+    url: str
+    secrets: TransferSecrets | None
+
+
+async def urls_of(state: MetaState, volume_name: str) -> list[str]:
+    """The repositories of one volume or, without a name, of all."""
+    remotes = await _remotes(state, volume_name, with_ended=True)
+    return list(dict.fromkeys(remote.url for remote in remotes))[:PAGE_MAX]
+
+
+async def recipient_for(state: MetaState, volume_name: str, url: str) -> str:
+    """The public key for which the volume's backups at `url` are encrypted, if there is one."""
+    remotes = await _remotes(state, volume_name, with_ended=True)
+    found = await _first_at(_place(url), (each for each in remotes if each.recipient))
+    return found.recipient if found else ""
+
+
+async def access_to(
+    backend: Backend, state: MetaState, url: str, given: TransferSecrets | None
+) -> Access:
+    """`given` are the caller's credentials. Raises CurveError."""
+    place = _place(url)
+    if not place.bucket and not url.startswith(("/", "file:///")):
+        raise InvalidError("The directory is not an absolute path.", "Write file:///DIRECTORY.")
+    if key := acting_key.get():
+        with judging(key.name):
+            check_url(key, url, has_credentials=given is not None)
+            is_viewer = key.role is Role.VIEWER
+            if is_viewer and not await _first_at(place, await _remotes(state, "", with_ended=True)):
+                forbid(key, "make the metaserver open a repository that the cluster does not use")
+    if given or not place.bucket:
+        return Access(url, given)
+    # An ended transfer has dropped its credentials, and boto3 would use the host's instead.
+    remotes = await _remotes(state, "", with_ended=False)
+    remote = await _first_at(place, (each for each in remotes if not is_paused(state, each)))
+    if remote is None:
+        raise UnauthenticatedError(
+            f"The cluster keeps no credentials for {place}, because no schedule backs up there.",
+            "Use `curve backup`, or send `url` with the headers S3-Access-Key-Id and "
+            "S3-Secret-Access-Key.",
+        )
+    return Access(remote.url, unseal(backend.credential, remote.secrets))
+
+
+async def _remotes(state: MetaState, volume_name: str, *, with_ended: bool) -> list[Remote]:
+    """Those of schedules, then those of transfers; of each, the newest first."""
+    remotes: list[Remote] = []
+    scheduled = sorted(state.snapshots.scheduled, reverse=True)
+    async for volume in in_slices(state.volumes[i] for i in scheduled):
+        if volume_name in ("", volume.name) and is_visible(state, volume.volume_id):
+            remotes += (each.backup for each in volume.schedules if each.backup)
+    ended = state.transfers.ended.values() if with_ended else ()
+    async for transfer in in_slices(reversed([*ended, *state.transfers.open.values()])):
+        is_named = volume_name in ("", transfer.name.partition("@")[0])
+        if is_named and _uses_repository(transfer) and is_visible(state, transfer.volume_id):
+            remotes.append(transfer.remote)
+    return remotes
+
+
+def _uses_repository(transfer: Transfer) -> bool:
+    is_restore = transfer.content is not None and transfer.content.format == "backup"
+    return is_restore or transfer.kind is TransferKind.BACKUP
+
+
+def _place(url: str) -> Location:
+    return replace(parse_location(url), region="")
+
+
+async def _first_at(place: Location, remotes: Iterable[Remote]) -> Remote | None:
+    async for remote in in_slices(remotes):
+        with contextlib.suppress(InvalidError):  # gRPC stores a URL without parsing it
+            if _place(remote.url) == place:
+                return remote
+    return None
+
+
+async def off_loop(work: Callable[[], Result]) -> Result:
+    """Runs a call to a repository. One that hangs must not hold a thread of asyncio's own pool,
+    which the metaserver needs for its snapshots and its scheduler. Raises CurveError.
+    """
+
+    def counted() -> Result:
+        if not _calls.acquire(blocking=False):
+            raise BusyError(f"{_CALLS_MAX} calls to repositories are under way.", "Try again.")
+        try:
+            return work()
+        except OSError as error:
+            raise explain(error) from None
+        finally:
+            _calls.release()
+
+    try:
+        async with asyncio.timeout(_ANSWER_SECONDS):
+            return await to_thread.run_sync(counted, abandon_on_cancel=True)
+    except TimeoutError:
+        raise UnavailableError(
+            f"The repository has not answered within {_ANSWER_SECONDS:g} s.",
+            "Check that the metaserver's host can reach it.",
+        ) from None

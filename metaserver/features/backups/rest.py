@@ -1,0 +1,210 @@
+"""The routes that list, create and restore backups.
+
+The metaserver that answers opens the repository itself, as `curve backup` does on its user's
+machine. repositories.py chooses the credentials, and no answer holds any. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Annotated
+
+from fastapi import APIRouter, Depends, Header, Query
+from pydantic import Field
+
+from curve_py.backup.catalog import BackupCatalog, BackupInfo
+from curve_py.backup.keys import parse_key
+from curve_py.backup.parallel import in_order
+from curve_py.backup.repository import Repository
+from curve_py.backup.requests import backup_target, restore_request
+from curve_py.client import snapshot_operations, transfer_operations
+from curve_py.client.attachment import FENCE_SECONDS
+from curve_py.client.calls import feature_call
+from curve_py.client.transfer_records import BackupOrders, TransferInfo, transfer_info
+from curve_py.errors import CurveError, InvalidError
+from curve_py.proto.meta_pb2 import LoadVolumeRequest
+from curve_py.proto.transfer_pb2 import CreateBackupRequest, TransferSecrets
+from curve_py.sizes import parse_rate
+from curve_py.types import URL_CHARACTERS_MAX
+from metaserver.api.rest import shapes
+from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.errors import Error, describe
+from metaserver.api.rest.permissions import needs
+from metaserver.features.backups import repositories
+from metaserver.features.backups.repositories import Access, access_to, off_loop
+from metaserver.features.volumes.rest import NewClone, Volume, volume_of
+
+router = APIRouter(prefix="/backups", tags=["backups"])
+
+_REPOSITORIES_MAX = 8  # in one list
+
+Url = Annotated[str, Field(min_length=1, max_length=URL_CHARACTERS_MAX)]
+Rate = Annotated[shapes.Size, Field(description="Bytes per second; 0: no limit.")]
+Credential = Annotated[str, Header(max_length=8192, pattern="^[ -~]*$")]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Backup(BackupInfo):
+    url: str
+
+
+@dataclass(frozen=True)
+class SearchedRepository:
+    url: str
+    error: Error | None  # why its backups are missing from the list
+
+
+@dataclass(frozen=True)
+class BackupPage(shapes.Page):
+    backups: Sequence[Backup]
+    repositories: Sequence[SearchedRepository]
+
+
+class NewBackup(shapes.Body):
+    snapshot: shapes.Name
+    url: Url
+    recipient: Annotated[str, Field(pattern="^(age1[a-z0-9]{58})?$")] | None = Field(
+        None,
+        description="The public age key to encrypt for; empty: no encryption. By default, the key "
+        "of the volume's schedule or last backup at this URL.",
+    )
+    rate: Rate = 0
+    full: bool = False
+
+
+class Restore(NewClone):
+    backup: shapes.Name
+    url: Url
+    rate: Rate = 0
+
+
+class Adoption(shapes.Body):
+    volume: shapes.Text = ""
+    key: shapes.Text = Field("", description="The name of a revoked key.")
+    metadata: bool = False
+    unowned: bool = False
+
+
+class _Catalog(BackupCatalog):
+    """A catalog that has its own credentials, and reads only the manifests of one page."""
+
+    def __init__(self, access: Access) -> None:
+        self._repository = Repository(access.url, access.secrets)
+
+    def readers(self, volume: str) -> Sequence[Callable[[], Backup]]:
+        """Returns for each backup a call that describes it."""
+        backups, url = self._repository.backups(volume), self._repository.url
+
+        def read(index: int) -> Backup:
+            return shapes.extended(Backup, self._info(backups[index]), url=url)
+
+        return [partial(read, index) for index in range(len(backups))]
+
+
+async def _credentials(
+    s3_access_key_id: Credential = "",
+    s3_secret_access_key: Credential = "",
+    s3_session_token: Credential = "",
+) -> TransferSecrets | None:
+    if not (s3_access_key_id or s3_secret_access_key or s3_session_token):
+        return None
+    if not (s3_access_key_id and s3_secret_access_key):
+        raise InvalidError(
+            "The S3 credentials are incomplete.", "Send S3-Access-Key-Id and S3-Secret-Access-Key."
+        )
+    return TransferSecrets(
+        access_key_id=s3_access_key_id,
+        secret_access_key=s3_secret_access_key,
+        session_token=s3_session_token,
+    )
+
+
+Credentials = Annotated[TransferSecrets | None, Depends(_credentials)]
+
+
+@router.get("")
+@needs("ListTransfers")
+async def list_backups(
+    cluster: Cluster,
+    credentials: Credentials,
+    volume: shapes.Filter = "",
+    url: Annotated[str, Query(max_length=URL_CHARACTERS_MAX)] = "",
+    after: shapes.After = 0,
+    limit: shapes.Limit = shapes.PAGE_DEFAULT,
+) -> BackupPage:
+    """The backups of one volume or of all, at `url`. Without `url`, it searches the repositories
+    that schedules and recent transfers name, and reports each one that it cannot read.
+    """
+    if credentials and not url:
+        raise InvalidError("S3 credentials are for one repository.", "Name it in `url`.")
+    state = await cluster.current_state()
+    urls = [url] if url else await repositories.urls_of(state, volume)
+    errors: dict[str, Error] = {}
+
+    async def search(index: int, where: str) -> Sequence[Callable[[], Backup]]:
+        try:
+            if index >= _REPOSITORIES_MAX:
+                message = f"One request searches at most {_REPOSITORIES_MAX} repositories."
+                raise InvalidError(message, "Name this one in `url`.")
+            access = await access_to(cluster, state, where, credentials)
+            return await off_loop(lambda: _Catalog(access).readers(volume))
+        except CurveError as error:
+            if url:
+                raise
+            errors[where] = describe(error)
+            return ()
+
+    found = await asyncio.gather(*(search(*each) for each in enumerate(urls)))
+    page, following = shapes.page_of([read for each in found for read in each], after, limit)
+    backups = await off_loop(lambda: list(in_order(lambda read: read(), page)))
+    searched = [SearchedRepository(each, errors.get(each)) for each in urls]
+    return BackupPage(backups, searched, next=following)
+
+
+@router.post("", status_code=202)
+@needs("CreateBackup")
+async def create_backup(
+    cluster: Cluster, credentials: Credentials, body: NewBackup
+) -> TransferInfo:
+    """Starts or resumes the backup of a snapshot, and returns its task."""
+    snapshot = await cluster.run(snapshot_operations.get(body.snapshot))
+    state = await cluster.current_state()
+    access = await access_to(cluster, state, body.url, credentials)
+    recipient = body.recipient
+    if recipient is None:
+        recipient = await repositories.recipient_for(state, snapshot.volume, access.url)
+    key, rate = parse_key(recipient) if recipient else None, parse_rate(body.rate)
+    target = await off_loop(lambda: backup_target(access.url, access.secrets, key, rate))
+    request = CreateBackupRequest(name=snapshot.name, target=target, full=body.full)
+    order = feature_call("backups", "CreateBackup", request, FENCE_SECONDS)
+    return transfer_info(await cluster.run(order))
+
+
+@router.post("/restore", status_code=201)
+@needs("LoadVolume")
+async def restore_backup(cluster: Cluster, credentials: Credentials, body: Restore) -> Volume:
+    """Creates a volume from a backup. It can be used at once, while the task `load_id` loads it."""
+    request = transfer_operations.load_options(body.name, body.size, body.pool, body.rate)
+    access = await access_to(cluster, await cluster.current_state(), body.url, credentials)
+    request.MergeFrom(await off_loop(lambda: _look_up(access, body.backup)))
+    return volume_of(await cluster.run(transfer_operations.load(request)))
+
+
+@router.post("/adopt")
+@needs("AdoptBackups")
+async def adopt_backups(cluster: Cluster, body: Adoption) -> BackupOrders:
+    """Takes over and resumes the paused or unowned backups that one of the fields selects."""
+    adoption = transfer_operations.adopt(body.volume, body.key, body.metadata, body.unowned)
+    return await cluster.run(adoption)
+
+
+def _look_up(access: Access, backup: str) -> LoadVolumeRequest:
+    if _Catalog(access).get(backup).encrypted:
+        raise InvalidError(
+            f"Backup '{backup}' is encrypted, and its private key must not reach the cluster.",
+            "Restore it with `curve backup restore --key-file FILE`.",
+        )
+    return restore_request(access.url, backup, access.secrets)

@@ -1,0 +1,1 @@
+"""Registering, hearing, draining, inspecting and removing chunkservers."""

@@ -1,0 +1,51 @@
+"""The records of chunkservers."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+class ChunkserverLife(StrEnum):
+    """What the operator wants of it; whether it answers is soft and not in the state."""
+
+    IN_SERVICE = "in_service"
+    DRAINING = "draining"  # to be emptied; nothing new goes there
+    REMOVED = "removed"  # for good: its store id is never let in again (R1)
+
+
+@dataclass(frozen=True, slots=True)
+class Chunkserver:
+    store_id: bytes
+    data_address: str  # IP:PORT
+    admin_address: str
+    http_address: str
+    zone: str
+    server: str
+    capacity_bytes: int
+    registered_at_ms: int
+    life: ChunkserverLife = ChunkserverLife.IN_SERVICE
+    disk_class: str = ""  # empty: unknown
+    maintenance_until_ms: int = 0  # not 0: it is in maintenance
+
+    @property
+    def is_removed(self) -> bool:
+        return self.life is ChunkserverLife.REMOVED
+
+
+@dataclass(frozen=True, slots=True)
+class Silence:
+    """For how long metaservers have heard nothing of a chunkserver, as leaders have counted it one
+    after the other. A duration: their clocks may differ.
+    """
+
+    store_id: bytes
+    silent_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class StoreMark:
+    """How far a store has come (R19). Only the store itself interprets the mark."""
+
+    store_id: bytes
+    mark: bytes

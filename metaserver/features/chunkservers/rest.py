@@ -1,0 +1,83 @@
+"""The routes for chunkservers. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Annotated
+
+from fastapi import APIRouter
+from pydantic import Field
+
+from curve_py.client import maintenance, operations, records
+from metaserver.api.rest import shapes
+from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, PathName, extended
+
+router = APIRouter(tags=["cluster"])
+
+
+@dataclass(frozen=True)
+class Chunkserver(records.ChunkserverInfo):
+    name: str = ""
+    condition: str = ""
+
+
+@dataclass(frozen=True)
+class ChunkserverPage(shapes.Page):
+    chunkservers: Sequence[Chunkserver]
+
+
+@dataclass(frozen=True)
+class ChangedChunkservers:
+    chunkservers: Sequence[Chunkserver]
+
+
+class Stores(shapes.Body):
+    store_ids: Annotated[list[shapes.Name], Field(min_length=1, max_length=1024)]
+
+
+class NewMaintenance(Stores):
+    duration: shapes.Duration = "1h"
+    wait: bool = True
+
+
+@router.get("/chunkservers")
+@needs("ListChunkservers")
+async def list_chunkservers(
+    cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEFAULT
+) -> ChunkserverPage:
+    servers, following = shapes.page_of(await cluster.run(operations.chunkservers()), after, limit)
+    return ChunkserverPage([extended(Chunkserver, each) for each in servers], next=following)
+
+
+@router.post("/chunkservers/{store_id}/drain")
+@needs("DrainChunkserver")
+async def drain_chunkserver(cluster: Cluster, store_id: PathName) -> Chunkserver:
+    """Starts to move its replicas to other chunkservers."""
+    drain = operations.drain_chunkserver(store_id, undrain=False)
+    return extended(Chunkserver, await cluster.run(drain))
+
+
+@router.post("/chunkservers/{store_id}/undrain")
+@needs("DrainChunkserver")
+async def undrain_chunkserver(cluster: Cluster, store_id: PathName) -> Chunkserver:
+    """Lets it hold replicas again."""
+    undrain = operations.drain_chunkserver(store_id, undrain=True)
+    return extended(Chunkserver, await cluster.run(undrain))
+
+
+@router.post("/chunkservers/maintenance/on")
+@needs("SetMaintenance")
+async def begin_maintenance(cluster: Cluster, body: NewMaintenance) -> ChangedChunkservers:
+    """With `wait`, it answers when the chunkservers lead no copyset and are safe to stop."""
+    servers = await cluster.run(maintenance.begin(**body.model_dump()))
+    return ChangedChunkservers([extended(Chunkserver, each) for each in servers])
+
+
+@router.post("/chunkservers/maintenance/off")
+@needs("SetMaintenance")
+async def end_maintenance(cluster: Cluster, body: Stores) -> ChangedChunkservers:
+    servers = await cluster.run(maintenance.end(body.store_ids))
+    return ChangedChunkservers([extended(Chunkserver, each) for each in servers])

@@ -1,0 +1,1 @@
+"""Volumes that branch from other content: clones, rollbacks and loads."""

@@ -1,0 +1,106 @@
+"""The RPCs about volumes that branch: clones, rollbacks and loads."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Any
+
+from curve_py.errors import InvalidError
+from curve_py.proto import meta_pb2
+from curve_py.proto import snapshot_pb2 as pb
+from curve_py.types import URL_CHARACTERS_MAX
+from metaserver.adapters.sealing import seal
+from metaserver.api.conditions import safe_remotes
+from metaserver.api.convert import any_content_of, check_reference, request_id_of, seconds_left
+from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
+from metaserver.domain.cluster import has_layers
+from metaserver.domain.touches import NEW_VOLUME_INSIDE, SNAPSHOT, VOLUME
+from metaserver.features.backups.notes import BackupNotes
+from metaserver.features.clones.commands.clones import (
+    CLONED,
+    CloneVolume,
+    FlattenVolume,
+    RollbackVolume,
+)
+from metaserver.features.clones.commands.loads import LoadVolume
+from metaserver.features.clones.duties import Clones
+from metaserver.features.shares.duties import Shares
+from metaserver.features.snapshots.rpc import check_named
+from metaserver.features.transfers.records import Content, Remote
+from metaserver.features.volumes.records import facts_of
+from metaserver.features.volumes.rpc import create_volume_command
+from metaserver.service.metaserver import now_ms
+
+
+@dataclass
+class CloneCalls(Calls):
+    _clones: Clones
+    _shares: Shares
+    _backup_notes: BackupNotes
+
+    @rpc(to(*PROVISIONERS, when=safe_remotes), CLONED)
+    async def CloneVolume(self, request: pb.CloneVolumeRequest, context: Any) -> meta_pb2.Volume:
+        check_reference(request.source_name, request.source_id)
+        command = CloneVolume(
+            request_id=request_id_of(request.header),
+            at_ms=now_ms(),
+            source_name=request.source_name,
+            source_id=request.source_id,
+            name=request.name,
+            size_bytes=request.size_bytes,
+            labels=tuple(sorted(request.labels.items())),
+            schedules=await self._schedules_of(request.schedules),
+            pool_name=request.pool_name,
+        )
+        if not has_layers(self._state):  # a mistyped name must not begin the agreement
+            await self._meta.get_volume(request.source_name, request.source_id)
+        clone = await self._clones.clone(command, seconds_left(context))
+        return self._volume_message(clone)
+
+    @rpc(PROVISIONERS, SNAPSHOT)
+    async def RollbackVolume(
+        self, request: pb.RollbackVolumeRequest, context: Any
+    ) -> meta_pb2.Volume:
+        request_id = request_id_of(request.header)
+        await check_named(self._replicator, request.name, request.snapshot_id)
+        state = self._state
+        snapshot = state.find_volume(request.name, request.snapshot_id)
+        if snapshot and snapshot.snapshot and request_id not in state.remembered:
+            volume_id = facts_of(snapshot).volume_id
+            await self._shares.check_unmounted("", volume_id, "Unmount it there first.")
+        command = RollbackVolume(request_id, request.name, request.snapshot_id)
+        volume = await self._clones.roll_back(command, seconds_left(context))
+        return self._volume_message(volume)
+
+    @rpc(PROVISIONERS, VOLUME)
+    async def FlattenVolume(self, request: pb.FlattenVolumeRequest, _: Any) -> meta_pb2.Volume:
+        check_reference(request.name, request.volume_id)
+        request_id = request_id_of(request.header)
+        if has_layers(self._state):
+            command = FlattenVolume(request_id, request.name, request.volume_id)
+            volume = await self._meta.change(command)
+        else:
+            volume = await self._meta.get_volume(request.name, request.volume_id)
+        return self._volume_message(volume)
+
+    @rpc(to(*PROVISIONERS, when=safe_remotes), NEW_VOLUME_INSIDE)
+    async def LoadVolume(
+        self, request: meta_pb2.LoadVolumeRequest, context: Any
+    ) -> meta_pb2.Volume:
+        source = request.source
+        if len(source.version) > URL_CHARACTERS_MAX:
+            raise InvalidError(f"A source's version has at most {URL_CHARACTERS_MAX} characters.")
+        command = LoadVolume(
+            request_id_of(request.header),
+            replace(
+                create_volume_command(request.volume, b""),
+                content=any_content_of(request.content),
+                schedules=await self._schedules_of(request.volume.schedules),
+            ),
+            Remote(source.url, seal(self._credential, source.secrets), source.bytes_per_second),
+            Content(source.format, source.version, source.size_bytes, source.local),
+            request.share,
+        )
+        with self._backup_notes.starting_restore(source.url, source.version, request.volume.name):
+            volume = await self._clones.load(command, seconds_left(context))
+        return self._volume_message(volume)

@@ -1,0 +1,59 @@
+"""The RPCs about events."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import asdict
+from typing import Any
+
+from curve_py.errors import InvalidError
+from curve_py.proto import event_pb2 as pb
+from curve_py.proto.common_pb2 import Empty
+from curve_py.service.callers import caller
+from curve_py.types import EVENTS_PAGE_MAX, EventKind
+from metaserver.api.conditions import without_pool
+from metaserver.api.rpc import CLUSTER_ADMINS, VIEWERS, Calls, rpc, to
+from metaserver.domain.event_texts import Text
+from metaserver.domain.events import Recorded
+from metaserver.domain.log_version import declared_version
+from metaserver.service.event_origin import event_of
+
+_PAGE_DEFAULT = 100
+_EVENTS_PER_SLICE = 500
+
+
+class EventCalls(Calls):
+    @rpc(to(*VIEWERS, when=without_pool))
+    async def ListEvents(self, request: pb.ListEventsRequest, _: Any) -> pb.EventList:
+        kind = _kind_of(request.kind)
+        table = (await self._replicator.read_barrier()).events
+        limit = min(request.limit or _PAGE_DEFAULT, EVENTS_PAGE_MAX)
+        search = request.search.casefold()
+        answer = pb.EventList(recording=table.is_recording)
+        for number, event in enumerate(table.newest_first(kind), 1):
+            if number % _EVENTS_PER_SLICE == 0:
+                await asyncio.sleep(0)
+            is_too_new = 0 < request.before_event_id <= event.event_id
+            if is_too_new or event.at_ms < request.since_ms or not event.mentions(search):
+                continue
+            if len(answer.events) == limit:
+                answer.more = True
+                break
+            answer.events.add(**asdict(event))
+        return answer
+
+    @rpc(CLUSTER_ADMINS)
+    async def StartEvents(self, request: pb.StartEventsRequest, _: Any) -> Empty:
+        if not (await self._replicator.read_barrier()).events.is_recording:
+            await self._replicator.check_readers(declared_version(Recorded))
+            await self._replicator.record(event_of(Text("events.start"), caller.get()))
+        return Empty()
+
+
+def _kind_of(name: str) -> EventKind | None:
+    try:
+        return EventKind(name) if name else None
+    except ValueError:
+        raise InvalidError(
+            f"There is no kind of event {name!r:.40}.", f"Use one of: {', '.join(EventKind)}."
+        ) from None

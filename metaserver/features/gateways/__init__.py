@@ -1,0 +1,1 @@
+"""Volumes that gateways export over NVMe/TCP."""

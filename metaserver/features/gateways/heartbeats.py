@@ -1,0 +1,148 @@
+"""What the leader has heard from the gateways, and what that says about each export.
+
+None of it is replicated. It holds only heartbeats of the process that is registered under a
+gateway's name. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+
+from curve_py.proto import gateway_pb2 as pb
+from metaserver.features.gateways.commands.gateways import Trouble
+from metaserver.features.gateways.records import Export
+from metaserver.features.volumes.records import Volume
+from metaserver.service.server_heartbeats import Heartbeat, ServerHeartbeats
+
+_NO_REPORT = pb.ExportReport()
+
+
+class GatewayState(StrEnum):
+    UNKNOWN = "unknown"
+    STARTING = "starting"
+    UP = "up"
+    STOPPING = "stopping"
+    DOWN = "down"
+
+
+@dataclass(frozen=True, slots=True)
+class GatewayHeartbeat(Heartbeat):
+    instance_id: bytes
+    number: int
+    listening: bool
+    stopped: bool
+    reports: Mapping[int, pb.ExportReport]  # by volume
+
+
+class GatewayHeartbeats(ServerHeartbeats[GatewayHeartbeat]):
+    def reset(self) -> None:
+        super().reset()
+        self._unreached_since: dict[int, float] = {}  # by generation, which no two exports share
+
+    def hear(self, request: pb.GatewayHeartbeatRequest) -> None:
+        last = self.servers.get(request.name)
+        if last and last.instance_id == request.instance_id and last.number > request.number:
+            return
+        self.servers[request.name] = GatewayHeartbeat(
+            self._clock(),
+            request.version,
+            request.leaving or request.stopped,
+            request.instance_id,
+            request.number,
+            request.listening,
+            request.stopped,
+            {report.volume_id: report for report in request.reports},
+        )
+        for report in request.reports:
+            if report.failure:
+                self._note_failure(report.volume_id, request.name)
+
+    def state_of(self, name: str) -> GatewayState:
+        last = self.servers.get(name)
+        if self.is_server_silent(name) or (last and last.stopped):
+            return GatewayState.DOWN
+        if last is None or not self.is_up(name):
+            return GatewayState.UNKNOWN
+        if last.leaving:
+            return GatewayState.STOPPING
+        return GatewayState.UP if last.listening else GatewayState.STARTING
+
+    def up(self) -> tuple[str, ...]:
+        return tuple(sorted(n for n in self.servers if self.state_of(n) is GatewayState.UP))
+
+    def report_of(self, export: Export, name: str) -> pb.ExportReport:
+        """An empty one if that gateway is not up, or does not have the export."""
+        reports = self.servers[name].reports if self.is_up(name) else {}
+        return reports.get(export.volume_id, _NO_REPORT)
+
+    def connected_hosts(self, export: Export) -> set[str]:
+        return {h for name in export.gateways for h in self.report_of(export, name).connected_hosts}
+
+    def troubles(self, exports: Mapping[int, Export]) -> dict[int, Trouble]:
+        """The exports that should get another active gateway, by volume. Call it in every pass."""
+        now, earlier = self._clock(), self._unreached_since
+        self._unreached_since = {}
+        found = {}
+        for volume_id, export in exports.items():
+            last, report = self.servers.get(export.active), self.report_of(export, export.active)
+            if not export.active:
+                found[volume_id] = Trouble.VACANT
+            elif last and last.leaving:
+                found[volume_id] = Trouble.LEAVING
+            elif self.is_server_silent(export.active):
+                found[volume_id] = Trouble.SILENT
+            elif report.failure:
+                found[volume_id] = Trouble.FAILING
+            elif not report.connected_hosts and self.connected_hosts(export):
+                since = earlier.get(export.generation, now)
+                self._unreached_since[export.generation] = since
+                if now - max(since, self._listening_since) >= self.failover_seconds:
+                    found[volume_id] = Trouble.UNREACHED
+        return found
+
+    def path_state(self, export: Export, name: str) -> pb.PathState:
+        state, report = self.state_of(name), self.report_of(export, name)
+        if state is GatewayState.UNKNOWN:
+            return pb.PATH_STATE_UNSPECIFIED
+        if state is GatewayState.DOWN:
+            return pb.PATH_STATE_DOWN
+        if report.failure:
+            return pb.PATH_STATE_FAILED
+        if state is GatewayState.STARTING or report.version != export.version:
+            return pb.PATH_STATE_STARTING
+        if name != export.active:
+            return pb.PATH_STATE_STANDBY
+        is_attached = report.generation == export.generation
+        return pb.PATH_STATE_ACTIVE if is_attached else pb.PATH_STATE_STARTING
+
+    def is_ready(self, export: Export) -> bool:
+        states = {self.path_state(export, name) for name in export.gateways}
+        unsettled = {pb.PATH_STATE_STARTING, pb.PATH_STATE_UNSPECIFIED}
+        return pb.PATH_STATE_ACTIVE in states and not states & unsettled
+
+    def problem_of(self, export: Export, volume: Volume) -> str:
+        """Why no gateway serves the export's I/O, with the remedy; empty if one does."""
+        if not export.paths:
+            return "All its gateways were removed. Start a gateway."
+        if all(self.state_of(name) is GatewayState.DOWN for name in export.gateways):
+            return (
+                f"None of its gateways is up. Start {' or '.join(export.gateways)}, or choose "
+                f"others with `curve gateway move {volume.name}`."
+            )
+        state, report = self.state_of(export.active), self.report_of(export, export.active)
+        if not export.active or state is GatewayState.DOWN:
+            return "It is waiting for another gateway to take over."
+        if report.failure:
+            return f"Gateway {export.active} cannot serve it: {report.failure}"
+        if volume.fenced_seq < volume.fence_seq:
+            return (
+                f"Gateway {export.active} waits for every copyset to confirm its attachment. If "
+                "this lasts, check the chunkservers with `curve health`."
+            )
+        # A new leader has no report yet, and goes by the replicated state.
+        is_unheard = state is GatewayState.UNKNOWN
+        if report.generation == export.generation or (is_unheard and volume.attachments):
+            return ""
+        return f"Gateway {export.active} is attaching the volume."

@@ -1,0 +1,170 @@
+"""The RPCs about gateways and their exports.
+
+A command about an export enters the log only after a gateway has registered, so that a mistyped
+request does not rule out a downgrade.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Any
+
+from curve_py.access.key import Role
+from curve_py.errors import NotFoundError
+from curve_py.nvme import parse_host_nqn
+from curve_py.proto import gateway_pb2 as pb
+from curve_py.proto.common_pb2 import Empty
+from metaserver.api.conditions import assigned
+from metaserver.api.convert import request_id_of, seconds_left
+from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to
+from metaserver.domain.key_scope import forbid
+from metaserver.domain.results import Done
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import VOLUME
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.attachments.commands.publications import PUBLICATIONS_MAX, PublishVolume
+from metaserver.features.gateways.commands.exports import (
+    CreateExport,
+    DeleteExport,
+    PublishExport,
+    UpdateExport,
+)
+from metaserver.features.gateways.commands.gateways import RemoveGateway
+from metaserver.features.gateways.convert import (
+    PAGE_BYTES,
+    check_heartbeat,
+    export_message,
+    gateway_messages,
+    heartbeat_answer,
+    host_of,
+    names_of,
+)
+from metaserver.features.gateways.duties import Gateways
+from metaserver.features.gateways.records import Export
+from metaserver.features.volumes.records import Volume
+from metaserver.service.acting_key import is_visible, narrow
+
+_WAIT_SECONDS_MAX = 3.0  # well within one try of a client
+
+
+def as_own_gateway(_: MetaState, key: KeyRecord, request: Any) -> None:
+    if request.name != key.subject:
+        forbid(key, f"act as gateway {request.name!r:.80}", "Give the gateway its key's name.")
+
+
+@dataclass
+class GatewayCalls(Calls):
+    _gateways: Gateways
+
+    @rpc(PROVISIONERS, VOLUME)
+    async def CreateExport(self, request: pb.CreateExportRequest, _: Any) -> pb.Export:
+        volume = await self._volume_of(request)
+        await self._meta.change(
+            CreateExport(
+                request_id=request_id_of(request.header),
+                volume_id=volume.volume_id,
+                hosts=tuple(map(host_of, request.hosts)),
+                any_host=request.any_host,
+                read_only=request.read_only,
+                gateways=names_of(request.gateways),
+                up=self._candidates(volume),
+            )
+        )
+        return self._export_message(volume)
+
+    async def publish(self, command: PublishVolume, host: pb.HostAccess, seconds: float) -> None:
+        volume = await self._meta.get_volume("", command.volume_id)
+        await self._meta.change(
+            PublishExport(
+                request_id=command.request_id,
+                publication=replace(command, request_id=b"", publications_max=PUBLICATIONS_MAX),
+                host=host_of(host),
+                up=self._candidates(volume),
+            )
+        )
+        await self._meta.shut_out(volume.volume_id, seconds)  # it may have replaced a host
+
+    def _candidates(self, volume: Volume) -> tuple[str, ...]:
+        if volume.volume_id in self._state.exports:
+            return self._gateways.heartbeats.up()  # in case it ends before the command is applied
+        return self._gateways.candidates()
+
+    @rpc(VIEWERS | to(Role.NODE, when=assigned), VOLUME)
+    async def GetExport(self, request: pb.GetExportRequest, context: Any) -> pb.Export:
+        volume = await self._volume_of(request)
+        seconds = min(request.wait_ms / 1000, _WAIT_SECONDS_MAX, seconds_left(context))
+        await self._gateways.wait_ready(volume.volume_id, seconds)
+        return self._export_message(volume)
+
+    @rpc(VIEWERS)
+    async def ListExports(self, request: pb.ListExportsRequest, _: Any) -> pb.ListExportsResponse:
+        state, heartbeats = await self._replicator.read_barrier(), self._gateways.heartbeats
+        gateways = gateway_messages(state, heartbeats)
+        answer, size_bytes = pb.ListExportsResponse(gateways=gateways), 0
+        for volume_id in sorted(i for i in state.exports if i > request.after_volume_id):
+            if size_bytes > PAGE_BYTES:
+                answer.next_after_volume_id = answer.exports[-1].volume_id
+                break
+            answer.exports.append(self._export_message(state.volumes[volume_id]))
+            size_bytes += answer.exports[-1].ByteSize()
+        narrow(answer.exports, lambda each: is_visible(state, each.volume_id))
+        return answer
+
+    @rpc(PROVISIONERS, VOLUME)
+    async def UpdateExport(self, request: pb.UpdateExportRequest, context: Any) -> pb.Export:
+        volume = await self._volume_of(request)
+        await self._meta.change(
+            UpdateExport(
+                request_id=request_id_of(request.header),
+                volume_id=self._export_of(volume).volume_id,
+                allow=tuple(map(host_of, request.allow)),
+                disallow=tuple(map(parse_host_nqn, request.disallow)),
+                sets_any_host=request.HasField("any_host"),
+                any_host=request.any_host,
+                gateways=names_of(request.gateways),
+            )
+        )
+        await self._meta.shut_out(volume.volume_id, seconds_left(context))
+        return self._export_message(volume)
+
+    @rpc(PROVISIONERS, VOLUME)
+    async def DeleteExport(
+        self, request: pb.DeleteExportRequest, context: Any
+    ) -> pb.DeleteExportResponse:
+        volume = await self._volume_of(request)
+        command = DeleteExport(request_id_of(request.header), volume.volume_id)
+        state, was_exported = self._state, False
+        export = state.exports.get(volume.volume_id)
+        if export is not None and not (request.force or export.published):
+            await self._gateways.check_disconnected(export, volume.name)
+        if export is not None or command.request_id in state.remembered:
+            was_exported = await self._meta.change(command) == Done(changed=True)
+        await self._meta.shut_out(volume.volume_id, seconds_left(context))
+        return pb.DeleteExportResponse(was_exported=was_exported)
+
+    def _export_of(self, volume: Volume) -> Export:
+        export = self._state.exports.get(volume.volume_id)
+        if export is None:
+            raise NotFoundError(
+                f"Volume '{volume.name}' is not exported on gateways.",
+                f"Export it with: curve gateway export {volume.name}",
+            )
+        return export
+
+    def _export_message(self, volume: Volume) -> pb.Export:
+        return export_message(self._state, self._gateways.heartbeats, self._export_of(volume))
+
+    @rpc(CLUSTER_ADMINS)
+    async def RemoveGateway(self, request: pb.RemoveGatewayRequest, _: Any) -> Empty:
+        request_id = request_id_of(request.header)
+        await self._gateways.remove(RemoveGateway(request_id, request.name))
+        return Empty()
+
+    @rpc(to(Role.GATEWAY, when=as_own_gateway))
+    async def GatewayHeartbeat(
+        self, request: pb.GatewayHeartbeatRequest, _: Any
+    ) -> pb.GatewayHeartbeatResponse:
+        check_heartbeat(request)
+        await self._replicator.read_barrier()
+        exports = await self._gateways.poll(request)
+        return heartbeat_answer(self._state, exports, request.reports)

@@ -1,0 +1,123 @@
+"""The leader's part in changing the metaservers: commands, edited files, and ending a removal.
+
+It only commits rosters (commands.py has the rules). The native node moves the Raft
+configuration towards the roster, one safe step at a time. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+
+from curve_py.errors import BusyError
+from metaserver.domain.ports import RaftNode
+from metaserver.domain.results import Done, RefusedError
+from metaserver.features.members import commands as rules
+from metaserver.features.members.commands import SetRoster
+from metaserver.features.members.member_list import MemberList
+from metaserver.features.members.records import Member, MemberView, Roster
+from metaserver.service.passes import Pace, on_change, repeat
+from metaserver.service.replicator import Replicator
+
+_log = logging.getLogger(__name__)
+
+_EDIT_SECONDS = 2.0
+
+AskMembers = Callable[[Sequence[Member]], Awaitable[dict[bytes, MemberView]]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Survey:
+    roster: Roster | None
+    group: rules.Group
+    views: dict[bytes, MemberView]
+
+
+class Membership:
+    """One per process; `all` returns duties of the leader."""
+
+    def __init__(
+        self, replicator: Replicator, node: RaftNode, listed: MemberList, ask: AskMembers
+    ) -> None:
+        self.ignored_edit = ""  # why this metaserver's edited file is not in effect
+        self._replicator = replicator
+        self._node = node
+        self._listed = listed
+        self._ask = ask
+
+    def all(self) -> list[Callable[[], Awaitable[None]]]:
+        return [self._drop_departed, self._adopt_edit]
+
+    async def find_up(self) -> set[bytes]:
+        """Returns the ids of the metaservers that answer. Raises CurveError."""
+        return set((await self._survey()).views)
+
+    async def change(self, new: Member | None, old_id: bytes) -> set[bytes]:
+        """Commits the list with `new` and without `old_id`. Returns as `find_up` does."""
+        survey = await self._survey()
+        members = rules.plan_change(survey.group, new, old_id)
+        if members != survey.group.members:
+            await self._commit(survey.roster, survey.group.members, members)
+        return set(survey.views)
+
+    async def _survey(self) -> _Survey:
+        roster = (await self._replicator.read_barrier()).roster
+        self._listed.adopt(roster)
+        members = list(self._listed.members)
+        views = await self._ask(members)
+        voters = set(self._node.status().voters)
+        former_ids = roster.former_ids if roster else ()
+        return _Survey(roster, rules.Group(members, voters, set(views), former_ids), views)
+
+    async def _commit(
+        self, known: Roster | None, before: Sequence[Member], after: Sequence[Member]
+    ) -> None:
+        roster = rules.next_roster(known, before, after, time.time_ns() // 1_000_000)
+        staying = rules.staying_ids(after)
+        leaving = [member.grpc_address for member in before if member.node_id not in staying]
+        command = SetRoster(roster, known.version if known else 0)
+        result = await self._replicator.submit(command, leaving=leaving)
+        if result != Done(changed=True):
+            raise BusyError("The list of metaservers has changed meanwhile.", "Try again.")
+        self._listed.adopt(roster)
+
+    async def _drop_departed(self) -> None:
+
+        async def one_pass() -> Pace:
+            roster = self._replicator.state.roster
+            self._listed.adopt(roster)
+            members = list(self._listed.members)
+            unfinished = roster is not None and any(member.leaving for member in members)
+            if unfinished and not self._listed.notice_seconds():
+                # This entry follows the configuration in the log, so it cannot commit earlier.
+                view = self._node.status()
+                in_group = view.voters + view.learners
+                kept = [m for m in members if not m.leaving or m.node_id in in_group]
+                if kept != members:
+                    await self._commit(roster, members, kept)
+            return on_change(unfinished=unfinished)
+
+        await repeat(one_pass, self._replicator.watches.servers())
+
+    async def _adopt_edit(self) -> None:
+        configured = self._listed.configured
+        wanted = rules.staying_ids(configured)
+        while (roster := self._replicator.state.roster) and rules.is_edited(roster, configured):
+            survey = await self._survey()
+            if survey.roster != roster:
+                continue
+            agreeing = {i for i, view in survey.views.items() if set(view.configured_ids) == wanted}
+            try:
+                members = rules.plan_edit(survey.group, configured, agreeing)
+            except RefusedError as error:
+                reason = f"{error.refusal.message} {error.refusal.remedy}"
+                if reason != self.ignored_edit:
+                    _log.warning("metaserver_membership_waits", extra={"reason": reason})
+                self.ignored_edit = reason
+                await asyncio.sleep(_EDIT_SECONDS)
+            else:
+                await self._commit(roster, survey.group.members, members)
+        self.ignored_edit = ""

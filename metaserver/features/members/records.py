@@ -1,0 +1,53 @@
+"""The records of the cluster itself: its identity, its features and its metaservers."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from curve_py.features import stated_log_version
+
+
+@dataclass(frozen=True, slots=True)
+class Cluster:
+    cluster_id: bytes
+    name: str
+    created_at_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Agreement:
+    """The features of the cluster, as masks (curve_py/features.py)."""
+
+    required: int = 0  # of every server; the stores are enabling them, or have done so
+    enabled: int = 0  # by every store that has replicas, so they may be used
+    log_version: int = 0  # of the log, if above that of release 0.2.0, which stops at this field
+
+    def __post_init__(self) -> None:
+        version = max(self.log_version, stated_log_version(self.required))
+        object.__setattr__(self, "log_version", version)
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    node_id: bytes
+    peer_address: str
+    grpc_address: str
+    leaving: bool = False
+    added_at_ms: int = 0  # 0: it is older than the roster
+
+
+@dataclass(frozen=True, slots=True)
+class Roster:
+    """The metaservers that the cluster should have. It has none until a command changes them."""
+
+    version: int  # at least the time in ms, so that it also rises across a restore
+    members: tuple[Member, ...]
+    former_ids: tuple[bytes, ...] = ()  # never admitted again (R1)
+    list_digests: tuple[bytes, ...] = ()  # of this list and earlier ones, to recognise stale files
+
+
+class MemberView(NamedTuple):
+    """What a running metaserver says about itself."""
+
+    configured_ids: tuple[bytes, ...] = ()  # its settings' members, without those that leave

@@ -1,0 +1,98 @@
+"""The records of pools and their copysets."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from metaserver.features.chunkservers.records import Chunkserver
+
+
+class FailureDomain(StrEnum):
+    ZONE = "zone"
+    SERVER = "server"
+    CHUNKSERVER = "chunkserver"
+
+
+class Growth(StrEnum):
+    """Whether a pool gains copysets by itself when disks are added."""
+
+    UNSTATED = "unstated"  # its original count decides (growth.py)
+    AUTOMATIC = "automatic"
+    MANUAL = "manual"
+
+
+@dataclass(frozen=True, slots=True)
+class PoolSettings:
+    """What an operator can change about a pool. Zero or empty means none."""
+
+    disk_class: str = ""
+    quota_bytes: int = 0
+    overcommit_percent: int = 0
+    trash_seconds: int = 0
+
+    def accepts(self, chunkserver: Chunkserver) -> bool:
+        return self.disk_class in ("", chunkserver.disk_class)
+
+
+NO_SETTINGS = PoolSettings()
+
+
+@dataclass(frozen=True, slots=True)
+class DeletedPool:
+    """Kept for ever, because a store with replicas of the pool may return at any time."""
+
+    pool_id: int
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Pool:
+    pool_id: int
+    name: str
+    copyset_count: int  # power of two
+    replica_count: int
+    failure_domain: FailureDomain
+    created_at_ms: int
+    version: int
+    # Stores that have not confirmed the genesis of their copysets from `previous_count` on (R1).
+    unformed: tuple[bytes, ...]
+    original_count: int = 0  # of copysets, before it first grew; 0: it never grew
+    previous_count: int = 0  # before it last grew; these copysets are formed
+    growth: Growth = Growth.UNSTATED
+    settings: PoolSettings = NO_SETTINGS
+
+    @property
+    def is_ready(self) -> bool:
+        """The copysets that it was created with are formed."""
+        return not self.unformed or self.previous_count > 0
+
+    @property
+    def usable_count(self) -> int:
+        """The copysets that volumes may use: all but those that growth is still forming."""
+        return self.previous_count if self.unformed and self.previous_count else self.copyset_count
+
+    def unformed_for(self, copyset_id: int) -> tuple[bytes, ...]:
+        """The stores that may still get a genesis that includes this copyset."""
+        return self.unformed if copyset_id & 0xFFFFFFFF >= self.previous_count else ()
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeIds:
+    """Kept for the next volumes of a pool: ids of its deleted ones are neighbours, and copysets
+    remember such as one range.
+    """
+
+    pool_id: int
+    at_once: int  # so many are taken when there are none left
+    next_id: int = 0
+    left: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Copyset:
+    copyset_id: int  # pool id << 32 | index
+    replicas: tuple[bytes, ...]  # store ids: full members, as many as the pool has replicas
+    preferred_leader: bytes
+    version: int
+    preference_told: bool = True  # its configuration has `preferred_leader`

@@ -1,0 +1,68 @@
+"""The routes for pools. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from fastapi import APIRouter
+
+from curve_py.client import operations, records
+from curve_py.pool_settings import pool_settings
+from metaserver.api.rest import shapes
+from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, PathName
+
+router = APIRouter(tags=["cluster"])
+
+
+@dataclass(frozen=True)
+class PoolPage(shapes.Page):
+    pools: Sequence[records.PoolInfo]
+
+
+class PoolSettings(shapes.Body):
+    """A setting that is left out stays, and "none" removes it. `overcommit` is a factor."""
+
+    disk_class: shapes.Text | None = None
+    quota: shapes.Size | None = None
+    overcommit: float | shapes.Text | None = None
+    trash_time: shapes.Duration | None = None
+
+
+class NewPool(PoolSettings):
+    name: shapes.Name
+    replica_count: shapes.Count = 3
+    copyset_count: shapes.Count | None = None
+    failure_domain: Literal["", "zone", "server", "chunkserver"] = ""
+    auto_grow: bool | None = None
+
+
+@router.get("/pools")
+@needs("ListPools")
+async def list_pools(cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEFAULT) -> PoolPage:
+    pools, following = shapes.page_of(await cluster.run(operations.pools()), after, limit)
+    return PoolPage(pools, next=following)
+
+
+@router.post("/pools", status_code=201)
+@needs("CreatePool")
+async def create_pool(cluster: Cluster, body: NewPool) -> records.PoolInfo:
+    layout = body.model_dump()
+    settings = pool_settings(**{name: layout.pop(name) for name in PoolSettings.model_fields})
+    return await cluster.run(operations.create_pool(**layout, settings=settings))
+
+
+@router.patch("/pools/{name}")
+@needs("UpdatePool")
+async def update_pool(cluster: Cluster, name: PathName, body: PoolSettings) -> records.PoolInfo:
+    return await cluster.run(operations.update_pool(name, pool_settings(**body.model_dump())))
+
+
+@router.delete("/pools/{name}", status_code=204)
+@needs("DeletePool")
+async def delete_pool(cluster: Cluster, name: PathName) -> None:
+    """The pool must have no volumes, snapshots or trash."""
+    await cluster.run(operations.delete_pool(name))

@@ -1,0 +1,182 @@
+"""The RPCs about pools."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from curve_py.errors import InvalidError
+from curve_py.proto import meta_pb2 as pb
+from metaserver.api.convert import request_id_of, seconds_left
+from metaserver.api.rpc import ADMINS, ALL, CLUSTER_ADMINS, MOUNTERS, Calls, rpc, to
+from metaserver.domain import key_scope, quotas
+from metaserver.domain.key_scope import forbid
+from metaserver.domain.limits import QUOTA_BYTES_MAX, check_pool_settings
+from metaserver.domain.placement import Sharing, count_domains, find_sharing
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import VOLUME
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.chunkservers.disk_classes import record_disk_classes
+from metaserver.features.pools.commands import CreatePool, DeletePool, UpdatePool
+from metaserver.features.pools.duties import Pools
+from metaserver.features.pools.growth import advised_count, growth_of, neighbours
+from metaserver.features.pools.headroom import Headroom
+from metaserver.features.pools.records import FailureDomain, Growth, Pool, PoolSettings
+from metaserver.service.acting_key import own_pool
+from metaserver.service.metaserver import DEFAULT_POOL, now_ms
+from metaserver.service.passes import until
+
+_FORMING_SECONDS = 2.0  # that GrowPool waits for the new copysets
+
+
+def _growth_of(request: pb.CreatePoolRequest | pb.GrowPoolRequest) -> Growth:
+    if not request.HasField("auto_grow"):
+        return Growth.UNSTATED
+    return Growth.AUTOMATIC if request.auto_grow else Growth.MANUAL
+
+
+def _settings_of(message: pb.PoolSettings) -> PoolSettings:
+    settings = PoolSettings(**{field.name: value for field, value in message.ListFields()})
+    if complaint := check_pool_settings(settings):
+        raise InvalidError(complaint)
+    return settings
+
+
+def failure_domain_of(text: str) -> FailureDomain | None:
+    if not text:
+        return None
+    try:
+        return FailureDomain(text)
+    except ValueError:
+        raise InvalidError(f"'{text}' is no failure domain: zone, server or chunkserver.") from None
+
+
+def automatic_headroom(state: MetaState, key: KeyRecord, request: Any) -> None:
+    if not request.automatic or request.name:
+        forbid(key, "open the headroom by hand")
+    key_scope.check_writer(state, key, request)
+
+
+@dataclass
+class PoolCalls(Calls):
+    _pools: Pools
+    _headroom: Headroom
+
+    @rpc(CLUSTER_ADMINS)
+    async def CreatePool(self, request: pb.CreatePoolRequest, _: Any) -> pb.Pool:
+        unplaced = CreatePool(
+            request_id=request_id_of(request.header),
+            at_ms=now_ms(),
+            name=request.name or DEFAULT_POOL,
+            replica_count=request.replica_count or 3,
+            failure_domain=FailureDomain.CHUNKSERVER,
+            stores=(),
+            placements=(),
+            growth=_growth_of(request),
+            settings=_settings_of(request.settings),
+        )
+        domain = failure_domain_of(request.failure_domain)
+        await self._prepare(unplaced.settings)
+        pool = await self._pools.create(unplaced, request.copyset_count, domain)
+        return self._pool_message(pool.pool_id)
+
+    @rpc(CLUSTER_ADMINS)
+    async def GrowPool(self, request: pb.GrowPoolRequest, context: Any) -> pb.Pool:
+        pool = await self._pools.grow(
+            request_id_of(request.header),
+            request.name or DEFAULT_POOL,
+            request.copyset_count,
+            _growth_of(request),
+        )
+        await until(
+            self._replicator,
+            lambda: not self._state.pools[pool.pool_id].unformed,
+            min(seconds_left(context) / 2, _FORMING_SECONDS),
+        )
+        return self._pool_message(pool.pool_id)
+
+    @rpc(CLUSTER_ADMINS)
+    async def UpdatePool(self, request: pb.UpdatePoolRequest, _: Any) -> pb.Pool:
+        command = UpdatePool(
+            request_id_of(request.header),
+            request.name or DEFAULT_POOL,
+            _settings_of(request.settings),
+            tuple(field.name for field, _ in request.settings.ListFields()),
+        )
+        await self._prepare(command.settings)
+        pool = await self._meta.change(command)
+        return self._pool_message(pool.pool_id)
+
+    async def _prepare(self, settings: PoolSettings) -> None:
+        if settings.disk_class:  # a new leader must first hear the classes that are not recorded
+            stores = (await self._replicator.read_barrier()).chunkservers
+            self._meta.health.check_heard(stores)
+            await record_disk_classes(self._meta, stores)
+
+    @rpc(CLUSTER_ADMINS)
+    async def DeletePool(self, request: pb.DeletePoolRequest, _: Any) -> pb.DeletePoolResponse:
+        request_id = request_id_of(request.header)
+        if not request.name:
+            raise InvalidError("The request names no pool.", "See: curve pool list")
+        command = DeletePool(request_id, now_ms(), request.name)
+        deleted = await self._meta.change(command)
+        return pb.DeletePoolResponse(pool_id=deleted.pool_id)
+
+    @rpc(ALL)
+    async def ListPools(self, request: pb.ListPoolsRequest, _: Any) -> pb.ListPoolsResponse:
+        state = await self._replicator.read_barrier()
+        own = (each for each in state.pools.values() if own_pool() in ("", each.name))
+        return pb.ListPoolsResponse(pools=[pool_message(state, each) for each in own])
+
+    def _pool_message(self, pool_id: int) -> pb.Pool:
+        state = self._state
+        return pool_message(state, state.pools[pool_id])
+
+    @rpc(ADMINS | to(*MOUNTERS, when=automatic_headroom), VOLUME)
+    async def OpenHeadroom(self, request: pb.OpenHeadroomRequest, _: Any) -> pb.VolumeHeadroom:
+        volume = await self._volume_of(request)
+        return await self._headroom.open(volume, request.seconds, request.automatic)
+
+
+def pool_message(state: MetaState, pool: Pool) -> pb.Pool:
+    held = Counter(store for c in state.copysets_of(pool) for store in state.members_of(c))
+    forming = pb.POOL_STATE_READY if pool.is_ready else pb.POOL_STATE_FORMING
+    chunkservers = state.chunkservers
+    servers = find_sharing(state.copysets_of(pool), chunkservers, FailureDomain.SERVER)
+    zones = Sharing()
+    if pool.failure_domain is FailureDomain.ZONE:
+        zones = find_sharing(state.copysets_of(pool), chunkservers, FailureDomain.ZONE)
+    disks = state.disks_for(pool)
+    others = neighbours(state, pool.settings, pool.pool_id)
+    trash = [v for i in state.trash if (v := state.volumes[i]).pool_id == pool.pool_id]
+    provisionable = quotas.provisionable_bytes(state, pool)
+    return pb.Pool(
+        id=pool.pool_id,
+        name=pool.name,
+        copyset_count=pool.copyset_count,
+        replica_count=pool.replica_count,
+        state=forming,
+        created_at_ms=pool.created_at_ms,
+        volume_count=state.volume_count(pool.pool_id),
+        store_ids=sorted(held),
+        failure_domain=pool.failure_domain.value,
+        copysets_sharing_server=servers.copyset_count,
+        copysets_sharing_zone=zones.copyset_count,
+        shared_servers=servers.domain_names,
+        shared_zones=zones.domain_names,
+        server_count=count_domains(disks, FailureDomain.SERVER),
+        zone_count=count_domains(disks, FailureDomain.ZONE),
+        auto_grow=growth_of(pool) is Growth.AUTOMATIC,
+        copysets_forming=pool.copyset_count - pool.usable_count,
+        advised_copyset_count=advised_count(disks, pool.replica_count, others),
+        settings=asdict(pool.settings),
+        provisioned_bytes=min(state.provisioned_bytes[pool.pool_id], QUOTA_BYTES_MAX),
+        capacity_bytes=quotas.capacity_bytes(state, pool),
+        provisionable_bytes=provisionable and min(provisionable, QUOTA_BYTES_MAX),
+        trash_count=len(trash),
+        trash_bytes=min(sum(volume.size_bytes for volume in trash), QUOTA_BYTES_MAX),
+        replicas_misplaced=sum(
+            n for i, n in held.items() if not pool.settings.accepts(chunkservers[i])
+        ),
+    )

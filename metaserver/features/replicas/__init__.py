@@ -1,0 +1,1 @@
+"""Where replicas are: repair, balance and forced reconfiguration."""

@@ -1,0 +1,256 @@
+"""From heartbeats to what the scheduler sees, and what is left over on stores.
+
+Pure; looks at what does not change any more, so it may run off the loop. Of copysets only those are
+looked at that somebody asks for: there may be a hundred thousand.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+
+from curve_py.proto import common_pb2 as pb
+from metaserver.domain.health_view import CopysetView, HealthView, StoreState, StoreView
+from metaserver.domain.tables import Tables
+from metaserver.features.pools.records import Copyset
+from metaserver.features.replicas.records import MoveStep
+from metaserver.service.health import TARGET_PATIENCE_SECONDS, Heard, Heartbeat
+
+# A member of copysets only where its data was lost, or a pool was being made while it went.
+_REMOVED = StoreView(StoreState.GONE, "was removed")
+# As the index and term of a Leftover: no configuration is later, so the replica cannot refuse.
+FINAL = 2**64 - 1
+
+
+@dataclass(frozen=True, slots=True)
+class Leftover:
+    """A replica on a store that is no member of its copyset."""
+
+    store_id: bytes
+    copyset_id: int
+    config_index: int  # of a committed configuration without it; 0: that of genesis
+    leader_term: int  # of the leader that has said so
+
+
+def assess(
+    tables: Tables, heard: Heard, still_seconds: Mapping[int, float] | None = None
+) -> HealthView:
+    """`still_seconds`: of fill_watch.py; matters to the scheduler only."""
+    stores = {
+        store_id: _REMOVED if chunkserver.is_removed else _store_view(tables, heard, store_id)
+        for store_id, chunkserver in tables.chunkservers.items()
+    }
+    copysets = _CopysetViews(tables.copysets, heard, stores)
+    filled = {
+        move.copyset_id: _bytes_there(heard, move.target, move.copyset_id)
+        for move in tables.moves.values()
+        if move.step is not MoveStep.CANCEL
+    }
+    return HealthView(stores, copysets, filled, still_seconds or {})
+
+
+class _CopysetViews(Mapping[int, CopysetView]):
+    """Each is made when it is asked for."""
+
+    def __init__(
+        self, copysets: Mapping[int, Copyset], heard: Heard, stores: Mapping[bytes, StoreView]
+    ) -> None:
+        self._copysets = copysets
+        self._heard = heard
+        self._up = frozenset(s for s, view in stores.items() if view.state is StoreState.UP)
+        self._made: dict[int, CopysetView] = {}
+
+    def __getitem__(self, copyset_id: int) -> CopysetView:
+        view = self._made.get(copyset_id)
+        if view is None:
+            view = _copyset_view(self._heard, self._copysets[copyset_id], self._up)
+            self._made[copyset_id] = view
+        return view
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._copysets)
+
+    def __len__(self) -> int:
+        return len(self._copysets)
+
+
+def is_same(tables: Tables, now: Heard, before: Heard) -> bool:
+    """Of both, `assess` makes the same view."""
+    return (
+        now.since == before.since
+        and now.leaders == before.leaders
+        and now.heartbeats.keys() == before.heartbeats.keys()
+        and all(
+            heartbeat.replicas is before.heartbeats[store_id].replicas
+            and heartbeat.incarnation == before.heartbeats[store_id].incarnation
+            and heartbeat.report.usage == before.heartbeats[store_id].report.usage
+            and heartbeat.report.failure == before.heartbeats[store_id].report.failure
+            for store_id, heartbeat in now.heartbeats.items()
+        )
+        and _standing(now, tables.chunkservers) == _standing(before, tables.chunkservers)
+    )
+
+
+def _standing(heard: Heard, stores: Iterable[bytes]) -> list[tuple[StoreState, bool, bool]]:
+    return [(heard.state_of(s), is_stalled(heard, s), heard.is_deaf(s)) for s in stores]
+
+
+def is_stalled(heard: Heard, store_id: bytes) -> bool:
+    """Silent for longer than the target of a move may be."""
+    patience = min(heard.gone_after_seconds, TARGET_PATIENCE_SECONDS)
+    return heard.state_of(store_id) is StoreState.DOWN and heard.silent_seconds(store_id) > patience
+
+
+def _store_view(tables: Tables, heard: Heard, store_id: bytes) -> StoreView:
+    state = heard.state_of(store_id)
+    heartbeat = heard.heartbeats.get(store_id)
+    stalled = is_stalled(heard, store_id)
+    why = ""
+    if state is StoreState.GONE:
+        why = f"is gone (silent for more than {heard.gone_after_seconds:g} s)"
+    elif state is StoreState.FAILED and heartbeat is not None:
+        why = f"has failed ({heartbeat.report.failure.rstrip('.')})"
+    elif state is not StoreState.UP:
+        why = "is silent"
+    if heartbeat is None:
+        return StoreView(state, why, stalled)
+    usage = heartbeat.report.usage
+    used_bytes = usage.used_bytes + usage.reserved_bytes
+    return StoreView(
+        state,
+        why,
+        stalled,
+        usage.capacity_bytes,
+        max(0, used_bytes - _returning_bytes(tables, heartbeat, store_id)),
+        heartbeat.replicas.keys(),
+        heard.is_deaf(store_id),
+    )
+
+
+def _returning_bytes(tables: Tables, heartbeat: Heartbeat, store_id: bytes) -> int:
+    """Of replicas that are elsewhere by now and are taken off it: nothing need move for that."""
+    moves = tables.moves
+    return sum(
+        heartbeat.replicas[copyset_id].used_bytes
+        for copyset_id in heartbeat.replicas.keys() - tables.held[store_id].keys()
+        if copyset_id not in moves or moves[copyset_id].target != store_id
+    )
+
+
+def _copyset_view(heard: Heard, copyset: Copyset, up: frozenset[bytes]) -> CopysetView:
+    known = heard.leader_of(copyset.copyset_id)
+    leader = known[1] if known else None
+    healthy, apart = [], []
+    size, contradicted = 0, False
+    for store_id in copyset.replicas:
+        report = heard.report_of(store_id, copyset.copyset_id) if store_id in up else None
+        if report is None:
+            continue
+        size = max(size, report.used_bytes)
+        contradicted |= report.contradicted
+        if leader is not None and store_id != leader and _is_apart(heard, store_id, report, leader):
+            apart.append(store_id)
+        elif report.role != pb.REPLICA_ROLE_SYNCING and not report.damaged:
+            healthy.append(store_id)
+    unheard = None if known else heard.unheard_leader_of(copyset)
+    return CopysetView(leader, frozenset(healthy), size, unheard, frozenset(apart), contradicted)
+
+
+def _is_apart(heard: Heard, store_id: bytes, report: pb.ReplicaReport, leader: bytes) -> bool:
+    """By the word of both: that of one may be of a bad moment."""
+    if report.leader_store_id == leader:
+        return False
+    leaders = heard.report_of(leader, report.copyset_id)
+    return leaders is not None and any(
+        peer.store_id == store_id and not peer.active for peer in leaders.peers
+    )
+
+
+def _bytes_there(heard: Heard, store_id: bytes, copyset_id: int) -> int:
+    report = heard.report_of(store_id, copyset_id)
+    if report is None:
+        return 0
+    if report.role == pb.REPLICA_ROLE_SYNCING:
+        return report.sync_bytes_done
+    return report.used_bytes
+
+
+def _up(tables: Tables, heard: Heard) -> Iterator[tuple[bytes, Heartbeat]]:
+    """Stores of the cluster that are up, with their last heartbeats."""
+    for store_id, heartbeat in heard.heartbeats.items():
+        if store_id in tables.chunkservers and heard.state_of(store_id) is StoreState.UP:
+            yield store_id, heartbeat
+
+
+def find_leftovers(tables: Tables, heard: Heard) -> list[Leftover]:
+    """Replicas that no table and no move knows, of which a leader has committed that they are out.
+
+    A replica that may be a member by a later configuration refuses to go: an old report does no
+    harm. R1: the replicas of a pool go only if its deletion is recorded, not if it is unknown.
+    """
+    found = []
+    for store_id, heartbeat in _up(tables, heard):
+        for copyset_id in heartbeat.replicas.keys() - tables.held[store_id].keys():
+            move = tables.moves.get(copyset_id)
+            if copyset_id >> 32 in tables.deleted_pools:
+                found.append(Leftover(store_id, copyset_id, FINAL, FINAL))
+            if copyset_id not in tables.copysets or (move is not None and store_id == move.target):
+                continue
+            report = _settled_without(heard, copyset_id, store_id)
+            if report is not None:
+                found.append(Leftover(store_id, copyset_id, report.config_index, report.term))
+    return found
+
+
+def find_lost(tables: Tables, heard: Heard) -> dict[tuple[bytes, int], float]:
+    """By store and copyset: the store, heard then, is up and has no such replica; another leads it.
+
+    An old report does no harm: what is there is not formed again.
+    """
+    found = {}
+    for store_id, heartbeat in _up(tables, heard):
+        for copyset_id in tables.held[store_id].keys() - heartbeat.replicas.keys():
+            leader = heard.leader_of(copyset_id)
+            move = tables.moves.get(copyset_id)
+            if (
+                (move is None or store_id != move.leaving)
+                and store_id not in tables.unformed_for(copyset_id)
+                and leader is not None
+                and leader[1] != store_id
+            ):
+                found[store_id, copyset_id] = heartbeat.received_at
+    return found
+
+
+def find_strays(tables: Tables, heard: Heard) -> dict[tuple[bytes, int], float]:
+    """By store and copyset: a learner that no table and no move knows. An order that came late has
+    added it, and its leader, heard then, would fill it for ever.
+
+    Voters are never among them: metaservers that came back from an older state have older tables.
+    """
+    found = {}
+    # Of a hundred thousand leaders nearly all have no more peers than they should.
+    fewest = min((pool.replica_count for pool in tables.pools.values()), default=0)
+    for copyset_id, (_, leader) in heard.leaders.items():
+        report = heard.report_of(leader, copyset_id)
+        if report is None or len(report.peers) < fewest or copyset_id not in tables.copysets:
+            continue
+        if copyset_id in tables.moves or heard.leader_of(copyset_id) is None:
+            continue
+        for peer in report.peers:
+            replicas = tables.copysets[copyset_id].replicas
+            if peer.role == pb.MEMBER_ROLE_LEARNER and peer.store_id not in replicas:
+                found[peer.store_id, copyset_id] = heard.heartbeats[leader].received_at
+    return found
+
+
+def _settled_without(heard: Heard, copyset_id: int, store_id: bytes) -> pb.ReplicaReport | None:
+    """What the leader reports, if its configuration is committed and does not have the store."""
+    leader = heard.leader_of(copyset_id)
+    report = heard.report_of(leader[1], copyset_id) if leader else None
+    if leader is None or report is None or report.role != pb.REPLICA_ROLE_LEADER:
+        return None
+    members = {leader[1], *(peer.store_id for peer in report.peers)}
+    if not report.config_committed or store_id in members:
+        return None
+    return report

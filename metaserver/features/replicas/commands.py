@@ -1,0 +1,381 @@
+"""The commands that move replicas, choose preferred leaders and force a reconfiguration.
+
+Invariants: a copyset always has as many replicas in its table as its pool has; a copyset has at
+most one move; a target gets into the table of clients before it can lead, and a source leaves it
+only after it is out of the committed configuration.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from curve_py.types import copyset_text
+from metaserver.domain import fates
+from metaserver.domain.command import QUIET, Command, handles
+from metaserver.domain.event_texts import Text, store_names
+from metaserver.domain.log_version import LOG_0_3, since
+from metaserver.domain.results import Done, Reason, RefusedError
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import NOTHING
+from metaserver.domain.transfers import reload_pool
+from metaserver.features.chunkservers.records import ChunkserverLife
+from metaserver.features.pools.records import Copyset
+from metaserver.features.replicas.records import FinishedMove, Move, MoveReason, MoveStep, WriteOff
+
+# Ended moves that are remembered for people; as many again of those whose target was not filled,
+# which the scheduler does not choose again at once.
+FINISHED_MAX = 256
+
+
+@since(LOG_0_3, "reverted")
+@dataclass(frozen=True, slots=True)
+class WriteOffMembers(Command[Done]):
+    """The copyset is to go on without its members on removed chunkservers."""
+
+    copyset_id: int
+    request_id: bytes = b""
+    reverted: bool = False  # it needs no removed member: a majority is in an earlier state (R19)
+
+
+def _event(action: str, copyset_id: int, detail: str = "", reason: str = "") -> Text:
+    return Text(action, f"copyset {copyset_text(copyset_id)}", detail, reason)
+
+
+@handles(
+    WriteOffMembers,
+    NOTHING,
+    fates.MEMBERS_READ,
+    lambda _, c: _event("copyset.recover", c.copyset_id),
+    asked=True,
+)
+def write_off_members(state: MetaState, command: WriteOffMembers) -> Done:
+    copyset = _need_copyset(state, command.copyset_id)
+    if copyset.copyset_id in state.write_offs:
+        return Done(changed=False)
+    members = state.members_of(copyset)
+    if not command.reverted and all(not state.chunkservers[s].is_removed for s in members):
+        # Whether those that are left are a majority, they know (write_offs.py).
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Copyset {copyset_text(copyset.copyset_id)} has lost no replica for good.",
+            "Start its chunkservers; say of those whose data is gone: "
+            "curve chunkserver remove --lost.",
+        )
+    state.write_offs[copyset.copyset_id] = WriteOff(copyset.copyset_id)
+    reload_pool(state, copyset.copyset_id >> 32)
+    move = state.moves.get(copyset.copyset_id)
+    if move is not None and move.step in (MoveStep.JOIN, MoveStep.FILL):
+        # What is there of it may be newer than what the survivors have.
+        why = "the copyset has lost its majority for good"
+        state.moves[move.copyset_id] = replace(move, step=MoveStep.CANCEL, cancelled=why)
+    state.next_version()
+    state.changes.moves = True
+    return Done(changed=True)
+
+
+@dataclass(frozen=True, slots=True)
+class EndWriteOff(Command[Done]):
+    """It is led, and has every fence (R12)."""
+
+    copyset_id: int
+    request_id: bytes = b""
+
+
+@handles(EndWriteOff, NOTHING, fates.MEMBERS_READ, QUIET)
+def end_write_off(state: MetaState, command: EndWriteOff) -> Done:
+    if state.write_offs.pop(command.copyset_id, None) is None:
+        return Done(changed=False)
+    state.next_version()
+    state.changes.moves = True
+    return Done(changed=True)
+
+
+# --- Moves --------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class StartMove(Command[Move]):
+    copyset_id: int
+    source: bytes
+    target: bytes
+    reason: MoveReason
+    why: str
+    size_bytes: int
+    at_ms: int
+    request_id: bytes = b""
+    unformed: bool = False  # the pool may be, if the target and the other replicas are formed
+    without_removed: bool = False  # those on removed chunkservers never will be: they do not count
+
+
+def _way(state: MetaState, move: StartMove | Move) -> str:
+    return f"from {store_names(state, move.source)} to {store_names(state, move.target)}"
+
+
+@handles(
+    StartMove,
+    NOTHING,
+    fates.MEMBERS_READ,
+    lambda s, c: _event("move.start", c.copyset_id, _way(s, c), c.why),
+)
+def start_move(state: MetaState, command: StartMove) -> Move:
+    copyset = _need_copyset(state, command.copyset_id)
+    name = copyset_text(copyset.copyset_id)
+    target = state.chunkservers.get(command.target)
+    unformed = set(state.pools[copyset.copyset_id >> 32].unformed_for(copyset.copyset_id))
+    if command.unformed:  # R1: who gets its genesis later gets the one that the others had
+        unformed &= {*copyset.replicas, command.target} - {command.source}
+    if command.without_removed:  # they never get one
+        unformed = {store for store in unformed if not state.chunkservers[store].is_removed}
+    if unformed:
+        raise RefusedError(Reason.CONFLICT, f"Copyset {name} is not formed yet.")
+    if copyset.copyset_id in state.moves:
+        raise RefusedError(Reason.CONFLICT, f"A replica of copyset {name} is on its way already.")
+    if copyset.copyset_id in state.write_offs:  # R12: who joins now might let clients in
+        raise RefusedError(Reason.CONFLICT, f"Copyset {name} goes on without its majority first.")
+    if command.source not in copyset.replicas or command.target in copyset.replicas:
+        raise RefusedError(Reason.CONFLICT, f"The replicas of copyset {name} are others by now.")
+    if target is None or target.life is not ChunkserverLife.IN_SERVICE:
+        raise RefusedError(Reason.CONFLICT, "The target is not in service.")
+    move = Move(
+        move_id=state.next_version(),
+        copyset_id=copyset.copyset_id,
+        source=command.source,
+        target=command.target,
+        reason=command.reason,
+        why=command.why,
+        size_bytes=command.size_bytes,
+        started_at_ms=command.at_ms,
+    )
+    state.moves[copyset.copyset_id] = move
+    state.changes.moves = True
+    return move
+
+
+@dataclass(frozen=True, slots=True)
+class AdvanceMove(Command[Done]):
+    """To FILL once the target is a committed learner, to REMOVE once it votes.
+
+    With `instead`, from REMOVE or CANCEL to either: there is one voter too many, and another one
+    goes than was said before.
+    """
+
+    copyset_id: int
+    move_id: int
+    step: MoveStep
+    request_id: bytes = b""
+    source: bytes = b""  # with REMOVE: this replica goes, which was lost, and not the move's source
+    why: str = ""  # with `source` or `instead`
+    instead: bool = False
+
+
+@handles(AdvanceMove, NOTHING, fates.MEMBERS_READ, QUIET)
+def advance_move(state: MetaState, command: AdvanceMove) -> Done:
+    move = _move(state, command.copyset_id, command.move_id)
+    if command.instead:
+        return _let_another_go(state, move, command)
+    before = {MoveStep.FILL: MoveStep.JOIN, MoveStep.REMOVE: MoveStep.FILL}.get(command.step)
+    if move is None or before is None or move.step is not before:
+        return Done(changed=False)
+    if command.source:
+        move = replace(move, source=command.source, reason=MoveReason.REPLACE, why=command.why)
+    state.moves[move.copyset_id] = replace(move, step=command.step, listed=True)
+    if command.step is MoveStep.FILL:
+        _put_copyset(state, state.copysets[move.copyset_id])
+    else:
+        state.next_version()
+        state.changes.moves = True
+    return Done(changed=True)
+
+
+def _let_another_go(state: MetaState, move: Move | None, command: AdvanceMove) -> Done:
+    """Until one is out, it may be any of the replicas, or the target."""
+    if move is None or move.step not in (MoveStep.REMOVE, MoveStep.CANCEL) or not move.listed:
+        return Done(changed=False)
+    if command.step is MoveStep.CANCEL:
+        changed = replace(move, step=MoveStep.CANCEL, cancelled=command.why)
+    elif command.source in state.copysets[move.copyset_id].replicas:
+        changed = replace(
+            move,
+            step=MoveStep.REMOVE,
+            source=command.source,
+            reason=MoveReason.REPLACE,
+            why=command.why,
+            cancelled="",
+            stalled=False,
+        )
+    else:
+        return Done(changed=False)
+    state.moves[move.copyset_id] = changed
+    # Who was to go may have been the preferred leader, and its heir be known as such already.
+    copyset = state.copysets[move.copyset_id]
+    state.copysets[move.copyset_id] = replace(copyset, preference_told=False)
+    state.next_version()
+    state.changes.moves = True
+    return Done(changed=True)
+
+
+@dataclass(frozen=True, slots=True)
+class CancelMove(Command[Done]):
+    """Gives it up; only before the target votes."""
+
+    copyset_id: int
+    move_id: int
+    why: str
+    request_id: bytes = b""
+    stalled: bool = False  # the target, though alive, is not filled
+
+
+@handles(
+    CancelMove,
+    NOTHING,
+    fates.MEMBERS_READ,
+    lambda _, c: _event("move.cancel", c.copyset_id, reason=c.why),
+)
+def cancel_move(state: MetaState, command: CancelMove) -> Done:
+    move = _move(state, command.copyset_id, command.move_id)
+    if move is None or move.step not in (MoveStep.JOIN, MoveStep.FILL):
+        return Done(changed=False)
+    state.moves[move.copyset_id] = replace(
+        move, step=MoveStep.CANCEL, cancelled=command.why, stalled=command.stalled
+    )
+    state.next_version()
+    state.changes.moves = True
+    return Done(changed=True)
+
+
+@dataclass(frozen=True, slots=True)
+class EndMove(Command[Done]):
+    """The source, or of a cancelled move the target, is out of the committed configuration.
+
+    `preferred_leader` follows when it was the source; empty leaves it.
+    """
+
+    copyset_id: int
+    move_id: int
+    preferred_leader: bytes
+    size_bytes: int
+    at_ms: int
+    request_id: bytes = b""
+    out: bytes = b""  # not empty: this one is, and nothing changes if the move says another by now
+
+
+def _ended(state: MetaState, command: EndMove) -> Text | None:
+    move = state.moves.get(command.copyset_id)
+    if move is None or move.cancelled:
+        return None
+    return _event("move.finish", command.copyset_id, _way(state, move), move.why)
+
+
+@handles(EndMove, NOTHING, fates.MEMBERS_READ, _ended)
+def end_move(state: MetaState, command: EndMove) -> Done:
+    move = _move(state, command.copyset_id, command.move_id)
+    if move is None or move.step not in (MoveStep.REMOVE, MoveStep.CANCEL):
+        return Done(changed=False)
+    if command.out and command.out != move.leaving:
+        return Done(changed=False)
+    copyset = state.copysets[move.copyset_id]
+    del state.moves[move.copyset_id]
+    if move.step is MoveStep.REMOVE:
+        kept = [store for store in copyset.replicas if store != move.source]
+        copyset = replace(copyset, replicas=tuple(sorted((*kept, move.target))))
+        if copyset.preferred_leader not in copyset.replicas:
+            wanted = command.preferred_leader
+            copyset = replace(
+                copyset,
+                preferred_leader=wanted if wanted in copyset.replicas else move.target,
+                preference_told=False,
+            )
+    _put_copyset(state, copyset)
+    _forget_unformed(state, copyset.copyset_id >> 32, move.source)
+    state.finished_moves[move.move_id] = FinishedMove(
+        move_id=move.move_id,
+        copyset_id=move.copyset_id,
+        source=move.source,
+        target=move.target,
+        reason=move.reason,
+        why=move.why,
+        size_bytes=command.size_bytes,
+        started_at_ms=move.started_at_ms,
+        ended_at_ms=command.at_ms,
+        cancelled=move.cancelled,
+        stalled=move.stalled,
+    )
+    alike = [f.move_id for f in state.finished_moves.values() if f.stalled is move.stalled]
+    for move_id in alike[:-FINISHED_MAX]:
+        del state.finished_moves[move_id]
+    return Done(changed=True)
+
+
+def _forget_unformed(state: MetaState, pool_id: int, store_id: bytes) -> None:
+    """The pool waits no longer for a store that has none of its newest copysets any more."""
+    pool = state.pools[pool_id]
+    if store_id in pool.unformed and not any(
+        store_id in copyset.replicas for copyset in state.copysets_of(pool, pool.previous_count)
+    ):
+        rest = tuple(store for store in pool.unformed if store != store_id)
+        state.pools[pool_id] = replace(pool, unformed=rest)
+
+
+@dataclass(frozen=True, slots=True)
+class PreferLeader(Command[Done]):
+    copyset_id: int
+    store_id: bytes
+    request_id: bytes = b""
+
+
+def _preferred(state: MetaState, command: PreferLeader) -> Text:
+    return _event("copyset.lead", command.copyset_id, f"by {store_names(state, command.store_id)}")
+
+
+@handles(PreferLeader, NOTHING, fates.MEMBERS_READ, _preferred)
+def prefer_leader(state: MetaState, command: PreferLeader) -> Done:
+    copyset = _need_copyset(state, command.copyset_id)
+    if command.store_id not in copyset.replicas or copyset.copyset_id in state.moves:
+        name = copyset_text(copyset.copyset_id)
+        raise RefusedError(Reason.CONFLICT, f"The replicas of copyset {name} are others by now.")
+    if copyset.preferred_leader == command.store_id:
+        return Done(changed=False)
+    _put_copyset(state, replace(copyset, preferred_leader=command.store_id, preference_told=False))
+    return Done(changed=True)
+
+
+@dataclass(frozen=True, slots=True)
+class ConfirmPreferred(Command[Done]):
+    """The copyset's committed configuration has this preferred leader."""
+
+    copyset_id: int
+    store_id: bytes
+    request_id: bytes = b""
+
+
+@handles(ConfirmPreferred, NOTHING, fates.MEMBERS_READ, QUIET)
+def confirm_preferred(state: MetaState, command: ConfirmPreferred) -> Done:
+    copyset = _need_copyset(state, command.copyset_id)
+    if copyset.preference_told or copyset.preferred_leader != command.store_id:
+        return Done(changed=False)
+    # No part of the table of clients, so its version stays.
+    state.copysets[copyset.copyset_id] = replace(copyset, preference_told=True)
+    state.next_version()
+    return Done(changed=True)
+
+
+def _move(state: MetaState, copyset_id: int, move_id: int) -> Move | None:
+    """The move that is meant; None when it has ended."""
+    move = state.moves.get(copyset_id)
+    return move if move is not None and move.move_id == move_id else None
+
+
+def _need_copyset(state: MetaState, copyset_id: int) -> Copyset:
+    copyset = state.copysets.get(copyset_id)
+    if copyset is None:
+        raise RefusedError(Reason.NOT_FOUND, f"There is no copyset {copyset_text(copyset_id)}.")
+    return copyset
+
+
+def _put_copyset(state: MetaState, copyset: Copyset) -> None:
+    """With a new version, so that clients get the table."""
+    version = state.next_version()
+    state.copysets[copyset.copyset_id] = replace(copyset, version=version)
+    pool = state.pools[copyset.copyset_id >> 32]
+    state.pools[pool.pool_id] = replace(pool, version=version)
+    state.changes.topology = True

@@ -1,0 +1,584 @@
+"""The leader's duties about where replicas are: the scheduler's passes, and what they decided.
+
+Owns: starting, carrying out and ending moves, preferred leaders, leftovers, limits. Every order is
+idempotent and every step is a command (docs/formats/metaserver-log.md), so that a new leader goes
+on where an old one stopped.
+Invariants: R1: the target joins without a vote before it is added; a source is removed only while
+as many voters as the pool has replicas remain; a target is in the table of clients before it is
+promoted. Thread: the asyncio loop; passes run in a worker thread on shallow copies.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import secrets
+import sys
+import time
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass, field, replace
+
+from metaserver.domain.health_view import HealthView, StoreState
+from metaserver.domain.ports import (
+    ChangeOutcome,
+    ChunkserverGateway,
+    Genesis,
+    MemberChange,
+    UnreachableError,
+)
+from metaserver.domain.results import Done
+from metaserver.domain.state import MetaState
+from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.pools.records import Copyset
+from metaserver.features.replicas.assess import (
+    Leftover,
+    assess,
+    find_leftovers,
+    find_lost,
+    find_strays,
+    is_same,
+)
+from metaserver.features.replicas.commands import AdvanceMove, CancelMove, ConfirmPreferred, EndMove
+from metaserver.features.replicas.departure import who_goes
+from metaserver.features.replicas.fill_watch import FillWatch
+from metaserver.features.replicas.journal import Journal
+from metaserver.features.replicas.records import Move, MoveStep
+from metaserver.features.replicas.scheduler.decisions import Limits, Plan, command_of
+from metaserver.features.replicas.scheduler.planning import plan
+from metaserver.service.health import Health, Heard
+from metaserver.service.passes import Pace, for_each, on_change, repeat
+from metaserver.service.replicator import Replicator
+
+_log = logging.getLogger(__name__)
+
+_PASS_SECONDS = 1.0
+_PASS_SHARE = 20  # a pass may take one part in so many of the time, as far as the next allows:
+_REST_SECONDS_MAX = 10.0  # meanwhile no failed chunkserver is replaced
+# A pass that would see what the last one saw, and that decided nothing, is left out for so long.
+_STILL_SECONDS = 120.0
+_POLL_SECONDS = 0.3
+_POLL_SECONDS_MAX = 5.0  # of a chunkserver that does not answer
+_PREFERENCES_AT_ONCE = 8
+_REMOVALS_AT_ONCE = 16
+
+
+@dataclass(frozen=True, slots=True)
+class _Pass:
+    """The last one: what it saw, and whether another could only come to the same."""
+
+    tables: Tables
+    heard: Heard
+    found_nothing: bool
+
+
+def shortest_rest(took: float, *, waiting: bool) -> float:
+    """Seconds after a pass that took so many; `waiting`: some moves could not start yet."""
+    least = _POLL_SECONDS if waiting else _PASS_SECONDS
+    return max(least, min(_PASS_SHARE * took, _REST_SECONDS_MAX))
+
+
+@dataclass(frozen=True, slots=True)
+class RecoverySettings:
+    limits: Limits = field(default_factory=Limits)
+    sync_bytes_per_second: int = 64 * 1024 * 1024  # taken in by each chunkserver; 0: no limit
+
+
+class Recovery:
+    """One per process; `all` returns duties of the leader."""
+
+    def __init__(
+        self,
+        replicator: Replicator,
+        gateway: ChunkserverGateway,
+        health: Health,
+        settings: RecoverySettings,
+    ) -> None:
+        self._replicator = replicator
+        self._gateway = gateway
+        self._health = health
+        self._settings = settings
+        self._leftovers: list[Leftover] = []
+        # Store and copyset, where the store is a member by the table and has no replica, or is a
+        # learner by its leader alone; and since which heartbeat.
+        self._astray: list[tuple[bytes, int]] = []
+        self._seen_astray: dict[tuple[bytes, int], float] = {}
+        self._found = asyncio.Event()  # some of either
+        self._last: _Pass | None = None
+        self._fills = FillWatch()
+        self._listening_since = -1.0
+        self._hand_overs: dict[int, int] = {}  # tries of a move that runs, by copyset
+        # By copyset whose leader was to remove a member: who votes there.
+        self._voters: dict[int, tuple[bytes, ...]] = {}
+        # Copysets where another was chosen to go: unconfirmed, that may hold all the same.
+        self._reconsidered: set[int] = set()
+        self.journal = Journal()
+
+    def all(self) -> list[Callable[[], Awaitable[None]]]:
+        return [self.schedule, self.carry_moves, self.tell_preferences, self.clean_up, self.limit]
+
+    @property
+    def _state(self) -> MetaState:
+        return self._replicator.state
+
+    # --- Deciding -------------------------------------------------------------------------------
+
+    async def schedule(self) -> None:
+        """Decides, commits what was decided, and keeps why."""
+
+        async def one_pass() -> Pace:
+            began = time.monotonic()
+            heard = self._health.heard()
+            if heard.since != self._listening_since:  # it leads anew
+                self._listening_since = heard.since
+                self.journal.reset()
+                self._fills.reset()
+            tables = Tables.of(self._state)
+            if self._stands_still(tables, heard):
+                return Pace(_PASS_SECONDS)
+            self._last = None  # until this one has ended, and not in an error
+            now_ms = time.time_ns() // 1_000_000
+            made, view, self._leftovers, astray = await asyncio.to_thread(
+                self._look, tables, heard, secrets.randbits(63), now_ms
+            )
+            took = time.monotonic() - began
+            for decision in made.decisions:
+                await self._replicator.submit(command_of(decision), decision.why)
+            self.journal.note(now_ms, made, tables.chunkservers, self._state.moves, view)
+            # Not with the first heartbeat: it may have been made before the replica was.
+            self._seen_astray = {r: self._seen_astray.get(r, at) for r, at in astray.items()}
+            self._astray = [r for r, at in astray.items() if at > self._seen_astray[r]]
+            if self._leftovers or self._astray:
+                self._found.set()
+            found = bool(self._leftovers or astray)
+            idle = not (made.decisions or made.queued_moves or tables.moves or found)
+            # Who was given up as a target is barred for a time, which ends by itself.
+            self._last = _Pass(tables, heard, idle and not tables.stalled)
+            await self._rest(made, took)
+            return Pace()
+
+        await repeat(one_pass)
+
+    def _stands_still(self, tables: Tables, heard: Heard) -> bool:
+        last = self._last
+        return (
+            last is not None
+            and last.found_nothing
+            and heard.now - last.heard.now < _STILL_SECONDS
+            and tables == last.tables
+            and is_same(tables, heard, last.heard)
+        )
+
+    async def _rest(self, made: Plan, took: float) -> None:
+        """Until the next pass: earlier when half of the moves have ended and others wait."""
+        moves = len(self._state.moves)
+        shortest = shortest_rest(took, waiting=made.queued_moves > 0)
+        await asyncio.sleep(shortest)
+        waited = shortest
+        while waited < _PASS_SECONDS:
+            if 2 * len(self._state.moves) <= moves:
+                return
+            await asyncio.sleep(_POLL_SECONDS)
+            waited += _POLL_SECONDS
+
+    def _look(
+        self, tables: Tables, heard: Heard, seed: int, now_ms: int
+    ) -> tuple[Plan, HealthView, list[Leftover], dict[tuple[bytes, int], float]]:
+        view = assess(tables, heard, self._fills.look(tables, heard))
+        made = plan(tables, view, self._settings.limits, seed, now_ms)
+        astray = find_lost(tables, heard) | find_strays(tables, heard)
+        return made, view, find_leftovers(tables, heard), astray
+
+    # --- Moves ----------------------------------------------------------------------------------
+
+    async def carry_moves(self) -> None:
+        """Every move, step by step, until it has ended."""
+        # Of the last time that this metaserver led; another one has led since.
+        self._hand_overs.clear()
+        self._voters.clear()
+        self._reconsidered.clear()
+        at_once = sys.maxsize  # any number of moves may wait for ever
+        await for_each(
+            self._replicator.watches, lambda: list(self._state.moves), self._carry, at_once
+        )
+
+    async def _carry(self, copyset_id: int) -> bool:
+        pause = _POLL_SECONDS
+        try:
+            while (move := self._state.moves.get(copyset_id)) is not None:
+                try:
+                    done = await self._step(move)
+                    pause = _POLL_SECONDS
+                except UnreachableError as error:
+                    done = False
+                    pause = min(2 * pause, _POLL_SECONDS_MAX)
+                    self._complain(copyset_id, str(error))
+                if done:
+                    self.journal.waits.pop(copyset_id, None)
+                else:
+                    await asyncio.sleep(pause)
+        finally:
+            self._voters.pop(copyset_id, None)  # also after an error: the next move has others
+        self.journal.waits.pop(copyset_id, None)
+        self._hand_overs.pop(copyset_id, None)
+        self._reconsidered.discard(copyset_id)
+        return True
+
+    async def _step(self, move: Move) -> bool:
+        """Whether it got further."""
+        match move.step:
+            case MoveStep.JOIN:
+                await self._join(move)
+                if not await self._change(move.copyset_id, MemberChange.ADD_LEARNER, move.target):
+                    return False
+                await self._replicator.submit(
+                    AdvanceMove(move.copyset_id, move.move_id, MoveStep.FILL)
+                )
+            case MoveStep.FILL:
+                await self._keep_joined(move)
+                source = self._who_goes(move)
+                if source is None:
+                    return False
+                if not await self._change(move.copyset_id, MemberChange.PROMOTE, move.target):
+                    return False
+                await self._replicator.submit(self._voting(move, source))
+            case MoveStep.REMOVE | MoveStep.CANCEL:
+                if move.step is MoveStep.REMOVE:
+                    await self._keep_joined(move)
+                goes = self._who_goes(move)
+                if goes is None:
+                    return False
+                if goes != move.leaving:
+                    return await self._let_another_go(move, goes)
+                if not await self._release(move):
+                    return False
+                if self._who_goes(move) in (move.leaving, None):  # else another was out before
+                    await self._end(move)
+        return True
+
+    async def _join(self, move: Move, *, again: bool = False) -> None:
+        target = self._state.chunkservers[move.target]
+        await self._gateway.join_copysets(
+            target.admin_address, target.store_id, [move.copyset_id], again=again
+        )
+
+    async def _keep_joined(self, move: Move) -> None:
+        """A late order to remove an earlier replica, or damage, may have taken this one."""
+        heartbeat = self._health.heartbeat(move.target)
+        if (
+            heartbeat is not None
+            and move.copyset_id not in heartbeat.replicas
+            and self._health.state_of(move.target) is StoreState.UP
+        ):
+            await self._join(move, again=True)
+
+    async def _release(self, move: Move) -> bool:
+        """Who is to leave goes, after it has handed over. True once that is committed."""
+        copyset = self._state.copysets[move.copyset_id]
+        heir = move.source if move.step is MoveStep.CANCEL else move.target
+        if copyset.preferred_leader == move.leaving:  # a wish: the heir may have no vote any more
+            await self._change(move.copyset_id, MemberChange.PREFER, heir)
+        return await self._change(move.copyset_id, MemberChange.REMOVE, move.leaving, heir)
+
+    def _who_goes(self, move: Move) -> bytes | None:
+        voters = self._voters.get(move.copyset_id, ())
+        goes = who_goes(move, self._state.copysets[move.copyset_id], self._health, voters)
+        if goes is None:
+            self._complain(move.copyset_id, "another replica is silent and may come back")
+        return goes
+
+    async def _let_another_go(self, move: Move, goes: bytes) -> bool:
+        """Whether that is so from now on."""
+        self._reconsidered.add(move.copyset_id)
+        is_out = self._health.state_of(goes) is StoreState.UP
+        what = (
+            f"chunkserver {self._state.chunkservers[goes].data_address} "
+            f"{'was out already' if is_out else 'was lost'}"
+        )
+        step = AdvanceMove(
+            move.copyset_id,
+            move.move_id,
+            MoveStep.CANCEL,
+            why=f"{what} when it had just been filled",
+            instead=True,
+        )
+        if goes != move.target:
+            why = f"{what} while a replica was on its way because {move.why}"
+            step = replace(step, step=MoveStep.REMOVE, source=goes, why=why)
+        return await self._replicator.submit(step) == Done(changed=True)
+
+    def _voting(self, move: Move, source: bytes) -> AdvanceMove:
+        step = AdvanceMove(move.copyset_id, move.move_id, MoveStep.REMOVE)
+        if source == move.source:
+            return step
+        name = self._state.chunkservers[source].data_address
+        why = f"chunkserver {name} was lost while a replica was on its way because {move.why}"
+        return replace(step, source=source, why=why)
+
+    async def _end(self, move: Move) -> None:
+        heartbeat = self._health.heartbeat(move.target)
+        report = heartbeat.replicas.get(move.copyset_id) if heartbeat else None
+        size_bytes = report.used_bytes if report else 0
+        if move.step is MoveStep.REMOVE:  # it is filled, though the report may be from before
+            size_bytes = max(size_bytes, move.size_bytes)
+        await self._replicator.submit(
+            EndMove(
+                move.copyset_id,
+                move.move_id,
+                move.target,
+                size_bytes,
+                time.time_ns() // 1_000_000,
+                out=move.leaving if move.copyset_id in self._reconsidered else b"",
+            )
+        )
+
+    # --- Asking leaders -------------------------------------------------------------------------
+
+    async def _change(
+        self, copyset_id: int, change: MemberChange, subject: bytes, heir: bytes = b""
+    ) -> bool:
+        """True once the copyset's leader has committed it, or it held already.
+
+        A leader does not remove itself: it is asked to make another the leader, `heir` first.
+        """
+        copyset = self._state.copysets[copyset_id]
+        last: UnreachableError | None = None
+        known: set[bytes] = set()
+        ask = self._whom_to_ask(copyset)
+        while ask:
+            store_id = ask.pop(0)
+            known.add(store_id)
+            try:
+                if change is MemberChange.REMOVE and store_id == subject:
+                    outcome = await self._hand_over(store_id, copyset_id, heir)
+                else:
+                    outcome = await self._ask(store_id, copyset_id, (change, subject))
+            except UnreachableError as error:
+                last = error
+                self._health.note_order(store_id, answered=False)
+                continue
+            answered = outcome.applied or outcome.busy
+            if answered and change is MemberChange.REMOVE and outcome.voters:
+                self._voters[copyset_id] = outcome.voters
+            if outcome.applied:
+                return True
+            if outcome.busy:
+                self._complain(copyset_id, outcome.busy)
+                members = outcome.voters + outcome.learners
+                if change is MemberChange.PROMOTE and members and subject not in members:
+                    await self._cancel_taken_out(copyset_id, subject)
+                return False
+            if outcome.leader is not None and outcome.leader not in known:
+                ask = [outcome.leader, *(store for store in ask if store != outcome.leader)]
+        if last is not None:
+            raise last
+        return False
+
+    async def _cancel_taken_out(self, copyset_id: int, target: bytes) -> None:
+        """A late order has taken it out, or a leader that began without it (R3): what it has may be
+        newer than what the voters have, and has to go before it joins again.
+        """
+        move = self._state.moves.get(copyset_id)
+        if move is not None and move.target == target:
+            why = "its target was taken out of the copyset"
+            await self._replicator.submit(CancelMove(copyset_id, move.move_id, why))
+
+    def _whom_to_ask(self, copyset: Copyset) -> list[bytes]:
+        """Who is said to lead first, then all other members that are not known to be down."""
+        members = list(self._state.members_of(copyset))
+        leader = self._health.leader_of(copyset.copyset_id)
+        if leader is not None and leader[1] in members:
+            members = [leader[1], *(store for store in members if store != leader[1])]
+        return self._not_silent(members)
+
+    def _not_silent(self, members: Iterable[bytes]) -> list[bytes]:
+        silent = (StoreState.DOWN, StoreState.GONE, StoreState.FAILED)
+        return [store for store in members if self._health.state_of(store) not in silent]
+
+    async def _ask(
+        self, store_id: bytes, copyset_id: int, change: tuple[MemberChange, bytes]
+    ) -> ChangeOutcome:
+        return await self._gateway.change_members(
+            self._admin_address(store_id),
+            store_id,
+            copyset_id,
+            change,
+            self._state.pools[copyset_id >> 32].replica_count,
+        )
+
+    async def _hand_over(self, store_id: bytes, copyset_id: int, heir: bytes) -> ChangeOutcome:
+        """To another member at each try: writes may wait while one is made, and who has just died
+        is not known to be down yet.
+        """
+        members = self._state.members_of(self._state.copysets[copyset_id])
+        heirs = self._not_silent(dict.fromkeys((heir, *members)))
+        heirs = [store for store in heirs if store != store_id]
+        if not heirs:
+            return ChangeOutcome(False, None, "no other member is there to lead")
+        tries = self._hand_overs.get(copyset_id, 0)
+        self._hand_overs[copyset_id] = tries + 1
+        started, leader = await self._gateway.transfer_leader(
+            self._admin_address(store_id), store_id, copyset_id, heirs[tries % len(heirs)]
+        )
+        return ChangeOutcome(False, leader, "leadership is handed over" if started else "")
+
+    def _admin_address(self, store_id: bytes) -> str:
+        chunkserver = self._state.chunkservers.get(store_id)
+        if chunkserver is None:
+            raise UnreachableError(f"There is no chunkserver {store_id.hex()}.")
+        return chunkserver.admin_address
+
+    def _complain(self, copyset_id: int, text: str) -> None:
+        """Once per copyset and reason, not at every try."""
+        if self.journal.waits.get(copyset_id) != text:
+            self.journal.waits[copyset_id] = text
+            _log.info("a move waits", extra={"copyset": copyset_id, "why": text})
+
+    # --- Preferred leaders ----------------------------------------------------------------------
+
+    async def tell_preferences(self) -> None:
+        """What is wished here is in the copyset's configuration; its leader follows by itself."""
+        await for_each(
+            self._replicator.watches,
+            self._untold,
+            self._tell_preference,
+            _PREFERENCES_AT_ONCE,
+            of_servers=True,
+        )
+
+    def _untold(self) -> list[int]:
+        state = self._state
+        return [
+            copyset.copyset_id
+            for copyset in state.copysets.values()
+            if not copyset.preference_told and copyset.copyset_id not in state.moves
+        ]
+
+    async def _tell_preference(self, copyset_id: int) -> bool:
+        wanted = self._state.copysets[copyset_id].preferred_leader
+        try:
+            if not await self._change(copyset_id, MemberChange.PREFER, wanted):
+                return False
+        except UnreachableError as error:
+            self._complain(copyset_id, str(error))
+            return False
+        await self._replicator.submit(ConfirmPreferred(copyset_id, wanted))
+        return True
+
+    # --- Stores ---------------------------------------------------------------------------------
+
+    async def clean_up(self) -> None:
+        """What a store has kept of copysets that are elsewhere by now is taken off it, what it has
+        lost of its own is formed again, and who is a learner by mistake is none any more.
+        """
+
+        async def one_pass() -> Pace:
+            astray, self._astray = self._astray, []
+            for store_id in dict.fromkeys(store_id for store_id, _ in astray):
+                copyset_ids = [c for store, c in astray if store == store_id]
+                await self._form_again(store_id, copyset_ids)
+                await self._take_out(store_id, copyset_ids)
+            found, self._leftovers = self._leftovers, []
+            for first in range(0, len(found), _REMOVALS_AT_ONCE):
+                part = found[first : first + _REMOVALS_AT_ONCE]
+                await asyncio.gather(*(self._remove(leftover) for leftover in part))
+            return Pace(timeout_seconds=None)
+
+        await self._found.wait()
+        await repeat(one_pass, contextlib.nullcontext(self._found))
+
+    async def _form_again(self, store_id: bytes, copyset_ids: list[int]) -> None:
+        """R3: as replicas that may have promised what they do not know."""
+        state = self._state
+        lost = [
+            Genesis(copyset.copyset_id, copyset.replicas, copyset.preferred_leader, again=True)
+            for copyset in map(state.copysets.__getitem__, copyset_ids)
+            if store_id in copyset.replicas
+        ]
+        if not lost:
+            return
+        address = state.chunkservers[store_id].admin_address
+        _log.warning(
+            "replicas are lost and formed again",
+            extra={"store": store_id, "copysets": [genesis.copyset_id for genesis in lost][:16]},
+        )
+        try:
+            formed = await self._gateway.form_copysets(address, store_id, lost)
+            removed_before = [g.copyset_id for g in lost if g.copyset_id not in formed]
+            if removed_before:  # R1: such a store joins only
+                await self._gateway.join_copysets(address, store_id, removed_before, again=True)
+        except UnreachableError as error:
+            _log.info("replicas wait to be formed again", extra={"error": str(error)})
+
+    async def _take_out(self, store_id: bytes, copyset_ids: list[int]) -> None:
+        state = await self._replicator.read_barrier()  # with every move that anybody has begun
+        for copyset_id in copyset_ids:
+            leader = self._health.leader_of(copyset_id)
+            known = copyset_id in state.moves or store_id in state.copysets[copyset_id].replicas
+            if leader is None or known:
+                continue
+            try:
+                await self._ask(leader[1], copyset_id, (MemberChange.REMOVE, store_id))
+            except UnreachableError as error:
+                self._complain(copyset_id, str(error))
+
+    async def _remove(self, leftover: Leftover) -> None:
+        state = self._state
+        chunkserver = state.chunkservers[leftover.store_id]
+        move = state.moves.get(leftover.copyset_id)
+        copyset = state.copysets.get(leftover.copyset_id)  # None: its pool is deleted
+        if (copyset is not None and leftover.store_id in copyset.replicas) or (
+            move is not None and move.target == leftover.store_id
+        ):
+            return
+        try:
+            await self._gateway.remove_replica(
+                chunkserver.admin_address,
+                leftover.store_id,
+                leftover.copyset_id,
+                leftover.config_index,
+                leftover.leader_term,
+            )
+        except UnreachableError as error:
+            self._complain(leftover.copyset_id, str(error))
+
+    async def limit(self) -> None:
+        """Every chunkserver that is up knows how much it may do in the background. Those that an
+        order did not reach are told again, until one does.
+        """
+        told: dict[bytes, tuple[int, int]] = {}  # store -> process
+
+        async def one_pass() -> Pace:
+            untold = [
+                (chunkserver, heartbeat.process)
+                for chunkserver in self._state.chunkservers.values()
+                if (heartbeat := self._health.heartbeat(chunkserver.store_id)) is not None
+                and (
+                    told.get(chunkserver.store_id) != heartbeat.process
+                    or self._health.is_unanswered(chunkserver.store_id)
+                )
+                and self._health.state_of(chunkserver.store_id) is StoreState.UP
+            ]
+            answers = await asyncio.gather(*(self._set_limits(c) for c, _ in untold))
+            for (chunkserver, process), answered in zip(untold, answers, strict=True):
+                self._health.note_order(chunkserver.store_id, answered=answered)
+                if answered:
+                    told[chunkserver.store_id] = process
+            pause = 0 if all(answers) else _POLL_SECONDS_MAX
+            return on_change(unfinished=bool(untold), pause_seconds=pause)
+
+        await repeat(one_pass, self._replicator.watches.servers())
+
+    async def _set_limits(self, chunkserver: Chunkserver) -> bool:
+        try:
+            await self._gateway.set_limits(
+                chunkserver.admin_address,
+                chunkserver.store_id,
+                self._settings.sync_bytes_per_second,
+                self._settings.limits.syncs_per_store_max,
+            )
+        except UnreachableError as error:
+            _log.debug("limits are not set yet", extra={"error": str(error)})
+            return False
+        return True

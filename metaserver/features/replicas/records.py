@@ -1,0 +1,77 @@
+"""The records of replica moves and forced reconfigurations."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+class MoveReason(StrEnum):
+    """Why a replica goes elsewhere; the most urgent first."""
+
+    REPLACE = "replace"  # its chunkserver is gone or has failed
+    DRAIN = "drain"
+    SPACE = "space"  # its store gets full
+    CLASS = "class"  # its store lacks the disk class of its pool
+    DOMAIN = "domain"  # two replicas are in one failure domain, and need not be
+    BALANCE = "balance"
+
+
+class MoveStep(StrEnum):
+    """How far a move is. Each step is done by idempotent orders, and ended by a command."""
+
+    JOIN = "join"  # the target gets a replica without a vote, and is added as a learner
+    FILL = "fill"  # a learner that is being filled, until it votes; in the table of clients
+    REMOVE = "remove"  # the target votes; the source is taken out
+    CANCEL = "cancel"  # the target is taken out again
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """A replica on its way from one chunkserver to another; one at a time per copyset.
+
+    Invariant: the source counts as a replica until the target votes and the source is out of the
+    committed configuration, so that there are never fewer voters than the pool has replicas.
+    """
+
+    move_id: int  # never used twice
+    copyset_id: int
+    source: bytes
+    target: bytes
+    reason: MoveReason
+    why: str  # one sentence, for people
+    size_bytes: int  # expected
+    started_at_ms: int
+    step: MoveStep = MoveStep.JOIN
+    listed: bool = False  # the target is in the table of clients
+    cancelled: str = ""  # why it is given up
+    stalled: bool = False  # because the target, though alive, was not filled
+
+    @property
+    def leaving(self) -> bytes:
+        """Who is to be out of the configuration when it ends."""
+        return self.target if self.step is MoveStep.CANCEL else self.source
+
+
+@dataclass(frozen=True, slots=True)
+class WriteOff:
+    """A copyset whose majority is gone for good, and that is to go on with what is left."""
+
+    copyset_id: int
+
+
+@dataclass(frozen=True, slots=True)
+class FinishedMove:
+    """A move that has ended, for `curve task list`."""
+
+    move_id: int
+    copyset_id: int
+    source: bytes
+    target: bytes
+    reason: MoveReason
+    why: str
+    size_bytes: int
+    started_at_ms: int
+    ended_at_ms: int
+    cancelled: str  # why it was given up; empty: it was done
+    stalled: bool = False  # because the target, though alive, was not filled

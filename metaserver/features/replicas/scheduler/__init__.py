@@ -1,0 +1,1 @@
+"""Decides which replicas move and which lead. Pure; planning.py is its entry."""

@@ -1,0 +1,279 @@
+"""The cluster as it will be once every move that runs, or was just decided, is done.
+
+Owns: expected load and space of each store, expected members of each copyset, failure domains, and
+the choice of a target. The scheduler's working copy; one per pass, never shared. Must not know why
+something moves. Deterministic given the generator. Thread: whoever runs the pass.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from metaserver.domain.health_view import HealthView, StoreState, StoreView
+from metaserver.domain.placement import domain_of
+from metaserver.domain.tables import who_holds
+from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
+from metaserver.features.pools.records import Copyset, FailureDomain
+from metaserver.features.replicas.records import Move, MoveStep
+
+Spread = tuple[int, int]  # how many zones, how many servers
+
+
+@dataclass(slots=True, eq=False)
+class Store:
+    """One chunkserver. `load` and `used_bytes` are as they will be."""
+
+    chunkserver: Chunkserver
+    view: StoreView
+    capacity_bytes: int
+    used_bytes: int
+    zone: str
+    server: tuple[str, str]  # with its zone
+    load: int = 0
+    filling: int = 0  # replicas that are being filled there
+    sending: int = 0  # replicas that are filled from there
+    doubted: bool = False  # it takes no orders, or was given up as a target lately
+
+    @property
+    def store_id(self) -> bytes:
+        return self.chunkserver.store_id
+
+    @property
+    def name(self) -> str:
+        return f"chunkserver {self.chunkserver.data_address}"
+
+    @property
+    def is_usable(self) -> bool:
+        """May get replicas, and give some away for balance."""
+        return (
+            self.chunkserver.life is ChunkserverLife.IN_SERVICE
+            and self.view.state is StoreState.UP
+            and not self.is_in_maintenance
+        )
+
+    @property
+    def is_in_maintenance(self) -> bool:
+        return self.chunkserver.maintenance_until_ms != 0
+
+    @property
+    def percent(self) -> float:
+        return 100 * self.used_bytes / self.capacity_bytes
+
+    def percent_with(self, more_bytes: int) -> float:
+        return 100 * (self.used_bytes + more_bytes) / self.capacity_bytes
+
+    def ratio(self, more: float = 0.0) -> float:
+        """Replicas per byte of capacity."""
+        return (self.load + more) / self.capacity_bytes
+
+
+class Board:
+    """Invariant: `members[c]` has as many stores as copyset c has replicas, all different."""
+
+    def __init__(
+        self,
+        chunkservers: Mapping[bytes, Chunkserver],
+        copysets: Mapping[int, Copyset],
+        health: HealthView,
+        rng: random.Random,
+        barred: Mapping[int, frozenset[bytes]],
+        held: Mapping[bytes, Mapping[int, None]] | None = None,
+        classes: Mapping[int, str] | None = None,
+    ) -> None:
+        """`barred`: stores that are not to get a replica of the copyset for now. `held`: of
+        who_holds, if that is known. `classes`: the disk class of each pool that has one.
+        """
+        self.health = health
+        self.classes = classes or {}
+        self._barred = barred
+        self._rng = rng
+        self.stores = {
+            store_id: _store(chunkserver, health.store(store_id))
+            for store_id, chunkserver in chunkservers.items()
+        }
+        for store_id in frozenset().union(*barred.values()):
+            self.stores[store_id].doubted = True
+        self.members = {c.copyset_id: c.replicas for c in copysets.values()}
+        held = who_holds(copysets, self.stores) if held is None else held
+        self.held = {store_id: dict(copyset_ids) for store_id, copyset_ids in held.items()}
+        self.moving: set[int] = set()
+        for store_id, store in self.stores.items():
+            store.load = len(self.held[store_id])
+        self.usable = [store for store in self.stores.values() if store.is_usable]
+        self._usable_by_class = {"": self.usable} | {
+            name: [store for store in self.usable if store.chunkserver.disk_class == name]
+            for name in self.classes.values()
+        }
+
+    # --- Changing -------------------------------------------------------------------------------
+
+    def adopt(self, move: Move) -> None:
+        """A move that runs: as if it were done."""
+        self.moving.add(move.copyset_id)
+        if move.step is MoveStep.CANCEL:
+            return
+        there = self.health.filled_bytes.get(move.copyset_id, 0)
+        self._exchange(move.copyset_id, move.source, move.target)
+        self.stores[move.source].used_bytes -= move.size_bytes
+        self.stores[move.target].used_bytes += max(0, move.size_bytes - there)
+        if move.step is not MoveStep.REMOVE and not self.is_halted(move):
+            self.occupy(move.copyset_id, move.target)
+
+    def move(self, copyset_id: int, source: bytes, target: bytes) -> None:
+        """One that has just been decided, whether it may start now or has to wait."""
+        self.moving.add(copyset_id)
+        size = self.size_of(copyset_id)
+        self._exchange(copyset_id, source, target)
+        self.stores[source].used_bytes -= size
+        self.stores[target].used_bytes += size
+
+    def occupy(self, copyset_id: int, target: bytes) -> None:
+        """Somebody is being filled, from the copyset's leader."""
+        self.stores[target].filling += 1
+        sender = self.sender(copyset_id)
+        if sender is not None:
+            sender.sending += 1
+
+    def _exchange(self, copyset_id: int, source: bytes, target: bytes) -> None:
+        self.members[copyset_id] = (*self._rest(copyset_id, source), target)
+        del self.held[source][copyset_id]
+        self.held[target][copyset_id] = None
+        self.stores[source].load -= 1
+        self.stores[target].load += 1
+
+    # --- Looking --------------------------------------------------------------------------------
+
+    def usable_for(self, pool_id: int) -> list[Store]:
+        return self._usable_by_class[self.classes.get(pool_id, "")]
+
+    def has_class(self, copyset_id: int, store: Store) -> bool:
+        """Whether the store has the disk class that the copyset's pool asks for, if any."""
+        return self.classes.get(copyset_id >> 32) in (None, store.chunkserver.disk_class)
+
+    def tier_of(self, store: Store) -> str:
+        """Stores of one tier may hold the same pools."""
+        disk_class = store.chunkserver.disk_class
+        return disk_class if disk_class in self._usable_by_class else ""
+
+    def member_in_maintenance(self, copyset_id: int) -> Store | None:
+        stores = (self.stores[store_id] for store_id in self.members[copyset_id])
+        return next((store for store in stores if store.is_in_maintenance), None)
+
+    def size_of(self, copyset_id: int) -> int:
+        return self.health.copyset(copyset_id).size_bytes
+
+    def sender(self, copyset_id: int) -> Store | None:
+        leader = self.health.copyset(copyset_id).leader
+        return self.stores.get(leader) if leader else None
+
+    def is_halted(self, move: Move) -> bool:
+        """Nobody is known to lead its copyset, so that nothing can be done: not while members may
+        lead that are still to be heard.
+        """
+        return self.sender(move.copyset_id) is None and all(
+            self.stores[store_id].view.state is not StoreState.UNKNOWN
+            for store_id in {move.source, *self.members[move.copyset_id]}
+        )
+
+    def is_whole(self, copyset_id: int) -> bool:
+        """It is led, and every replica serves: one may be moved without haste."""
+        view = self.health.copyset(copyset_id)
+        return view.leader is not None and view.healthy.issuperset(self.members[copyset_id])
+
+    def may_leave(self, copyset_id: int, source: Store) -> bool:
+        """It is led, and every other replica serves. That of the source may never do so there."""
+        view = self.health.copyset(copyset_id)
+        return (
+            view.leader is not None
+            and source.view.state is StoreState.UP
+            and self.member_in_maintenance(copyset_id) is None
+            and not (view.contradicted and source.is_usable)  # only a drain gives its data up
+            and view.healthy.issuperset(self._rest(copyset_id, source.store_id))
+        )
+
+    def lost_members(self, copyset_id: int) -> list[Store]:
+        stores = [self.stores[store_id] for store_id in self.members[copyset_id]]
+        return [store for store in stores if store.view.state.is_lost]
+
+    def spread_of(self, store_ids: Iterable[bytes]) -> Spread:
+        where = [self.stores[store_id] for store_id in store_ids]
+        return (len({store.zone for store in where}), len({store.server for store in where}))
+
+    def spread_with(self, copyset_id: int, source: bytes, target: bytes) -> Spread:
+        return self.spread_of((*self._rest(copyset_id, source), target))
+
+    def _rest(self, copyset_id: int, source: bytes) -> list[bytes]:
+        return [store_id for store_id in self.members[copyset_id] if store_id != source]
+
+    def keeps_zones(self, copyset_id: int, source: Store, zone: str) -> bool:
+        """Its replicas are in no fewer zones when one goes from the source to that one."""
+        if zone == source.zone:
+            return True
+        rest = [self.stores[s].zone for s in self.members[copyset_id] if s != source.store_id]
+        return zone not in rest or source.zone in rest
+
+    def can_widen(self, copyset_id: int, zones: set[str], servers: set[tuple[str, str]]) -> bool:
+        """Two replicas share a zone or a server, and one of these has none."""
+        where = [self.stores[store_id] for store_id in self.members[copyset_id]]
+        used_zones, used_servers = {s.zone for s in where}, {s.server for s in where}
+        return (len(used_zones) < len(where) and not zones <= used_zones) or (
+            len(used_servers) < len(where) and not servers <= used_servers
+        )
+
+    def widest_spread(self, replica_count: int, pool_id: int = 0) -> Spread:
+        zones, servers = self.spread_of(store.store_id for store in self.usable_for(pool_id))
+        return (min(zones, replica_count), min(servers, replica_count))
+
+    def shares_domain(self, copyset_id: int, level: FailureDomain) -> bool:
+        """Two of its replicas are in one domain of that level."""
+        members = self.members[copyset_id]
+        domains = {domain_of(self.stores[store].chunkserver, level) for store in members}
+        return len(domains) < len(members)
+
+    def candidates(self, copyset_id: int, percent_max: float) -> list[Store]:
+        """Who could get a replica: usable, no member, nothing left of an earlier one, has room, was
+        not given up as a target of this copyset lately.
+        """
+        size = self.size_of(copyset_id)
+        no_more = {*self.members[copyset_id], *self._barred.get(copyset_id, ())}
+        return [
+            store
+            for store in self.usable_for(copyset_id >> 32)
+            if 100 * (store.used_bytes + size) <= percent_max * store.capacity_bytes
+            and store.chunkserver.store_id not in no_more
+            and copyset_id not in store.view.reported
+        ]
+
+    def is_barred(self, copyset_id: int, store: Store) -> bool:
+        return store.store_id in self._barred.get(copyset_id, ())
+
+    def best_target(
+        self, copyset_id: int, source: bytes, candidates: Iterable[Store], full_percent: float
+    ) -> Store | None:
+        """Who is not doubted first, then the widest spread, then who is not full by it (a full one
+        would have to give something away again), then the least load.
+        """
+        size = self.size_of(copyset_id)
+        rest = [self.stores[store_id] for store_id in self._rest(copyset_id, source)]
+        zones, servers = {store.zone for store in rest}, {store.server for store in rest}
+        return min(
+            candidates,
+            key=lambda store: (
+                store.doubted,
+                store.zone in zones,
+                store.server in servers,
+                store.percent_with(size) > full_percent,
+                (store.load + 1) / store.capacity_bytes,
+                self._rng.random(),
+            ),
+            default=None,
+        )
+
+
+def _store(chunkserver: Chunkserver, view: StoreView) -> Store:
+    capacity = view.capacity_bytes or chunkserver.capacity_bytes or 1
+    zone = chunkserver.zone
+    server = (zone, chunkserver.server)
+    return Store(chunkserver, view, capacity, view.used_bytes, zone, server, doubted=view.deaf)

@@ -1,0 +1,52 @@
+"""What a pass of the scheduler can decide, and the limits that it keeps."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from metaserver.domain.command import Command
+from metaserver.features.replicas.commands import CancelMove, PreferLeader, StartMove
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """Percentages are of a store's capacity."""
+
+    syncs_per_store_max: int = 4  # replicas being filled on, and being read from, one store
+    moves_max: int = 64  # at once, in the whole cluster
+    leader_changes_max: int = 4  # in one pass
+    full_percent: int = 85  # above, copysets move away
+    fill_percent: int = 75  # up to which rebalancing fills a store
+    replace_percent: int = 95  # up to which a store takes what has to be rebuilt
+    # How long a target may get nothing more before it is given up, and how long after that the
+    # copyset does not go there, and others only when nobody else can take them.
+    fill_patience_seconds: float = 300.0
+    bar_seconds: float = 1200.0
+
+
+@dataclass(frozen=True, slots=True)
+class NewLeader:
+    """The command PreferLeader, with the reason that it lacks."""
+
+    copyset_id: int
+    store_id: bytes
+    why: str
+
+
+Decision = StartMove | CancelMove | NewLeader
+
+
+def command_of(decision: Decision) -> Command[object]:
+    if isinstance(decision, NewLeader):
+        return PreferLeader(decision.copyset_id, decision.store_id)
+    return decision
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """`notes` say what should be done and cannot be, one sentence each."""
+
+    decisions: tuple[Decision, ...]
+    notes: tuple[str, ...]
+    queued_moves: int  # wanted too, and kept waiting by the limits; of many an estimate
+    queued_bytes: int

@@ -1,0 +1,131 @@
+"""The draft of a plan: what the policies of one pass have decided so far, within the limits.
+
+A pass must end soon, because a lost chunkserver waits for it. It looks for places for about as many
+moves as may start, and only counts or estimates what will have to move later. Any thread.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection
+
+from curve_py.types import copyset_text
+from metaserver.domain.health_view import HealthView
+from metaserver.domain.tables import Tables
+from metaserver.features.replicas.commands import StartMove
+from metaserver.features.replicas.records import MoveReason
+from metaserver.features.replicas.scheduler.board import Board, Store
+from metaserver.features.replicas.scheduler.decisions import Decision, Limits
+
+_NAMED_MAX = 4  # copysets named in a note; the rest are counted
+# Chunkservers that a pass looks at to find places for replicas that are lost or have to leave:
+# about 0.1 s.
+LOOKS_MAX = 100_000
+
+
+class Draft:
+    def __init__(
+        self, tables: Tables, health: HealthView, limits: Limits, seed: int, now_ms: int
+    ) -> None:
+        self.tables, self.health, self.limits, self.now_ms = tables, health, limits, now_ms
+        self.rng = random.Random(seed)
+        barred = tables.barred(now_ms, limits.bar_seconds)
+        classes = {i: name for i, p in tables.pools.items() if (name := p.settings.disk_class)}
+        self.board = Board(
+            tables.chunkservers, tables.copysets, health, self.rng, barred, tables.held, classes
+        )
+        self.decisions: list[Decision] = []
+        self.notes: dict[str, list[int]] = {}
+        self.is_moving = False  # some replica is on its way, and its copyset is led
+        self.running = 0  # moves that are being filled
+        self.queued = self.queued_bytes = self.looks = 0
+        self.urgent = False  # a replacement or a drain runs, or is wanted and can be done
+
+    def in_turn(self, copyset_ids: Collection[int]) -> list[int]:
+        """By id; where there are too many to look at, those come first that have luck."""
+        order = sorted(copyset_ids)
+        if len(order) * len(self.board.usable) > LOOKS_MAX:
+            self.rng.shuffle(order)
+        return order
+
+    def is_removed(self, store_id: bytes) -> bool:
+        return self.tables.chunkservers[store_id].is_removed
+
+    def start(
+        self, copyset_id: int, source: Store, target: Store, reason: MoveReason, why: str
+    ) -> None:
+        """Now if the limits allow it, else later."""
+        per_store = self.per_store_max(reason)
+        sender = self.board.sender(copyset_id)
+        size = self.board.size_of(copyset_id)
+        self.board.move(copyset_id, source.store_id, target.store_id)
+        if (
+            self.running >= self.running_max(reason)
+            or target.filling >= per_store
+            or (sender is not None and sender.sending >= per_store)
+        ):
+            self.queue(1, size)
+            return
+        self.board.occupy(copyset_id, target.store_id)
+        self.running += 1
+        pool = self.tables.pools[copyset_id >> 32]
+        if self.board.shares_domain(copyset_id, pool.failure_domain):
+            why += (
+                f"; two of its replicas are then in one {pool.failure_domain.value}, because no "
+                "chunkserver elsewhere can take it"
+            )
+        unformed = pool.unformed_for(copyset_id)
+        others = {*self.board.members[copyset_id]} & {*unformed}  # those that are removed
+        self.decisions.append(
+            StartMove(
+                copyset_id,
+                source.store_id,
+                target.store_id,
+                reason,
+                why,
+                size,
+                self.now_ms,
+                unformed=bool(unformed),
+                without_removed=bool(others),
+            )
+        )
+
+    def running_max(self, reason: MoveReason) -> int:
+        return max(1, self.limits.moves_max // _share(reason))
+
+    def per_store_max(self, reason: MoveReason) -> int:
+        return max(1, self.limits.syncs_per_store_max // _share(reason))
+
+    def queue(self, count: int, size_bytes: int) -> None:
+        self.queued += count
+        self.queued_bytes += size_bytes
+
+    def estimate(self, count: int) -> None:
+        """So many more will have to move; they are as large as others."""
+        replicas = sum(store.load for store in self.board.usable)
+        # A copyset whose volumes were deleted while it moves counts with what it had.
+        used_bytes = max(0, sum(store.used_bytes for store in self.board.usable))
+        self.queue(count, count * used_bytes // max(replicas, 1))
+
+    def note(self, text: str, copyset_id: int) -> None:
+        self.notes.setdefault(text, []).append(copyset_id)
+
+    def note_once(self, text: str) -> None:
+        self.notes.setdefault(text, [])
+
+    def sentences(self) -> tuple[str, ...]:
+        return tuple(_sentence(text, copysets) for text, copysets in self.notes.items())
+
+
+def _share(reason: MoveReason) -> int:
+    """What is not urgent leaves half of everything free."""
+    return 1 if reason in (MoveReason.REPLACE, MoveReason.DRAIN, MoveReason.SPACE) else 2
+
+
+def _sentence(text: str, copyset_ids: list[int]) -> str:
+    if not copyset_ids:
+        return f"{text}."
+    named = ", ".join(copyset_text(copyset_id) for copyset_id in sorted(copyset_ids)[:_NAMED_MAX])
+    more = len(copyset_ids) - _NAMED_MAX
+    plural = "s" if len(copyset_ids) > 1 else ""
+    return f"Copyset{plural} {named}{f' and {more} more' if more > 0 else ''}: {text}."

@@ -1,0 +1,72 @@
+"""Gives up the running moves that are no longer wanted, or whose target makes no progress."""
+
+from __future__ import annotations
+
+from curve_py.sizes import format_size
+from metaserver.features.chunkservers.records import ChunkserverLife
+from metaserver.features.replicas.commands import CancelMove
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
+from metaserver.features.replicas.scheduler.draft import Draft
+
+
+def review_moves(draft: Draft) -> None:
+    for move in draft.tables.moves.values():
+        early = move.step in (MoveStep.JOIN, MoveStep.FILL)
+        why = _why_cancel(draft, move) if early else ""
+        stalled = _why_stalled(draft, move) if early and not why else ""
+        if stalled or move.stalled:
+            draft.board.stores[move.target].doubted = True
+        if why or stalled:
+            draft.decisions.append(
+                CancelMove(move.copyset_id, move.move_id, why or stalled, stalled=bool(stalled))
+            )
+            draft.board.moving.add(move.copyset_id)
+            continue
+        draft.board.adopt(move)
+        if draft.board.is_halted(move):
+            continue  # perhaps for ever: nothing waits for it
+        draft.is_moving = True
+        draft.running += early
+        draft.urgent |= move.reason in (MoveReason.REPLACE, MoveReason.DRAIN)
+
+
+def _why_cancel(draft: Draft, move: Move) -> str:
+    """Empty: it goes on."""
+    source, target = draft.board.stores[move.source], draft.board.stores[move.target]
+    if target.view.state.is_lost or target.view.stalled:
+        return f"{target.name} {target.view.why}"
+    if target.chunkserver.life is not ChunkserverLife.IN_SERVICE:
+        return f"{target.name} is not in service any more"
+    if not draft.board.has_class(move.copyset_id, target):
+        return f"{target.name} lacks the disk class of the pool"
+    if target.is_in_maintenance:
+        return f"{target.name} is in maintenance"
+    resting = draft.board.member_in_maintenance(move.copyset_id)
+    if resting and move.reason is not MoveReason.REPLACE:
+        return f"{resting.name} is in maintenance"
+    healthy = draft.health.copyset(move.copyset_id).healthy
+    in_service = source.chunkserver.life is ChunkserverLife.IN_SERVICE
+    filled = draft.health.filled_bytes.get(move.copyset_id, 0)
+    early = 2 * filled < move.size_bytes or not filled
+    if move.reason is MoveReason.REPLACE and in_service and early and move.source in healthy:
+        return f"{source.name} has come back"
+    if move.reason is MoveReason.DRAIN and in_service:
+        return f"{source.name} is not drained any more"
+    others = [s for s in draft.board.lost_members(move.copyset_id) if s is not source]
+    if move.reason not in (MoveReason.REPLACE, MoveReason.DRAIN) and others and early:
+        return f"makes way: {others[0].name} {others[0].view.why}"
+    return ""
+
+
+def _why_stalled(draft: Draft, move: Move) -> str:
+    """Empty: its target gets on, or it is not the target that it waits for."""
+    still = draft.health.still_seconds.get(move.copyset_id, 0.0)
+    if still <= draft.limits.fill_patience_seconds:
+        return ""
+    target = draft.board.stores[move.target]
+    there = format_size(draft.health.filled_bytes.get(move.copyset_id, 0))
+    return (
+        f"{target.name} has got nothing more for {still:.0f} s, {there} of "
+        f"{format_size(move.size_bytes)} are there: not there again for "
+        f"{draft.limits.bar_seconds / 60:.0f} min"
+    )

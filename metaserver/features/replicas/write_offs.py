@@ -1,0 +1,248 @@
+"""Copysets whose majority is gone for good, and that an operator told to go on with what is left.
+
+Owns: who of the survivors leads, and when clients are let in again. Invariants: only the one with
+the best log is told to lead, after every survivor has said how good its own is; clients are let in
+once every fence was told again, for the newest may be lost (R12). Every order is idempotent, so
+that a new leader just goes on. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from metaserver.domain.fencing import in_parts
+from metaserver.domain.ports import ChunkserverGateway, Survivor, UnreachableError, WriteOffStep
+from metaserver.domain.reach import fenced_copysets
+from metaserver.domain.state import MetaState
+from metaserver.features.pools.records import Copyset
+from metaserver.features.replicas.commands import EndWriteOff
+from metaserver.features.replicas.lost_layers import LostLayers
+from metaserver.features.volumes.records import Volume
+from metaserver.service.health import Health
+from metaserver.service.passes import for_each
+from metaserver.service.replicator import Replicator
+
+_log = logging.getLogger(__name__)
+
+_ORDERS_AT_ONCE = 64
+_VOLUMES_AT_ONCE = 32
+_TELL_SECONDS = 2.0
+
+
+class WriteOffs:
+    """One per process."""
+
+    def __init__(
+        self,
+        replicator: Replicator,
+        gateway: ChunkserverGateway,
+        health: Health,
+        layers: LostLayers,
+    ) -> None:
+        self._layers = layers
+        self._replicator = replicator
+        self._gateway = gateway
+        self._health = health
+        self._told: dict[int, set[int]] = {}  # volumes whose fence it has, once its layers agree
+        self._orders = asyncio.Semaphore(_ORDERS_AT_ONCE)
+        self.waits: dict[int, str] = {}  # what a copyset is held up by
+
+    @property
+    def _state(self) -> MetaState:
+        return self._replicator.state
+
+    def needed(self) -> list[int]:
+        """Copysets that have lost their majority, and that nobody leads or lets clients in yet.
+
+        Raises UnavailableError as long as a new leader cannot know that.
+        """
+        state = self._state
+        certain = self.reverted() | state.write_offs.keys()
+        if not certain and all(not c.is_removed for c in state.chunkservers.values()):
+            return []
+        return [
+            copyset.copyset_id
+            for copyset in state.copysets.values()
+            if copyset.copyset_id in certain
+            or (self._has_lost_majority(copyset) and not self._is_led(copyset.copyset_id))
+        ]
+
+    def reverted(self) -> set[int]:
+        """Copysets whose majority is in an earlier state (R19)."""
+        return set().union(*self._health.reverted.values())
+
+    def _has_lost_majority(self, copyset: Copyset) -> bool:
+        """Of its members, or of its replicas. (Of a move that has just begun or ended the target
+        counts or does not; the copyset itself knows.) R3: damaged ones make no majority either.
+        """
+        members = self._state.members_of(copyset)
+        lost = {store for store in members if self._is_lost(store)}
+        if not lost:
+            return False
+        lost.update(store for store in members if self._is_damaged(copyset.copyset_id, store))
+        return any(
+            2 * len(lost.intersection(stores)) >= len(stores)
+            for stores in (members, copyset.replicas)
+        )
+
+    def _is_damaged(self, copyset_id: int, store: bytes) -> bool:
+        heartbeat = self._health.heartbeat(store)
+        report = heartbeat.replicas.get(copyset_id) if heartbeat else None
+        return report is not None and report.damaged
+
+    def _is_led(self, copyset_id: int) -> bool:
+        if self._health.leader_of(copyset_id) is not None:
+            return True
+        self._health.check_heard(self.survivors(copyset_id))
+        return False
+
+    def survivors(self, copyset_id: int) -> list[bytes]:
+        members = self._state.members_of(self._state.copysets[copyset_id])
+        return [store for store in members if not self._is_lost(store)]
+
+    def _is_lost(self, store: bytes) -> bool:
+        return self._state.chunkservers[store].is_removed
+
+    async def carry_on(self) -> None:
+        self._told.clear()
+        self.waits.clear()
+        await for_each(
+            self._replicator.watches,
+            lambda: list({copyset_id >> 32 for copyset_id in self._state.write_offs}),
+            self._recover_pool,
+            1,
+            lambda pool_id: pool_id,
+        )
+
+    async def _recover_pool(self, pool_id: int) -> bool:
+        """Whether a copyset of it is through."""
+        copysets = [c for c in self._state.write_offs if c >> 32 == pool_id]
+        leaders = await asyncio.gather(*(self._leader_of(copyset) for copyset in copysets))
+        led: dict[bytes, list[int]] = {}
+        for copyset, leader in zip(copysets, leaders, strict=True):
+            if leader is not None:
+                led.setdefault(leader, []).append(copyset)
+        through = await asyncio.gather(*(self._admit(store, ids) for store, ids in led.items()))
+        return any(through)
+
+    # --- A leader -------------------------------------------------------------------------------
+
+    async def _leader_of(self, copyset_id: int) -> bytes | None:
+        """Who leads it without the lost ones. If nobody does, the best is told to."""
+        found: dict[bytes, Survivor] = {}
+        silent = ""
+        for store in self.survivors(copyset_id):
+            try:
+                found[store] = await self._order(copyset_id, store, WriteOffStep.HOLD)
+            except UnreachableError as error:
+                silent = f"a survivor is to say how good its replica is, but: {error}"
+        leader = next((store for store, survivor in found.items() if survivor.leads), None)
+        if leader is not None:
+            return leader
+        able = {store: survivor for store, survivor in found.items() if not survivor.why}
+        if silent:
+            self._wait(copyset_id, silent)
+        elif not able:
+            whys = "; ".join(sorted({survivor.why for survivor in found.values()}))
+            self._wait(copyset_id, whys or "nothing is left of it")
+        else:
+            best = max(able, key=lambda store: (able[store].last_term, able[store].last_index))
+            try:
+                told = await self._order(copyset_id, best, WriteOffStep.LEAD)
+                self._wait(copyset_id, told.why or "it is being elected")
+            except UnreachableError as error:
+                self._wait(copyset_id, str(error))
+        return None
+
+    async def _order(self, copyset_id: int, store: bytes, step: WriteOffStep) -> Survivor:
+        state = self._state
+        lost = tuple(store for store in state.chunkservers if self._is_lost(store))
+        address = state.chunkservers[store].admin_address
+        async with self._orders:
+            return await self._gateway.write_off(address, store, copyset_id, step, lost)
+
+    # --- Clients --------------------------------------------------------------------------------
+
+    async def _admit(self, leader: bytes, copyset_ids: list[int]) -> bool:
+        """Whether one of these copysets, all led by the same store, has all fences and clients."""
+        pool_id = copyset_ids[0] >> 32
+        now = asyncio.get_running_loop().time
+        deadline = now() + _TELL_SECONDS  # then clients are held off again
+        copyset_ids = await self._with_repaired_layers(leader, copyset_ids)
+        volumes = [v for v in self._state.volumes.values() if v.pool_id == pool_id and v.fence_seq]
+        try:
+            for first in range(0, len(volumes), _VOLUMES_AT_ONCE):
+                if now() > deadline:
+                    break
+                part = volumes[first : first + _VOLUMES_AT_ONCE]
+                await asyncio.gather(*(self._tell(leader, copyset_ids, v) for v in part))
+        except UnreachableError as error:
+            for copyset_id in copyset_ids:
+                self._wait(copyset_id, f"it is to get its fences, but: {error}")
+            return False
+        through = False
+        for copyset_id in copyset_ids:
+            if not self._told.get(copyset_id, set()).issuperset(v.volume_id for v in volumes):
+                self._wait(copyset_id, "it has not taken all fences yet")
+                continue
+            await self._open(copyset_id)
+            through = True
+        return through
+
+    async def _with_repaired_layers(self, leader: bytes, copyset_ids: list[int]) -> list[int]:
+        """Layers come before fences, because marking a snapshot as damaged fences its readers."""
+        new = [copyset_id for copyset_id in copyset_ids if copyset_id not in self._told]
+        repaired = await self._layers.repair(leader, new, _TELL_SECONDS)
+        for copyset_id in new:
+            if copyset_id in repaired:
+                self._told[copyset_id] = set()
+            else:
+                self._wait(copyset_id, "its snapshots and clones are being checked")
+        return [copyset_id for copyset_id in copyset_ids if copyset_id in self._told]
+
+    async def _tell(self, leader: bytes, copyset_ids: list[int], volume: Volume) -> None:
+        """Its fence, to those that need it and have not got it. Where the first one of a volume
+        finds no room nobody has to be shut out; its next attach waits for it.
+        """
+        untold = [c for c in copyset_ids if volume.volume_id not in self._told.get(c, ())]
+        if not untold:
+            return
+        # R12: a resize itself sends the fence to a copyset that the volume does not reach yet.
+        fenced = {copyset.copyset_id for copyset in fenced_copysets(self._state, volume)}
+        unreached = [c for c in untold if c not in fenced]
+        untold = [c for c in untold if c in fenced]
+        no_space: list[int] = []
+        for fence in in_parts(volume.fence):
+            if untold:
+                outcome = await self._gateway.fence_volume(
+                    self._state.chunkservers[leader].admin_address,
+                    leader,
+                    volume.volume_id,
+                    (fence.floor, fence.ceiling, fence.revoked),
+                    untold,
+                )
+                untold = [c for c in untold if c in outcome.applied]
+                no_space += outcome.no_space
+        now = self._state.volumes.get(volume.volume_id)
+        if now is None or not now.was_active:
+            untold += no_space
+        for copyset_id in untold + unreached:
+            self._told.setdefault(copyset_id, set()).add(volume.volume_id)
+
+    async def _open(self, copyset_id: int) -> None:
+        """Whoever does not hear it lets clients in some seconds later."""
+        for store in self.survivors(copyset_id):
+            try:
+                await self._order(copyset_id, store, WriteOffStep.ADMIT)
+            except UnreachableError as error:
+                _log.info("clients are let in later", extra={"error": str(error)})
+        await self._replicator.submit(EndWriteOff(copyset_id))
+        self._told.pop(copyset_id, None)
+        self.waits.pop(copyset_id, None)
+        _log.warning("a copyset goes on without its majority", extra={"copyset": copyset_id})
+
+    def _wait(self, copyset_id: int, why: str) -> None:
+        if self.waits.get(copyset_id) != why:
+            self.waits[copyset_id] = why
+            _log.info("a copyset without majority waits", extra={"copyset": copyset_id, "why": why})

@@ -1,0 +1,1 @@
+"""Restoring the metadata from a backup and the chunkservers."""

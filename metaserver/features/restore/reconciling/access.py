@@ -1,0 +1,113 @@
+"""Ends all attachments and publications of a backup, and restarts its shares and exports.
+
+The backup cannot say which client has a volume now, so no client keeps one (R12). Share servers and
+gateways get a new generation, and attach again by themselves. Pure, any thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Set
+from dataclasses import replace
+
+from metaserver.domain.limits import TRASH_SECONDS_MAX
+from metaserver.domain.reach import reached_copysets
+from metaserver.domain.state import MetaState
+from metaserver.domain.survey import Survey
+from metaserver.features.attachments.records import Fence
+from metaserver.features.restore.reconciling.numbers import Numbers
+from metaserver.features.restore.records import Difference
+from metaserver.features.shares.records import Share, ShareStep
+
+
+def end_attachments(state: MetaState, survey: Survey, numbers: Numbers, unread: Set[int]) -> None:
+    """The caller has raised the fences of all copysets but the `unread` ones."""
+    for volume in list(state.volumes.values()):
+        is_unread = bool(unread) and any(
+            copyset.copyset_id in unread for copyset in reached_copysets(state, volume)
+        )
+        traces = survey.traces(volume.volume_id).values()
+        if is_unread or volume.fence_seq or any(volume.volume_id in c.fences for c in traces):
+            volume = replace(
+                volume,
+                fence=Fence(*numbers.fence),
+                fenced_seq=volume.fence_seq + 1,
+                fence_seq=volume.fence_seq + 1 + is_unread,
+            )
+        state.put_volume(
+            replace(
+                volume,
+                version=state.counters.version,
+                next_epoch=numbers.wide + 1,
+                attachments=(),
+                publications=(),
+            )
+        )
+
+
+def in_use(state: MetaState, survey: Survey) -> Iterator[Difference]:
+    """The volumes whose fences admitted a client, by a survey from before the restore's fence."""
+    for volume_id, volume in state.volumes.items():
+        fences = (contents.fences.get(volume_id) for contents in survey.traces(volume_id).values())
+        if not volume.hidden and any(f and len(f.revoked) <= f.ceiling - f.floor for f in fences):
+            text = f"'{volume.name}' may be in use. The restore fences its clients."
+            yield Difference("fenced", volume.name, text)
+
+
+def restart_exports(state: MetaState) -> Iterator[Difference]:
+    for export in list(state.exports.values()):
+        volume = state.volumes[export.volume_id]
+        if export.published or (volume.snapshot and volume.snapshot.damaged):
+            state.drop_export(export.volume_id)
+            continue
+        version = state.next_version()
+        state.put_export(replace(export, generation=version, version=version))
+        yield Difference(
+            "export_restored",
+            volume.name,
+            f"The export of '{volume.name}' admits the hosts that it had in the backup.",
+            f"Check them with `curve gateway show {volume.name}`.",
+        )
+
+
+def restart_shares(state: MetaState, numbers: Numbers) -> Iterator[Difference]:
+    for share in list(state.shares.values()):
+        state.put_share(_restarted(share, numbers))
+        name = state.volumes[share.volume_id].name
+        yield Difference(
+            "share_restored",
+            name,
+            f"Share '{name}' has the networks, clients and claims that it had in the backup. The "
+            "files of other claims stay.",
+            f"Check them with `curve share show {name}`.",
+        )
+
+
+def hold_trash(state: MetaState, numbers: Numbers) -> Iterator[Difference]:
+    """A volume may have left the trash after the backup, so its old expiry must not delete it."""
+    for volume_id, trashed in sorted(state.trash.items()):
+        volume = state.volumes[volume_id]
+        held = replace(
+            trashed,
+            expires_at_ms=numbers.at_ms + 1000 * TRASH_SECONDS_MAX,
+            share=trashed.share and _restarted(trashed.share, numbers),
+        )
+        state.put_volume(replace(volume, trashed=held))
+        yield Difference(
+            "trash_held",
+            volume.name,
+            f"Volume '{volume.name}' is in the trash of the backup, and may have been restored "
+            f"since. The trash keeps it for {TRASH_SECONDS_MAX // 86400} days.",
+            "Purge it, or restore it and check its schedules. See: curve trash list",
+        )
+
+
+def _restarted(share: Share, numbers: Numbers) -> Share:
+    return replace(
+        share,
+        step=ShareStep.ASSIGNED if share.server else ShareStep.UNASSIGNED,
+        version=numbers.wide,
+        generation=numbers.narrow(share.generation),
+        next_directory_id=numbers.narrow(share.next_directory_id),
+        # A later claim may have taken the name of one that was being deleted.
+        directories=tuple(each for each in share.directories if not each.deleting),
+    )

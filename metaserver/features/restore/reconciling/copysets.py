@@ -1,0 +1,272 @@
+"""Reconciles the chunkservers, pools and copysets of a backup with what the stores report.
+
+Invariants: the table of a copyset that has a leader lists all its voters, and no other store that
+could get a replica; a copyset that the backup does not know never gets a genesis (R1). Learners are
+left out, so the leader removes them as strays and plans their moves again. Pure, any thread.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from curve_py.types import copyset_text, uuid_text
+from metaserver.domain.placement import count_domains
+from metaserver.domain.results import Reason, RefusedError
+from metaserver.domain.state import MetaState
+from metaserver.domain.survey import Survey
+from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
+from metaserver.features.pools.records import Copyset, FailureDomain, Pool
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
+from metaserver.features.restore.records import Difference
+
+# The kinds of differences that mean that the survey is incomplete.
+MISSING_KINDS = ("chunkserver_missing", "copysets_without_leader", "copysets_left_out")
+_NO_ADDRESS = "127.0.0.1:1"  # a volume map needs one for each member; registration replaces it
+
+
+class CopysetReconciler:
+    """Changes the state in place, once."""
+
+    def __init__(self, state: MetaState, survey: Survey, at_ms: int) -> None:
+        self._state, self._survey, self._at_ms = state, survey, at_ms
+        self._old_moves, state.moves = state.moves, {}
+        self.unread: set[int] = set()  # copysets that may have data, and could not be asked
+
+    def run(self) -> Iterator[Difference]:
+        """Raises RefusedError while a copyset is about to elect a leader."""
+        state, survey = self._state, self._survey
+        state.silences.clear()
+        yield from self._register_stores()
+        seen_pools = {copyset_id >> 32 for copyset_id in survey.holders}
+        yield from self._forget_pools(state.pools.keys() - seen_pools)
+        for pool_id in sorted({*state.pools, *seen_pools}):
+            yield from self._reconcile_pool(pool_id)
+        held = Counter(store for c in state.copysets.values() for store in state.members_of(c))
+        for store_id, store in state.chunkservers.items():
+            if store_id not in survey.stores and not store.is_removed:
+                yield Difference(
+                    "chunkserver_missing",
+                    uuid_text(store_id),
+                    f"The chunkserver {uuid_text(store_id)} on {store.server} has not reported. It "
+                    f"is a member of {held[store_id]} copysets.",
+                    f"Start it, or run `curve chunkserver remove {uuid_text(store_id)} --lost`.",
+                )
+
+    def _register_stores(self) -> Iterator[Difference]:
+        for store_id, seen in sorted(self._survey.stores.items()):
+            store = replace(seen.chunkserver, registered_at_ms=self._at_ms)
+            if known := self._state.chunkservers.get(store_id):
+                store = replace(
+                    store,
+                    registered_at_ms=known.registered_at_ms,
+                    life=known.life,
+                    disk_class=known.disk_class,
+                )
+            else:
+                text = f"The chunkserver {store.data_address} was added."
+                yield Difference("chunkserver_added", uuid_text(store_id), text)
+            self._state.chunkservers[store_id] = store
+
+    # --- Pools ----------------------------------------------------------------------------------
+
+    def _forget_pools(self, unseen: set[int]) -> Iterator[Difference]:
+        """A formed pool was deleted if all stores have reported, and none has a replica of it.
+
+        That is an inference, so it does not enter `deleted_pools` and removes no replica (R1).
+        """
+        state = self._state
+        if all(i in self._survey.stores or c.is_removed for i, c in state.chunkservers.items()):
+            for pool in [state.pools[i] for i in sorted(unseen) if state.pools[i].is_ready]:
+                state.drop_pool(pool)
+                yield Difference(
+                    "pool_deleted",
+                    pool.name,
+                    f"No chunkserver has pool '{pool.name}', so it was deleted with its volumes.",
+                    "If it was not deleted, start the chunkservers that hold it and restore again.",
+                )
+
+    def _reconcile_pool(self, pool_id: int) -> Iterator[Difference]:
+        known = self._state.pools.get(pool_id)
+        seen = [i for i in self._survey.holders if i >> 32 == pool_id]
+        count = self._count(pool_id, known, seen)
+        ids = range(pool_id << 32, (pool_id << 32) + count)
+        if left_out := [i for i in seen if i not in ids]:
+            yield Difference(
+                "copysets_left_out",
+                known.name if known else str(pool_id),
+                f"{len(left_out)} copysets such as {copyset_text(min(left_out))} are left out, "
+                "because they are not all formed and show no volume.",
+                "No pool can be created or grown until their chunkservers are replaced.",
+            )
+        if not count:
+            return
+        pool = known or self._new_pool(pool_id, ids)
+        if count > pool.copyset_count:
+            pool = replace(
+                pool,
+                copyset_count=count,
+                original_count=pool.original_count or pool.copyset_count,
+                previous_count=pool.copyset_count,
+                unformed=(),
+            )
+            text = f"Pool '{pool.name}' has grown to {count} copysets."
+            yield Difference("pool_grown", pool.name, text)
+        pool = replace(pool, version=self._state.counters.version, unformed=self._unformed(pool))
+        yield from self._reconcile_copysets(pool, ids)
+        if known is None:
+            pool = replace(pool, failure_domain=self._widest_domain(pool))
+            text = f"A pool with {count} copysets was created. Its name is now '{pool.name}'."
+            yield Difference("pool_recovered", pool.name, text)
+        self._state.pools[pool_id] = pool
+
+    def _count(self, pool_id: int, known: Pool | None, seen: Sequence[int]) -> int:
+        """All copysets if they all have leaders, and otherwise enough to cover every volume."""
+        contents = self._survey.contents
+
+        def covering(ids: Sequence[int]) -> int:
+            return 1 << (max(ids) - (pool_id << 32)).bit_length() if ids else 0
+
+        count = covering(seen)
+        if sum(i in contents for i in seen) < count:
+            count = covering([i for i in seen if i in contents and contents[i].volume_ids])
+        return max(count, known.copyset_count if known else 0)
+
+    def _new_pool(self, pool_id: int, ids: range) -> Pool:
+        sizes = Counter(len(voters) for i in ids if (voters := self._survey.voters(i)))
+        name = f"recovered-{pool_id}"
+        while self._state.pool_of_name(name):
+            name += "-1"
+        return Pool(
+            pool_id,
+            name,
+            copyset_count=len(ids),
+            replica_count=max(sizes.most_common(1)[0][0], max(sizes) - 1),
+            failure_domain=FailureDomain.CHUNKSERVER,
+            created_at_ms=self._at_ms,
+            version=0,
+            unformed=(),
+        )
+
+    def _widest_domain(self, pool: Pool) -> FailureDomain:
+        stores = self._state.chunkservers
+        rows = [[stores[s] for s in c.replicas] for c in self._state.copysets_of(pool)]
+        return next(
+            level
+            for level in FailureDomain
+            if all(count_domains(row, level) == len(row) for row in rows)
+        )
+
+    def _unformed(self, pool: Pool) -> tuple[bytes, ...]:
+        """The stores whose genesis a copyset still waits for. Where a copyset has a leader, a
+        member without a replica is backfilled instead.
+        """
+        if not pool.unformed:
+            return ()
+        survey = self._survey
+        newest = list(self._state.copysets_of(pool, pool.previous_count))
+        formed = {store for c in newest for store in survey.holders.get(c.copyset_id, ())}
+        awaited = {store for c in newest if not survey.voters(c.copyset_id) for store in c.replicas}
+        is_used = any(
+            survey.contents[c.copyset_id].volume_ids for c in newest if survey.voters(c.copyset_id)
+        )
+        return () if is_used else tuple(s for s in pool.unformed if s in awaited - formed)
+
+    # --- Copysets -------------------------------------------------------------------------------
+
+    def _reconcile_copysets(self, pool: Pool, ids: range) -> Iterator[Difference]:
+        state, survey = self._state, self._survey
+        moved_count = 0
+        for copyset_id in ids:
+            old = state.copysets.get(copyset_id)
+            voters = survey.voters(copyset_id) or self._likely_voters(pool, copyset_id, old)
+            replicas = self._replicas(pool, copyset_id, voters, old)
+            leader = survey.leaders.get(copyset_id, b"")
+            wanted = old.preferred_leader if old else b""
+            preferred = next(s for s in (leader, wanted, *replicas) if s in replicas)
+            is_told = old is not None and old.preference_told and preferred == wanted
+            state.copysets[copyset_id] = Copyset(
+                copyset_id, replicas, preferred, pool.version, is_told
+            )
+            moved_count += old is not None and old.replicas != replicas
+        if moved_count:
+            text = f"Replicas of {moved_count} copysets of pool '{pool.name}' have moved."
+            yield Difference("replicas_moved", pool.name, text)
+        if unread := self.unread.intersection(ids):
+            yield Difference(
+                "copysets_without_leader",
+                pool.name,
+                f"{len(unread)} copysets of pool '{pool.name}', such as "
+                f"{copyset_text(min(unread))}, have no leader, so their changes are unknown.",
+                "Give them a majority (`curve copyset recover`), and then restore once more.",
+            )
+
+    def _likely_voters(self, pool: Pool, copyset_id: int, old: Copyset | None) -> Sequence[bytes]:
+        """Of a copyset without a leader."""
+        stores, holders = self._survey.stores, self._survey.holders.get(copyset_id, {})
+        before = old.replicas if old else ()
+        if 2 * len(stores.keys() & before & {*pool.unformed_for(copyset_id)}) >= pool.replica_count:
+            return before  # it waits for its genesis, so it has no data
+        voting = [store for store in holders if holders[store].can_vote]
+        if len(voting) >= min(pool.replica_count, (pool.replica_count + 1) // 2 + 1):
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"Copyset {copyset_text(copyset_id)} has no leader, although its replicas run.",
+                "Check that the chunkservers reach each other, and run the command again.",
+            )
+        self.unread.add(copyset_id)
+        ranks = {s: (each.can_vote, each.term, each.last_index) for s, each in holders.items()}
+        best = sorted(ranks, key=ranks.__getitem__, reverse=True)
+        return [*best, *(store for store in before if store not in stores)][: pool.replica_count]
+
+    def _replicas(
+        self, pool: Pool, copyset_id: int, voters: Sequence[bytes], old: Copyset | None
+    ) -> tuple[bytes, ...]:
+        """Exactly as many as the pool has. A forced reconfiguration leaves fewer voters, and the
+        last step of a move has one more.
+        """
+        replicas = sorted(voters)
+        for store_id in replicas:
+            self._note_store(store_id, ChunkserverLife.IN_SERVICE)
+        # A removed store, real or invented, holds the place until the scheduler replaces it.
+        removed = [s for s in old.replicas if self._state.chunkservers[s].is_removed] if old else []
+        for store_id in (*removed, *(n.to_bytes(16) for n in range(1, pool.replica_count))):
+            if len(replicas) < pool.replica_count and store_id not in replicas:
+                replicas.append(store_id)
+                self._note_store(store_id, ChunkserverLife.REMOVED)
+        if len(replicas) > pool.replica_count:
+            replicas.remove(self._finish_move(copyset_id, replicas, old).target)
+        return tuple(sorted(replicas))
+
+    def _finish_move(self, copyset_id: int, voters: Sequence[bytes], old: Copyset | None) -> Move:
+        begun = self._old_moves.get(copyset_id)
+
+        def claim_to_stay(store_id: bytes) -> tuple[bool, ...]:
+            return (
+                store_id in self._survey.stores,
+                self._state.chunkservers[store_id].life is ChunkserverLife.IN_SERVICE,
+                begun is None or store_id != begun.leaving,
+                old is None or store_id not in old.replicas,
+            )
+
+        source, *_, target = sorted(voters, key=claim_to_stay)
+        move = self._state.moves[copyset_id] = Move(
+            self._state.next_version(),
+            copyset_id,
+            source,
+            target,
+            MoveReason.BALANCE,
+            "a move was unfinished when the metaservers were lost",
+            size_bytes=0,
+            started_at_ms=self._at_ms,
+            step=MoveStep.REMOVE,
+            listed=True,
+        )
+        return move
+
+    def _note_store(self, store_id: bytes, life: ChunkserverLife) -> None:
+        if store_id not in self._state.chunkservers:
+            self._state.chunkservers[store_id] = Chunkserver(
+                store_id, _NO_ADDRESS, _NO_ADDRESS, "", "unknown", "unknown", 0, self._at_ms, life
+            )

@@ -1,0 +1,105 @@
+"""Turns a stale backup into the present state, given what the chunkservers report.
+
+Invariants (docs/decisions/0027-restoring-metadata.md):
+
+1. No id, epoch, serial or version is given out twice (numbers.py).
+2. No client from before the restore can read or write afterwards (access.py).
+3. No data is deleted, formatted or given to another volume because the backup does not know it
+   (new_volumes.py, changed_volumes.py, transfers.py).
+4. The tables of the copysets agree with their Raft configurations (copysets.py).
+5. Every change since the backup is recovered, or named in the report (domain/fates.py).
+
+It must not know the network or the clock. Any thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import reduce
+from operator import or_
+
+from curve_py.features import FEATURES, LAYERS, feature_names
+from curve_py.types import copyset_text
+from metaserver.domain.results import Reason, RefusedError
+from metaserver.domain.state import MetaState
+from metaserver.domain.survey import Survey
+from metaserver.features.members.records import Agreement
+from metaserver.features.restore.reconciling import access
+from metaserver.features.restore.reconciling.changed_volumes import ChangedVolumes
+from metaserver.features.restore.reconciling.copysets import CopysetReconciler
+from metaserver.features.restore.reconciling.layer_tree import rebuild_lineage
+from metaserver.features.restore.reconciling.layouts import Stated
+from metaserver.features.restore.reconciling.new_volumes import NewVolumes
+from metaserver.features.restore.reconciling.numbers import Numbers, counters_after
+from metaserver.features.restore.reconciling.transfers import delay_schedules, reconcile_transfers
+from metaserver.features.restore.records import Difference
+
+
+def reconcile(
+    state: MetaState, survey: Survey, numbers: Numbers, stated: Stated
+) -> list[Difference]:
+    """Changes `state`, the backup, in place. Raises RefusedError, after which it is useless.
+
+    The result is valid only if every fence in the survey is `numbers.fence`. With an earlier
+    survey, it is a preview.
+    """
+    if state.chunkservers and not state.chunkservers.keys() & survey.stores.keys():
+        raise RefusedError(
+            Reason.CONFLICT,
+            "No chunkserver of the backup has reported to these metaservers.",
+            "Check that the backup is of this cluster, that the chunkservers run and list these "
+            "metaservers, that these have the present keyring, and that no old metaserver runs.",
+        )
+    _check_one_founding(survey)
+    backup_version = state.counters.version
+    state.counters = counters_after(state, survey, numbers)
+    state.volume_ids = {i: replace(ids, left=0) for i, ids in state.volume_ids.items()}
+    state.roster = None  # it lists the metaservers that were lost
+    state.remembered.clear()
+    state.remembered_order.clear()
+    copysets = CopysetReconciler(state, survey, numbers.at_ms)
+    differences = [
+        *_agree(state, survey),
+        *copysets.run(),
+        *NewVolumes(state, survey, stated, numbers.at_ms).run(),
+        *ChangedVolumes(state, survey, copysets.unread, backup_version).run(),
+        *reconcile_transfers(state, survey, numbers),
+        *delay_schedules(state, numbers.at_ms),
+        *access.restart_exports(state),
+        *access.restart_shares(state, numbers),
+        *access.hold_trash(state, numbers),
+    ]
+    rebuild_lineage(state, survey)
+    access.end_attachments(state, survey, numbers, copysets.unread)
+    return differences
+
+
+def _check_one_founding(survey: Survey) -> None:
+    """Metaservers that were bootstrapped again have formed the same copysets on other stores."""
+    for copyset_id, leader in survey.leaders.items():
+        for store_id, replica in survey.holders[copyset_id].items():
+            if replica.voters and set(replica.voters).isdisjoint(survey.voters(copyset_id)):
+                one, other = (survey.stores[i].chunkserver.data_address for i in (leader, store_id))
+                raise RefusedError(
+                    Reason.CONFLICT,
+                    f"The chunkservers {one} and {other} lead different copysets with the id "
+                    f"{copyset_text(copyset_id)}, so they belong to two clusters with one id.",
+                    "Stop the chunkservers that do not belong to the backup's cluster.",
+                )
+
+
+def _agree(state: MetaState, survey: Survey) -> Iterator[Difference]:
+    """A store enables a feature only after it is required. The leader completes the agreement."""
+    known = state.agreement
+    required = reduce(or_, (store.features for store in survey.stores.values()), known.required)
+    if unknown := required & ~sum(feature.bit for feature in FEATURES):
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"The cluster uses a feature that this metaserver lacks: {feature_names(unknown)[0]}.",
+            "Run the metaservers in the version of the chunkservers.",
+        )
+    used = LAYERS.bit if any(contents.layers for contents in survey.contents.values()) else 0
+    state.agreement = Agreement(required | used, known.enabled | used)
+    for name in feature_names(required & ~known.required):
+        yield Difference("feature_enabled", name, f"The feature '{name}' was enabled.")

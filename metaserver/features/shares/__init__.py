@@ -1,0 +1,1 @@
+"""Volumes that share servers export over NFS."""

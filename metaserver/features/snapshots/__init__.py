@@ -1,0 +1,1 @@
+"""Snapshots, their schedules, and copies of popular images."""

@@ -1,0 +1,104 @@
+"""The commands that change the schedules of a volume. domain/schedules.py has their rules."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from curve_py.errors import ConflictError
+from metaserver.domain import fates, schedules, transfers
+from metaserver.domain.command import Command, handles
+from metaserver.domain.event_texts import Text, joined, prefixed, schedule_text, volume_name
+from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.results import Done, Reason, RefusedError
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import VOLUME, VOLUME_ID
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.records import TransferState
+from metaserver.features.volumes.records import Volume
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class UpdateSchedules(Command[Volume]):
+    request_id: bytes
+    at_ms: int
+    name: str  # of the volume; either
+    volume_id: int  # or
+    put: tuple[Schedule, ...] = ()  # each replaces the schedule with its name
+    remove: tuple[str, ...] = ()
+
+
+def _changes(command: UpdateSchedules) -> str:
+    return joined(*map(schedule_text, command.put), prefixed("remove", command.remove))
+
+
+@handles(UpdateSchedules, VOLUME, fates.SCHEDULES, "schedule.update", _changes)
+def update_schedules(state: MetaState, command: UpdateSchedules) -> Volume:
+    """An unfinished backup follows its schedule, so that it uses no outdated key or retention."""
+    volume = state.need_plain_volume(command.name, command.volume_id, "given a schedule")
+    names = [schedule.name for schedule in volume.schedules]
+    for name in command.remove:
+        if name not in names:
+            raise RefusedError(
+                Reason.NOT_FOUND,
+                f"Volume '{volume.name}' has no schedule '{name}'.",
+                f"Its schedules are: {', '.join(names) or 'none'}.",
+            )
+    kept = [schedule for schedule in volume.schedules if schedule.name not in command.remove]
+    put = schedules.merged(kept, command.put, command.at_ms)
+    volume = replace(volume, schedules=put, version=state.next_version())
+    state.put_volume(volume)
+    for transfer in [each for each in state.transfers.of(volume.volume_id) if each.schedule]:
+        schedule = volume.schedule(transfer.schedule)
+        remote = transfers.remote_of(schedule) if schedule else None
+        if remote is None:
+            transfers.end(state, transfer, TransferState.CANCELLED, command.at_ms)
+        elif remote != transfer.remote and not transfers.is_paused(state, remote):
+            transfers.restart(state, replace(transfer, remote=remote))
+    return volume
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class NoteScheduleFailure(Command[Done]):
+    volume_id: int
+    schedule: str
+    failure: str
+    request_id: bytes = b""
+
+
+def _failed(state: MetaState, command: NoteScheduleFailure) -> Text | None:
+    name, failure = volume_name(state, command.volume_id), command.failure
+    return Text("schedule.fail", name, command.schedule, failure) if failure else None
+
+
+@handles(NoteScheduleFailure, VOLUME_ID, fates.DUE, _failed)
+def note_failure(state: MetaState, command: NoteScheduleFailure) -> Done:
+    volume = state.volumes.get(command.volume_id)
+    schedule = volume.schedule(command.schedule) if volume else None
+    if volume is None or schedule is None:
+        return Done(changed=False)
+    schedules.store(state, volume, replace(schedule, failure=command.failure))
+    return Done(changed=True)
+
+
+def completed(
+    state: MetaState, known: Schedule | None, wanted: Schedule, *, no_encryption: bool
+) -> Schedule:
+    """`wanted` with the backups, the encryption and the number of backups of `known`, where it
+    names none, so that a repeated schedule loses no protection. The leader calls this before it
+    proposes the command, which thus keeps its released meaning (R16). Raises ConflictError.
+    """
+    old, new = transfers.remote_of(known) if known else None, wanted.backup
+    if old is None:
+        return wanted
+    if new is None:
+        return replace(wanted, backup=old)
+    if old.recipient and not (new.recipient or no_encryption):
+        if transfers.is_paused(state, old):
+            raise ConflictError(
+                f"Schedule '{wanted.name}' encrypts for an age key that a revoked key has chosen.",
+                "Give --key-file or --no-encryption.",
+            )
+        new = replace(new, recipient=old.recipient)
+    return replace(wanted, backup=replace(new, keep=new.keep or max(old.keep, wanted.keep)))

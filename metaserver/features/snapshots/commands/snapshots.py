@@ -1,0 +1,383 @@
+"""The commands that take and delete snapshots of volumes (R15).
+
+A snapshot is a volume record with `snapshot` set, so it has a fence, attachments, a map and a
+deletion like any volume. Invariants: a volume has at most one pending snapshot; a pending snapshot
+is either finished with its whole group or deleted; the ids of a failed attempt are never used
+again; a snapshot is not deleted while a branch from it is unconfirmed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from metaserver.domain import fates, schedules, transfers
+from metaserver.domain.cluster import has_guards
+from metaserver.domain.command import QUIET, Command, handles
+from metaserver.domain.event_texts import Text, joined, volume_name
+from metaserver.domain.export_fencing import end_export
+from metaserver.domain.fencing import without_attachments
+from metaserver.domain.limits import check_labels, check_name
+from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.reach import remove_volume
+from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
+from metaserver.domain.snapshot_index import By
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import NOTHING, SNAPSHOT, SNAPSHOT_ID, VOLUME_ID, Touches
+from metaserver.features.shares.records import Share
+from metaserver.features.snapshots.records import COPY_HOLDER, Schedule, Snapshot, SnapshotsTaken
+from metaserver.features.transfers.records import TransferState
+from metaserver.features.volumes.commands.lifecycle import new_relative
+from metaserver.features.volumes.records import Deleted, Volume, VolumeContent, facts_of, freeing
+
+GROUP_SIZE_MAX = 100
+CHAIN_SNAPSHOTS_MAX = 255  # below one volume, with those of the volumes that it was cloned from
+VOLUME_SNAPSHOTS_MAX = 1024  # of one volume; each rollback begins another chain
+
+
+# --- Taking -------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class NewSnapshot:
+    volume_name: str  # either
+    volume_id: int  # or
+    name: str  # the part after "@"; a hidden snapshot needs none
+
+
+def volumes_of(state: MetaState, command: BeginSnapshots) -> list[Volume]:
+    """The volumes that the command names. Raises RefusedError if it cannot be carried out."""
+    if not 1 <= len(command.snapshots) <= GROUP_SIZE_MAX:
+        refuse_invalid(
+            f"One request takes 1 to {GROUP_SIZE_MAX} snapshots, not {len(command.snapshots)}."
+        )
+    refuse_invalid(check_labels(command.labels))
+    volumes: dict[int, Volume] = {}
+    for new in command.snapshots:
+        if command.hidden:
+            volume = state.need_volume(new.volume_name, new.volume_id)
+        else:
+            refuse_invalid(check_name(new.name, "snapshot"), "Write it like data@monday.")
+            volume = state.need_plain_volume(new.volume_name, new.volume_id, "snapshotted")
+            _check_name_free(state, f"{volume.name}@{new.name}")
+        if volume.volume_id in volumes:
+            refuse_invalid(
+                f"Volume '{volume.name}' is named twice.", "Take one snapshot of it at a time."
+            )
+        _check_room(state, volume)
+        volumes[volume.volume_id] = volume
+    if command.group:
+        refuse_invalid(check_name(command.group, "group"))
+        if state.snapshots.find(By.GROUP, command.group):
+            raise RefusedError(
+                Reason.EXISTS,
+                f"There is a group of snapshots '{command.group}' already.",
+                "Choose another name, or delete its snapshots first.",
+            )
+    return list(volumes.values())
+
+
+def _check_name_free(state: MetaState, name: str) -> None:
+    if state.find_volume(name, 0) is not None:
+        raise RefusedError(
+            Reason.EXISTS,
+            f"There is a snapshot '{name}' already.",
+            f"Choose another name, or run `curve snapshot delete {name}` first.",
+        )
+
+
+def _check_room(state: MetaState, volume: Volume) -> None:
+    if state.lineage.depth(volume.volume_id) >= CHAIN_SNAPSHOTS_MAX:
+        flatten = f", or run `curve volume flatten {volume.name}`" if volume.source_id else ""
+        raise RefusedError(
+            Reason.FULL,
+            f"Volume '{volume.name}' is built on {CHAIN_SNAPSHOTS_MAX} snapshots, the most in one "
+            "chain. A deleted snapshot counts as long as clones share it.",
+            f"Delete some of its snapshots, or flatten their clones{flatten}.",
+        )
+    if len(state.snapshots.find(By.VOLUME_ID, volume.volume_id)) >= VOLUME_SNAPSHOTS_MAX:
+        raise RefusedError(
+            Reason.FULL,
+            f"Volume '{volume.name}' has {VOLUME_SNAPSHOTS_MAX} snapshots, as many as it may.",
+            "Delete some of them.",
+        )
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class BeginSnapshots(Command[SnapshotsTaken]):
+    """Gives ids and serials to snapshots that are to show one point in time (R15)."""
+
+    attempt: int  # random and above 0; it is also the id of the hold
+    at_ms: int
+    snapshots: tuple[NewSnapshot, ...]
+    labels: tuple[tuple[str, str], ...] = ()  # sorted
+    group: str = ""
+    schedule: str = ""
+    hidden: bool = False
+    request_id: bytes = b""
+
+
+SNAPSHOTTED = Touches(names=("snapshots.volume_name",), ids=("snapshots.volume_id",))
+
+
+@handles(BeginSnapshots, SNAPSHOTTED, fates.NAMES, QUIET, asked=True)
+def begin_snapshots(state: MetaState, command: BeginSnapshots) -> SnapshotsTaken:
+    if not command.attempt or state.snapshots.find(By.ATTEMPT, command.attempt):
+        refuse_invalid("Each attempt to take snapshots needs an id of its own.")
+    volumes = volumes_of(state, command)
+    for volume in volumes:
+        state.postpone_if_busy(volume)
+    ids = []
+    for volume, new in zip(volumes, command.snapshots, strict=True):
+        snapshot = new_relative(state, volume, command.at_ms)
+        ids.append(snapshot.volume_id)
+        facts = Snapshot(
+            volume.volume_id,
+            serial=state.next_version(),
+            attempt=command.attempt,
+            group=command.group or (f"group-{command.attempt:x}" if len(volumes) > 1 else ""),
+            schedule=command.schedule,
+            idle_epoch=volume.next_epoch if command.hidden and _is_idle(state, volume) else 0,
+        )
+        state.put_volume(
+            replace(
+                snapshot,
+                name=f"{volume.name}@{f'.{snapshot.volume_id}' if command.hidden else new.name}",
+                labels=command.labels,
+                snapshot=facts,
+                hidden=command.hidden,
+                copy_of=volume.copy_of,
+            )
+        )
+    return SnapshotsTaken(tuple(ids))
+
+
+def _is_idle(state: MetaState, volume: Volume) -> bool:
+    """Whether the volume cannot change before its next attach."""
+    return not volume.attachments and volume.is_fenced and volume.volume_id not in state.shares
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class FinishSnapshots(Command[SnapshotsTaken]):
+    """Every copyset has applied the cuts of the attempt. Only this command has the client's request
+    id, because one request may need several attempts.
+    """
+
+    request_id: bytes
+    attempt: int
+
+
+def _taken(state: MetaState, command: FinishSnapshots) -> Text | None:
+    taken = [state.volumes[each] for each in state.snapshots.find(By.ATTEMPT, command.attempt)]
+    if not taken or taken[0].hidden:
+        return None
+    schedule = facts_of(taken[0]).schedule
+    reason = schedule and f"The schedule '{schedule}' was due."
+    return Text("snapshot.create", joined(*(each.name for each in taken)), reason=reason)
+
+
+@handles(FinishSnapshots, NOTHING, fates.NAMES, _taken)
+def finish_snapshots(state: MetaState, command: FinishSnapshots) -> SnapshotsTaken:
+    pending = sorted(
+        (state.volumes[i] for i in state.snapshots.find(By.ATTEMPT, command.attempt)),
+        key=lambda snapshot: facts_of(snapshot).serial,
+    )
+    if not pending or not all(_can_finish(state, snapshot) for snapshot in pending):
+        raise PostponedError(0, "The attempt to take the snapshots was given up.")
+    for snapshot in pending:
+        _finish(state, snapshot)
+    return SnapshotsTaken(tuple(snapshot.volume_id for snapshot in pending))
+
+
+def _can_finish(state: MetaState, snapshot: Volume) -> bool:
+    """Not if its volume was deleted, or its name or its group's name was taken meanwhile."""
+    facts = facts_of(snapshot)
+    volume = state.find_volume("", facts.volume_id)
+    is_taken = state.find_volume(snapshot.name, 0) or state.snapshots.find(By.GROUP, facts.group)
+    return volume is not None and not is_taken
+
+
+def _finish(state: MetaState, snapshot: Volume) -> None:
+    facts = facts_of(snapshot)
+    volume = state.volumes[facts.volume_id]
+    # If the volume was formatted during the attempt, the cut may be from before or after that.
+    content = volume.content if volume.content is snapshot.content else VolumeContent.UNKNOWN
+    if has_guards(state) and (taker := volume.schedule(facts.schedule)) and taker.backup:
+        facts = replace(facts, nonce=facts.attempt)
+    facts = replace(facts, attempt=0, share=_kept_of(state.shares.get(volume.volume_id)))
+    state.put_volume(
+        replace(snapshot, snapshot=facts, content=content, version=state.next_version())
+    )
+    state.lineage.cut(volume.volume_id, snapshot.volume_id)
+    if volume.copy_of:  # only the snapshot of an image copy is needed
+        _remove(state, volume)
+    elif schedule := volume.schedule(facts.schedule):
+        schedules.store(state, volume, schedules.advanced(schedule, snapshot.created_at_ms))
+        transfers.begin_scheduled(state, schedule, snapshot, snapshot.created_at_ms)
+        remove_expired(state, volume, schedule)
+
+
+def remove_expired(state: MetaState, volume: Volume, schedule: Schedule) -> None:
+    for old in list(schedules.expired(state, volume, schedule)):
+        if not (_user_of(state, old) or state.is_busy(old.volume_id)):
+            _remove(state, old)
+
+
+def _kept_of(share: Share | None) -> Share | None:
+    """What describes the content of a share, without its server and its clients."""
+    return share and Share(
+        share.volume_id,
+        port=0,
+        for_directories=share.for_directories,
+        version=share.version,
+        directories=share.directories,
+        next_directory_id=share.next_directory_id,
+    )
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class AbortSnapshots(Command[Done]):
+    """Deletes the snapshots of an attempt, unless it has finished."""
+
+    attempt: int
+    request_id: bytes = b""
+
+
+@handles(AbortSnapshots, NOTHING, fates.DELETIONS_READ, QUIET)
+def abort_snapshots(state: MetaState, command: AbortSnapshots) -> Done:
+    ids = sorted(state.snapshots.find(By.ATTEMPT, command.attempt))
+    for snapshot_id in ids:
+        remove_volume(state, state.volumes[snapshot_id])
+    return Done(changed=bool(ids))
+
+
+# --- Deleting -----------------------------------------------------------------------------------
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class DeleteSnapshot(Command[Deleted]):
+    request_id: bytes
+    name: str  # either
+    snapshot_id: int  # or
+    force: bool
+
+
+@handles(DeleteSnapshot, SNAPSHOT, fates.TRASH, "snapshot.delete")
+def delete_snapshot(state: MetaState, command: DeleteSnapshot) -> Deleted:
+    snapshot = need_snapshot(state, command.name, command.snapshot_id)
+    for transfer in state.transfers.of(snapshot.volume_id):
+        if transfer.base_id and state.lineage.child_count(transfer.base_id):
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"Volume '{transfer.name}' is still being copied from snapshot '{snapshot.name}'.",
+                "Wait for the copy (curve task list), or delete that volume for good.",
+            )
+    if not command.force and (user := _user_of(state, snapshot)):
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Snapshot '{snapshot.name}' is {user[0]}.",
+            f"{user[1]}; --force deletes it all the same.",
+        )
+    state.postpone_if_busy(snapshot)
+    _remove(state, snapshot)
+    return Deleted(snapshot.volume_id)
+
+
+def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
+    """How the snapshot is in use and how to end that, or None. The leader's own copy is no user."""
+    for transfer in state.transfers.of(snapshot.volume_id):
+        if transfer.is_active or transfer.base_id:
+            remedy = f"Wait for it, or run `curve task cancel {transfer.transfer_id}`"
+            return f"being read by {transfer.holder}", remedy
+    if snapshot.publications:
+        return f"published to node {snapshot.publications[0].node_id}", freeing(snapshot)
+    if snapshot.volume_id in state.exports:
+        remedy = f"End the export with `curve gateway unexport {snapshot.name}`"
+        return "exported on NVMe/TCP gateways", remedy
+    for attachment in snapshot.attachments:
+        if attachment.holder != COPY_HOLDER:
+            return f"attached by {attachment.holder}", freeing(snapshot, attachment)
+    return None
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class DiscardHidden(Command[Done]):
+    """Deletes a hidden snapshot or volume, unless a branch from it is under way."""
+
+    volume_id: int
+    request_id: bytes = b""
+
+
+@handles(DiscardHidden, VOLUME_ID, fates.DELETIONS_READ, QUIET)
+def discard_hidden(state: MetaState, command: DiscardHidden) -> Done:
+    is_used = state.is_busy(command.volume_id) or state.transfers.of(command.volume_id)
+    if command.volume_id not in state.snapshots.hidden or is_used:
+        return Done(changed=False)
+    _remove(state, state.volumes[command.volume_id])
+    return Done(changed=True)
+
+
+def _remove(state: MetaState, volume: Volume) -> None:
+    """The image copies of a deleted snapshot are left to the leader, which discards them."""
+    remove_volume(state, volume)
+    for transfer in state.transfers.of(volume.volume_id):
+        if not transfer.base_id:  # the leader ends a load, once its readers are fenced
+            ended_at_ms = transfer.ended_at_ms or transfer.started_at_ms
+            transfers.end(state, transfer, TransferState.CANCELLED, ended_at_ms)
+    original = state.volumes.get(volume.copy_of)
+    if original is not None and volume.snapshot is None:  # the copier may have died
+        others = tuple(a for a in original.attachments if a.holder != COPY_HOLDER)
+        original = replace(original, version=state.next_version())
+        state.put_volume(without_attachments(original, others))
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class MarkSnapshotDamaged(Command[Done]):
+    """A forced reconfiguration has lost its cut in some copyset."""
+
+    snapshot_id: int
+    request_id: bytes = b""
+
+
+def _damaged(state: MetaState, command: MarkSnapshotDamaged) -> Text:
+    reason = "A forced reconfiguration lost a part of it."
+    return Text("snapshot.damaged", volume_name(state, command.snapshot_id), reason=reason)
+
+
+@handles(MarkSnapshotDamaged, SNAPSHOT_ID, fates.LAYERS_READ, _damaged)
+def mark_damaged(state: MetaState, command: MarkSnapshotDamaged) -> Done:
+    """Its readers are fenced, because they would get zeros for the lost part."""
+    snapshot = state.find_volume("", command.snapshot_id)
+    if snapshot is None or snapshot.snapshot is None or snapshot.snapshot.damaged:
+        return Done(changed=False)
+    if snapshot.volume_id in state.exports:
+        end_export(state, snapshot.volume_id)
+    snapshot = replace(
+        state.volumes[snapshot.volume_id],
+        snapshot=replace(snapshot.snapshot, damaged=True),
+        publications=(),
+        version=state.next_version(),
+    )
+    state.put_volume(without_attachments(snapshot, ()))
+    return Done(changed=True)
+
+
+# --- Finding ------------------------------------------------------------------------------------
+
+
+def need_snapshot(state: MetaState, name: str, snapshot_id: int) -> Volume:
+    """Raises RefusedError unless it is a snapshot that users see."""
+    if name and "@" not in name:
+        refuse_invalid(
+            f"'{name}' is not the name of a snapshot.", f"Write VOLUME@NAME, like {name}@monday."
+        )
+    snapshot = state.find_volume(name, snapshot_id)
+    if snapshot is None or not snapshot.is_listed_snapshot:
+        called = f"snapshot '{name}'" if name else f"snapshot with the id {snapshot_id}"
+        raise RefusedError(Reason.NOT_FOUND, f"There is no {called}.", "See: curve snapshot list")
+    return snapshot

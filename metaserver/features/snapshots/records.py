@@ -1,0 +1,53 @@
+"""The records of snapshots, schedules and layers."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from metaserver.features.shares.records import Share
+from metaserver.features.transfers.records import Remote
+
+COPY_HOLDER = "the metaserver, which copies an image"
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """What makes a volume record a snapshot. The record has the name VOLUME@NAME."""
+
+    volume_id: int  # the volume that it was taken of, which may be deleted by now
+    serial: int  # of its cut
+    attempt: int = 0  # not 0: it is pending, and only the leader that takes it sees it
+    group: str = ""
+    schedule: str = ""
+    damaged: bool = False  # a forced reconfiguration lost a part of it
+    share: Share | None = None  # the directories, if the volume is a share
+    idle_epoch: int = 0  # of a hidden one: the volume's next epoch, if no client could write then
+    nonce: int = 0  # random if a schedule backs it up; it differs in a clone of the cluster
+
+
+@dataclass(frozen=True, slots=True)
+class Schedule:
+    name: str
+    every_seconds: int
+    keep: int
+    next_at_ms: int = 0
+    failure: str = ""  # why the last run failed
+    backup: Remote | None = None  # where its snapshots are backed up
+    backups_since_ms: int = 0
+    backed_up_at_ms: int = 0
+    backed_up_id: int = 0  # this snapshot stays, so that the next backup is incremental
+
+
+@dataclass(frozen=True, slots=True)
+class Layer:
+    """A volume or a snapshot in the tree of domain/lineage.py."""
+
+    layer_id: int  # the id of that volume or snapshot
+    volume_id: int  # the volume that wrote the layer
+    parent_id: int
+    deleted: bool = False  # a deleted snapshot that several children still read from
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotsTaken:
+    snapshot_ids: tuple[int, ...]  # in the order of the request

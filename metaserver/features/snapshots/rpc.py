@@ -1,0 +1,194 @@
+"""The RPCs about snapshots and schedules.
+
+Invariant: no command about snapshots enters the log before the cluster has agreed to layers,
+because older metaservers stop at it.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from curve_py.access.key import Role
+from curve_py.errors import InvalidError, NotFoundError
+from curve_py.proto import meta_pb2
+from curve_py.proto import snapshot_pb2 as pb
+from curve_py.proto.common_pb2 import Empty
+from curve_py.types import volume_uuid
+from metaserver.api.conditions import safe_remotes
+from metaserver.api.convert import check_reference, request_id_of, seconds_left
+from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc, to
+from metaserver.domain.cluster import has_layers
+from metaserver.domain.snapshot_index import By
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import SNAPSHOT, VOLUME, Touches
+from metaserver.features.snapshots.commands.schedules import UpdateSchedules, completed
+from metaserver.features.snapshots.commands.snapshots import (
+    SNAPSHOTTED,
+    BeginSnapshots,
+    DeleteSnapshot,
+    NewSnapshot,
+    need_snapshot,
+)
+from metaserver.features.snapshots.layer_orders import LayerOrders
+from metaserver.features.snapshots.records import COPY_HOLDER
+from metaserver.features.snapshots.taking import VolumeSnapshots
+from metaserver.features.volumes.records import Volume, facts_of
+from metaserver.service.acting_key import is_visible, own_pool
+from metaserver.service.metaserver import now_ms
+from metaserver.service.passes import in_slices
+from metaserver.service.replicator import Replicator
+
+_LIST_MAX = 1000
+_SPACE_SECONDS = 3.0
+
+
+@dataclass
+class SnapshotCalls(Calls):
+    _taker: VolumeSnapshots
+    _orders: LayerOrders
+
+    @rpc(PROVISIONERS, SNAPSHOTTED)
+    async def CreateSnapshots(
+        self, request: pb.CreateSnapshotsRequest, context: Any
+    ) -> pb.SnapshotList:
+        request_id = request_id_of(request.header)
+        for new in request.snapshots:
+            check_reference(new.volume_name, new.volume_id)
+        wanted = BeginSnapshots(
+            attempt=0,
+            at_ms=0,
+            snapshots=tuple(
+                NewSnapshot(new.volume_name, new.volume_id, new.name) for new in request.snapshots
+            ),
+            labels=tuple(sorted(request.labels.items())),
+            group=request.group,
+        )
+        ids = await self._taker.take(request_id, wanted, seconds_left(context))
+        state = self._state
+        if not all(snapshot_id in state.volumes for snapshot_id in ids):
+            raise NotFoundError("The snapshots were taken, but one was deleted since.")
+        return pb.SnapshotList(
+            snapshots=[snapshot_message(state, state.volumes[i], None) for i in ids]
+        )
+
+    @rpc(to(*VIEWERS, Role.WORKER), SNAPSHOT)
+    async def GetSnapshot(self, request: pb.GetSnapshotRequest, context: Any) -> pb.Snapshot:
+        state = await self._replicator.read_barrier()
+        _check_reference(request.name, request.snapshot_id)
+        snapshot = need_snapshot(state, request.name, request.snapshot_id)
+        return (await self._messages([snapshot], request.with_space, context))[0]
+
+    @rpc(to(*VIEWERS, Role.WORKER), Touches(names=("volume_name",), ids=("volume_id",)))
+    async def ListSnapshots(
+        self, request: pb.ListSnapshotsRequest, context: Any
+    ) -> pb.SnapshotList:
+        state = await self._replicator.read_barrier()
+        ids = _matching_ids(state, request)
+        if own_pool():
+            ids = [each for each in ids if is_visible(state, each)]
+        first = bisect_right(ids, request.after_id)
+        end = first + min(request.limit or _LIST_MAX, _LIST_MAX)
+        page, more = [state.volumes[i] for i in ids[first:end]], end < len(ids)
+        return pb.SnapshotList(
+            snapshots=await self._messages(page, request.with_space, context), more=more
+        )
+
+    async def _messages(
+        self, snapshots: Sequence[Volume], with_space: bool, context: Any
+    ) -> list[pb.Snapshot]:
+        freed: dict[int, int] = {}
+        if with_space:
+            seconds = min(_SPACE_SECONDS, 0.8 * seconds_left(context))
+            freed = await self._orders.freed_bytes(snapshots, seconds)
+        return [
+            snapshot_message(self._state, each, freed.get(each.volume_id))
+            async for each in in_slices(snapshots)
+        ]
+
+    @rpc(PROVISIONERS, SNAPSHOT)
+    async def DeleteSnapshot(self, request: pb.DeleteSnapshotRequest, _: Any) -> Empty:
+        request_id = request_id_of(request.header)
+        await check_named(self._replicator, request.name, request.snapshot_id)
+        await self._meta.change(
+            DeleteSnapshot(request_id, request.name, request.snapshot_id, request.force)
+        )
+        return Empty()
+
+    @rpc(to(*PROVISIONERS, when=safe_remotes), VOLUME)
+    async def UpdateSchedules(self, request: pb.UpdateSchedulesRequest, _: Any) -> meta_pb2.Volume:
+        check_reference(request.name, request.volume_id)
+        command = UpdateSchedules(
+            request_id=request_id_of(request.header),
+            at_ms=now_ms(),
+            name=request.name,
+            volume_id=request.volume_id,
+            put=await self._schedules_of(request.set),
+            remove=tuple(request.remove),
+        )
+        if not has_layers(self._state):
+            await self._meta.get_volume(request.name, request.volume_id)
+            await self._meta.features.require_layers()
+        state = await self._replicator.read_barrier()
+        known = state.find_volume(request.name, request.volume_id)
+        if known and known.schedules and not request.no_backup:
+            kept = {each.name: each for each in known.schedules if each.name not in command.remove}
+            put = tuple(
+                completed(state, kept.get(each.name), each, no_encryption=request.no_encryption)
+                for each in command.put
+            )
+            # By its id, because the name may pass to another volume meanwhile.
+            command = replace(command, name="", volume_id=known.volume_id, put=put)
+        return await self._change_volume(command)
+
+
+async def check_named(replicator: Replicator, name: str, snapshot_id: int) -> None:
+    _check_reference(name, snapshot_id)
+    if not has_layers(replicator.state):
+        need_snapshot(await replicator.read_barrier(), name, snapshot_id)
+
+
+def _check_reference(name: str, snapshot_id: int) -> None:
+    if not name and not snapshot_id:
+        raise InvalidError("The request names no snapshot.")
+
+
+def _matching_ids(state: MetaState, request: pb.ListSnapshotsRequest) -> list[int]:
+    """Sorted."""
+    filters: dict[By, int | str] = {
+        By.VOLUME_NAME: request.volume_name,
+        By.VOLUME_ID: request.volume_id,
+        By.SHORT_NAME: request.short_name,
+        By.GROUP: request.group,
+    }
+    found = [state.snapshots.find(by, key) for by, key in filters.items() if key]
+    if not found:
+        return state.snapshots.listed_ids
+    return sorted(i for i in min(found, key=len) if all(i in ids for ids in found))
+
+
+def snapshot_message(state: MetaState, snapshot: Volume, freed_bytes: int | None) -> pb.Snapshot:
+    facts = facts_of(snapshot)
+    assert state.cluster is not None
+    return pb.Snapshot(
+        id=snapshot.volume_id,
+        name=snapshot.name,
+        volume_id=facts.volume_id,
+        volume_deleted=state.find_volume("", facts.volume_id) is None,
+        uuid=volume_uuid(state.cluster.cluster_id, snapshot.volume_id),
+        pool_name=state.pools[snapshot.pool_id].name,
+        size_bytes=snapshot.size_bytes,
+        created_at_ms=snapshot.created_at_ms,
+        labels=dict(snapshot.labels),
+        group=facts.group,
+        schedule=facts.schedule,
+        of_share=facts.share is not None,
+        clone_count=state.snapshots.clone_counts[snapshot.volume_id],
+        attachment_count=sum(each.holder != COPY_HOLDER for each in snapshot.attachments),
+        damaged=facts.damaged,
+        nonce=facts.nonce,
+        freed_bytes=freed_bytes,
+        volume_uuid=volume_uuid(state.cluster.cluster_id, facts.volume_id),
+    )

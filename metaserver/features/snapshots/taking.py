@@ -1,0 +1,148 @@
+"""Takes snapshots, so that all volumes of one request show the same point in time (R15).
+
+One attempt has four steps: commit the pending snapshots, hold the volumes' writes on every copyset
+that they reach, cut on the same leaders once all of them hold, and commit the end. Writes wait only
+from the hold to the cut, so the leaders are found and connected before, and nothing is committed in
+between. An attempt that fails is deleted, and the next one has new ids and a longer hold.
+
+Invariant: a pending snapshot that no call of this process is taking gets deleted, which covers
+those of an earlier leader. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import secrets
+import time
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from curve_py.errors import CurveError, CurveTimeoutError
+from metaserver.domain.layer_ports import Hold, LayerItem, LayerStep
+from metaserver.domain.reach import reached_copysets
+from metaserver.domain.results import Postponed, RefusedError
+from metaserver.features.snapshots.commands.snapshots import (
+    AbortSnapshots,
+    BeginSnapshots,
+    FinishSnapshots,
+    volumes_of,
+)
+from metaserver.features.snapshots.layer_orders import Items, LayerOrders, by_copyset
+from metaserver.features.snapshots.records import SnapshotsTaken
+from metaserver.features.volumes.records import Volume, facts_of
+from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of, now_ms
+from metaserver.service.passes import Pace, on_change, repeat
+
+_log = logging.getLogger(__name__)
+
+HOLD_MS_MIN = 60
+HOLD_MS_MAX = 1000
+_NO_LEADER = "a copyset of the volumes has no leader that answers"
+_NOT_IN_TIME = "not every copyset has held its writes and applied the cut in time"
+
+
+class VolumeSnapshots:
+    """One per process; `abort_abandoned` is a duty of the leader."""
+
+    def __init__(self, metaserver: Metaserver, orders: LayerOrders) -> None:
+        self._meta = metaserver
+        self._replicator = metaserver.replicator
+        self._orders = orders
+        self._attempts: set[int] = set()  # that calls of this process are making
+
+    async def take(
+        self, request_id: bytes, wanted: BeginSnapshots, seconds: float
+    ) -> tuple[int, ...]:
+        """Returns the ids of the finished snapshots. `attempt` and `at_ms` of `wanted` are chosen
+        here. Raises CurveError.
+        """
+        trouble, hold_ms = _NO_LEADER, HOLD_MS_MIN
+        try:
+            async with asyncio.timeout(seconds):
+                while request_id not in (await self._replicator.read_barrier()).remembered:
+                    leaders = await self._prepare(wanted)
+                    trouble = _NOT_IN_TIME
+                    if ids := await self._attempt(request_id, wanted, leaders, hold_ms):
+                        return ids
+                    await asyncio.sleep(2 * hold_ms / 1000)  # the holds expire, and writes catch up
+                    hold_ms = min(2 * hold_ms, HOLD_MS_MAX)
+        except TimeoutError:
+            raise CurveTimeoutError(f"No snapshot was taken: {trouble}.", STUCK_REMEDY) from None
+        except CurveError:
+            # An earlier copy of this request may have taken the names meanwhile.
+            if request_id not in self._replicator.state.remembered:
+                raise
+        first = await self._meta.change(FinishSnapshots(request_id, 0))  # answered from memory
+        return first.snapshot_ids
+
+    async def _prepare(self, wanted: BeginSnapshots) -> dict[int, bytes]:
+        """Returns the leaders. A request that cannot succeed ends or waits here, and uses no id."""
+        try:
+            volumes = volumes_of(self._replicator.state, wanted)
+        except RefusedError as refused:
+            raise error_of(refused.refusal) from None
+        await self._meta.features.require_layers()
+        state = self._replicator.state
+        reached = {c.copyset_id for volume in volumes for c in reached_copysets(state, volume)}
+        return await self._orders.find_leaders(reached)
+
+    async def _attempt(
+        self, request_id: bytes, wanted: BeginSnapshots, leaders: dict[int, bytes], hold_ms: int
+    ) -> tuple[int, ...]:
+        """Returns no ids if it has failed."""
+        attempt = 1 + secrets.randbits(52)
+        self._attempts.add(attempt)
+        try:
+            begun = await self._meta.change(replace(wanted, attempt=attempt, at_ms=now_ms()))
+            volumes = self._replicator.state.volumes
+            items = self._cuts_of(volumes[i] for i in begun.snapshot_ids if i in volumes)
+            if grown := items.keys() - leaders.keys():  # a volume was resized since `_prepare`
+                leaders |= await self._orders.find_leaders(grown)
+            leaders = {copyset_id: leaders[copyset_id] for copyset_id in items}
+            if not await self._cut(leaders, items, Hold(attempt, hold_ms)):
+                return ()
+            result = await self._replicator.submit(FinishSnapshots(request_id, attempt))
+            if isinstance(result, SnapshotsTaken):
+                return result.snapshot_ids
+            assert isinstance(result, Postponed) or request_id in self._replicator.state.remembered
+            return ()
+        finally:
+            self._attempts.remove(attempt)
+            self._replicator.watches.notify_everything()
+
+    def _cuts_of(self, snapshots: Iterable[Volume]) -> Items:
+        return by_copyset(
+            LayerItem(copyset.copyset_id, facts.volume_id, snapshot.volume_id, facts.serial)
+            for snapshot in snapshots
+            for facts in [facts_of(snapshot)]
+            for copyset in reached_copysets(self._replicator.state, snapshot)
+        )
+
+    async def _cut(self, leaders: Mapping[int, bytes], items: Items, hold: Hold) -> bool:
+        """Whether every copyset has applied the cut."""
+        if len(items) == 1:  # one log entry is one point in time
+            answers = await self._orders.send_until_answered(LayerStep.CUT, items)
+            return answers.applied >= items.keys()
+        began = time.monotonic()
+        for step in (LayerStep.HOLD, LayerStep.CUT):
+            answers = await self._orders.send_once(leaders, step, items, hold)
+            if missing := items.keys() - answers.applied:
+                about = {"step": step, "copysets": len(missing), "hold_ms": hold.duration_ms}
+                _log.info("an attempt to take a snapshot failed", extra=about)
+                return False
+        pause_ms = round(1000 * (time.monotonic() - began), 1)
+        _log.debug("snapshot cut", extra={"copysets": len(items), "pause_ms": pause_ms})
+        return True
+
+    async def abort_abandoned(self) -> None:
+        """The tombstone of each deleted id also makes the copysets refuse a late cut."""
+
+        async def one_pass() -> Pace:
+            pending = self._replicator.state.snapshots.attempts()
+            abandoned = [AbortSnapshots(a) for a in pending if a not in self._attempts]
+            if abandoned:
+                await asyncio.gather(*map(self._replicator.submit, abandoned))
+            return on_change()
+
+        await repeat(one_pass, self._replicator.watches.everything())

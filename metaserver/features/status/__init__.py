@@ -1,0 +1,1 @@
+"""The status, activity and metrics of the whole cluster."""

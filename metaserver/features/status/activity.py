@@ -1,0 +1,128 @@
+"""Measures the I/O of volumes and stores, for `curve top` and the dashboard.
+
+The chunkservers count only while they are asked, so a cluster that no one watches does no work for
+this. All callers share one reading per interval. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from itertools import islice
+from typing import TypeVar
+
+from curve_py.proto import activity_pb2 as pb
+from metaserver.domain.health_view import StoreState
+from metaserver.domain.ports import UnreachableError
+from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.service.acting_key import is_visible
+from metaserver.service.health import Health
+from metaserver.service.metaserver import now_ms
+from metaserver.service.replicator import Replicator
+
+Key = TypeVar("Key")
+Sums = defaultdict[str, float]  # by field of VolumeIo, per second
+
+_INTERVAL_SECONDS = 0.9
+_INTERVAL_SECONDS_MAX = 10.0  # a store counts for 15 s after each call
+_SECONDS_PER_STORE = 0.005  # a large cluster is read less often
+_FIRST_SECONDS = 0.3
+_CALLS_AT_ONCE = 64
+_FIELDS = ("reads", "writes", "read_bytes", "written_bytes", "read_ns", "write_ns")
+
+
+class ActivityMeter:
+    """One per process."""
+
+    def __init__(
+        self,
+        replicator: Replicator,
+        health: Health,
+        take_counters: Callable[[Chunkserver], Awaitable[pb.IoCounters]],
+    ) -> None:
+        self._replicator = replicator
+        self._health = health
+        self._take_counters = take_counters
+        self._reading = asyncio.Lock()
+        self._calls = asyncio.Semaphore(_CALLS_AT_ONCE)
+        self._last = pb.Activity()  # with all busy volumes, and without their names
+        self._fresh_until = 0.0
+
+    async def get(self, volume_ids: Collection[int], limit: int) -> pb.Activity:
+        self._replicator.require_leader()
+        async with self._reading:
+            if time.monotonic() >= self._fresh_until:
+                await self._read()
+        last, state = self._last, self._replicator.state
+        named = (
+            pb.VolumeActivity(volume_id=each.volume_id, name=volume.name, rates=each.rates)
+            for each in last.volumes
+            if (not volume_ids or each.volume_id in volume_ids)
+            and (volume := state.find_volume("", each.volume_id))
+            and not volume.hidden
+            and is_visible(state, each.volume_id)
+        )
+        volumes = list(islice(named, limit))
+        return pb.Activity(at_ms=last.at_ms, total=last.total, volumes=volumes, stores=last.stores)
+
+    async def _read(self) -> None:
+        counters = await self._take_all()
+        if counters and not any(each.duration_ns for each in counters.values()):
+            await asyncio.sleep(_FIRST_SECONDS)  # they have only now begun to count
+            counters = await self._take_all()
+        self._last = await asyncio.to_thread(summarize, counters)
+        pause = max(_INTERVAL_SECONDS, _SECONDS_PER_STORE * len(counters))
+        self._fresh_until = time.monotonic() + min(pause, _INTERVAL_SECONDS_MAX)
+
+    async def _take_all(self) -> dict[bytes, pb.IoCounters]:
+        counters: dict[bytes, pb.IoCounters] = {}
+
+        async def take(store: Chunkserver) -> None:
+            with contextlib.suppress(UnreachableError):  # also if it is too old
+                async with self._calls:
+                    counters[store.store_id] = await self._take_counters(store)
+
+        stores = self._replicator.state.chunkservers.values()
+        up = [each for each in stores if self._health.state_of(each.store_id) is StoreState.UP]
+        await asyncio.gather(*map(take, up))
+        return counters
+
+
+def summarize(counters: Mapping[bytes, pb.IoCounters]) -> pb.Activity:
+    """Each store has counted for its own duration. Any thread."""
+    total: Sums = defaultdict(float)
+    stores: dict[bytes, Sums] = {
+        i: defaultdict(float) for i, c in counters.items() if c.duration_ns
+    }
+    volumes: dict[int, Sums] = defaultdict(lambda: defaultdict(float))
+    for store_id, of_store in stores.items():
+        seconds = counters[store_id].duration_ns / 1e9
+        for counted in counters[store_id].volumes:
+            for sums in (total, of_store, volumes[counted.volume_id]):
+                for name in _FIELDS:
+                    sums[name] += getattr(counted, name) / seconds
+    return pb.Activity(
+        at_ms=now_ms(),
+        total=_rates(total),
+        volumes=[pb.VolumeActivity(volume_id=i, rates=r) for i, r in _busiest_first(volumes)],
+        stores=[pb.StoreActivity(store_id=i, rates=r) for i, r in _busiest_first(stores)],
+    )
+
+
+def _busiest_first(sums: Mapping[Key, Sums]) -> list[tuple[Key, pb.IoRates]]:
+    keys = sorted(sums, key=lambda key: (-sums[key]["reads"] - sums[key]["writes"], key))
+    return [(key, _rates(sums[key])) for key in keys]
+
+
+def _rates(sums: Sums) -> pb.IoRates:
+    return pb.IoRates(
+        read_iops=sums["reads"],
+        write_iops=sums["writes"],
+        read_bytes_per_second=sums["read_bytes"],
+        write_bytes_per_second=sums["written_bytes"],
+        read_latency_us=sums["reads"] and sums["read_ns"] / sums["reads"] / 1000,
+        write_latency_us=sums["writes"] and sums["write_ns"] / sums["writes"] / 1000,
+    )

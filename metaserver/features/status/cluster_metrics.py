@@ -1,0 +1,197 @@
+"""The metrics of the whole cluster: copysets, chunkservers, pools, recovery and scrub findings.
+
+Only the leader receives heartbeats, so only the leader exports them. A new leader exports nothing
+until the chunkservers have had time to find it, because until then every copyset looks leaderless.
+Invariant: the number of series depends on the number of pools alone.
+Thread: the asyncio loop; the pass over the copysets runs in a worker thread, on shallow copies.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
+
+from prometheus_client.metrics_core import Metric
+from prometheus_client.registry import Collector
+
+from curve_py.proto.meta_pb2 import ScrubFindings
+from curve_py.service.metric_spec import MetricSpec, declare
+from metaserver.domain.health_view import StoreState
+from metaserver.domain.placement import find_sharing
+from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.records import ChunkserverLife
+from metaserver.features.pools.records import FailureDomain, Pool
+from metaserver.features.replicas.duties import shortest_rest
+from metaserver.features.replicas.journal import Journal, Progress
+from metaserver.features.status.copyset_condition import count_by_pool
+from metaserver.features.status.pool_space import space_by_pool
+from metaserver.features.volumes.records import Volume
+from metaserver.service.health import OWN_SILENCE_SECONDS, Health, Heard
+from metaserver.service.replicator import Replicator
+
+_CHUNKSERVERS = MetricSpec(
+    "curve_cluster_chunkservers",
+    "gauge",
+    "Chunkservers by state: `up`, `down`, `gone` or `failed`. Removed ones are not counted.",
+    ("state",),
+)
+_DRAINING = MetricSpec(
+    "curve_cluster_chunkservers_draining", "gauge", "Chunkservers that are being drained."
+)
+_FINDINGS = MetricSpec(
+    "curve_cluster_scrub_findings",
+    "gauge",
+    "Corruption that scrub or a read has found, by kind: `damaged_sectors`, `repairs_failed`, "
+    "`damaged_pages` or `chunks_differ`. A later scrub of the store, or its restart, clears it.",
+    ("kind",),
+)
+_POOL = declare(
+    "curve_pool",
+    "gauge",
+    ("pool",),
+    copysets="Copysets of the pool.",
+    copysets_degraded="Copysets with a replica that is down, corrupt or catching up, or without "
+    "a leader.",
+    copysets_at_risk="Degraded copysets that one more failure would stop, or that have stopped.",
+    copysets_without_leader="Copysets without a leader. Their I/O waits.",
+    copysets_sharing_server="Copysets with two replicas on one server.",
+    copysets_sharing_zone="Copysets with two replicas in one zone, if the pool is spread by zone.",
+    copysets_full="Copysets that refuse writes to new blocks, because no majority of their "
+    "replicas has free space.",
+    stores_full="Stores of the pool that refuse writes to new blocks.",
+    volumes="Volumes in the pool.",
+    volume_bytes="Sum of the sizes of the pool's volumes.",
+    used_bytes="Space that one replica of the pool's data takes.",
+    capacity_bytes="Capacity of the pool's stores, divided by its number of replicas. Pools on "
+    "the same stores share it.",
+    fill_ratio="Used and reserved share of the pool's fullest store, from 0 to 1.",
+    overcommit_ratio="Space that the pool's stores would need if the volumes of all pools were "
+    "fully written, divided by their capacity.",
+    headroom_bytes="Space left for emptying a full pool, on the pool's store that has the least.",
+)
+_RECOVERY = declare(
+    "curve_recovery",
+    "gauge",
+    moves_running="Replicas that are being rebuilt or moved.",
+    moves_queued="Replicas that wait to be rebuilt or moved.",
+    left_bytes="Bytes that running and queued moves still have to copy.",
+    bytes_per_second="Rate at which moves have copied data in the last 30 seconds.",
+)
+METRICS = (_CHUNKSERVERS, _DRAINING, _FINDINGS, *_POOL.values(), *_RECOVERY.values())
+
+
+class ClusterMetrics(Collector):
+    """`while_leading` is a duty of the leader, and `refresh` is called before each scrape."""
+
+    def __init__(self, replicator: Replicator, health: Health, journal: Journal) -> None:
+        self._replicator = replicator
+        self._health = health
+        self._journal = journal
+        self._leadership: object | None = None  # another object each time that this node leads
+        self._metrics: list[Metric] = []
+        self._fresh_until = 0.0  # monotonic seconds
+        self._refreshing = asyncio.Lock()
+
+    async def while_leading(self) -> None:
+        """Must start after the duty that empties `health` of an earlier leadership's heartbeats."""
+        self._leadership = object()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            self._leadership, self._metrics, self._fresh_until = None, [], 0.0
+
+    async def refresh(self) -> None:
+        """The port has no authentication, so scrapes in quick succession share one pass."""
+        async with self._refreshing:
+            leadership, began = self._leadership, time.monotonic()
+            if leadership is None or began < self._fresh_until:
+                return
+            state = self._replicator.state
+            tables, heard = Tables.of(state), self._health.heard()
+            if not _has_listened_enough(tables, heard):
+                return
+            volumes, progress = list(state.volumes.values()), self._journal.progress()
+            metrics = await asyncio.to_thread(list, measure(tables, heard, volumes, progress))
+            if self._leadership is leadership:
+                now = time.monotonic()
+                self._metrics = metrics
+                self._fresh_until = now + shortest_rest(now - began, waiting=False)
+
+    @property
+    def is_served(self) -> bool:
+        """Whether this node leads, and has listened long enough to speak for the cluster."""
+        return self._replicator.is_serving and bool(self._metrics)
+
+    def collect(self) -> Iterator[Metric]:
+        if self.is_served:
+            yield from self._metrics
+
+
+def _has_listened_enough(tables: Tables, heard: Heard) -> bool:
+    return heard.now - heard.since > OWN_SILENCE_SECONDS or all(
+        server.is_removed or store_id in heard.heartbeats
+        for store_id, server in tables.chunkservers.items()
+    )
+
+
+def measure(
+    tables: Tables, heard: Heard, volumes: Sequence[Volume], progress: Progress
+) -> Iterator[Metric]:
+    """Every metric of METRICS. Pure; it looks at each copyset and volume."""
+    servers = [server for server in tables.chunkservers.values() if not server.is_removed]
+    states = Counter(heard.state_of(server.store_id) for server in servers)
+    yield _CHUNKSERVERS.family(
+        ([state.value], states[state]) for state in StoreState if state is not StoreState.UNKNOWN
+    )
+    yield _DRAINING.single(sum(server.life is ChunkserverLife.DRAINING for server in servers))
+    findings = [
+        heartbeat.scrub_findings
+        for server in servers
+        if (heartbeat := heard.heartbeats.get(server.store_id)) and heartbeat.scrub_findings
+    ]
+    yield _FINDINGS.family(
+        ([kind], sum(getattr(found, kind) for found in findings))
+        for kind in ScrubFindings.DESCRIPTOR.fields_by_name
+    )
+    pools = dict(_pool_values(tables, heard, volumes))
+    for key, spec in _POOL.items():
+        yield spec.family(([name], values[key]) for name, values in pools.items())
+    yield _RECOVERY["moves_running"].single(progress.running)
+    yield _RECOVERY["moves_queued"].single(progress.queued)
+    yield _RECOVERY["left_bytes"].single(progress.left_bytes)
+    yield _RECOVERY["bytes_per_second"].single(progress.bytes_per_second)
+
+
+def _pool_values(
+    tables: Tables, heard: Heard, volumes: Sequence[Volume]
+) -> Iterator[tuple[str, dict[str, float]]]:
+    """The name of each pool, and its values by the keys of _POOL."""
+    volumes = [volume for volume in volumes if volume.is_plain]
+    volume_counts = Counter(volume.pool_id for volume in volumes)
+    volume_bytes: Counter[int] = Counter()
+    for volume in volumes:
+        volume_bytes[volume.pool_id] += volume.size_bytes
+    conditions = count_by_pool(tables, heard)
+    spaces = space_by_pool(tables, heard, volume_bytes)
+    for pool_id, pool in tables.pools.items():
+        counts = conditions[pool_id]
+        is_by_zone = pool.failure_domain is FailureDomain.ZONE
+        values = asdict(spaces[pool_id]) | {
+            "copysets": counts.total,
+            "copysets_degraded": counts.degraded,
+            "copysets_at_risk": counts.at_risk,
+            "copysets_without_leader": counts.without_leader,
+            "copysets_sharing_server": _sharing(tables, pool, FailureDomain.SERVER),
+            "copysets_sharing_zone": is_by_zone and _sharing(tables, pool, FailureDomain.ZONE),
+            "volumes": volume_counts[pool_id],
+            "volume_bytes": volume_bytes[pool_id],
+        }
+        yield pool.name, values
+
+
+def _sharing(tables: Tables, pool: Pool, level: FailureDomain) -> int:
+    copysets = (tables.copysets[pool.pool_id << 32 | index] for index in range(pool.copyset_count))
+    return find_sharing(copysets, tables.chunkservers, level).copyset_count

@@ -1,0 +1,64 @@
+"""Classifies copysets as degraded, at risk or without a leader.
+
+Owns: the definitions that `curve status`, `curve health` and the metrics share. Pure; it reads
+copies that no longer change, so it may run off the loop.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from dataclasses import dataclass
+
+from metaserver.domain.tables import Tables
+from metaserver.features.replicas.assess import assess
+from metaserver.service.health import Heard
+
+
+@dataclass(frozen=True, slots=True)
+class CopysetCounts:
+    """Invariant: each count includes the ones below it."""
+
+    total: int = 0
+    degraded: int = 0  # fewer healthy replicas than the pool wants, or no leader
+    at_risk: int = 0  # no more than a bare majority is left, so one more failure stops it
+    without_leader: int = 0
+
+    @property
+    def with_leader(self) -> int:
+        return self.total - self.without_leader
+
+    def __add__(self, other: CopysetCounts) -> CopysetCounts:
+        return CopysetCounts(
+            self.total + other.total,
+            self.degraded + other.degraded,
+            self.at_risk + other.at_risk,
+            self.without_leader + other.without_leader,
+        )
+
+
+def classify(wanted: int, healthy: int, has_leader: bool, count: int = 1) -> CopysetCounts:
+    """The counts for `count` copysets that have `healthy` of their `wanted` replicas.
+
+    A copyset that has all its replicas is never at risk, even in a pool of one or two replicas.
+    """
+    degraded = not has_leader or healthy < wanted
+    at_risk = not has_leader or (degraded and healthy <= wanted // 2 + 1)
+    return CopysetCounts(count, count * degraded, count * at_risk, count * (not has_leader))
+
+
+def count_by_pool(tables: Tables, heard: Heard) -> dict[int, CopysetCounts]:
+    """The counts of each pool, by pool id. `sum(counts.values(), CopysetCounts())` is the total.
+
+    Takes tens of milliseconds for thousands of copysets, so call it in a thread, with
+    `Tables.of(state)` and `health.heard()`.
+    """
+    view = assess(tables, heard)
+    kinds: Counter[tuple[int, int, int, bool]] = Counter()
+    for copyset_id, copyset in tables.copysets.items():
+        seen = view.copyset(copyset_id)
+        has_leader = seen.leader is not None
+        kinds[copyset_id >> 32, len(copyset.replicas), len(seen.healthy), has_leader] += 1
+    counts: defaultdict[int, CopysetCounts] = defaultdict(CopysetCounts)
+    for (pool_id, wanted, healthy, has_leader), count in kinds.items():
+        counts[pool_id] += classify(wanted, healthy, has_leader, count)
+    return {pool_id: counts[pool_id] for pool_id in tables.pools}

@@ -1,0 +1,61 @@
+"""The routes for status, health and activity. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated
+
+from fastapi import APIRouter, Query
+from pydantic import Field
+
+from curve_py.client import activity, health, records
+from curve_py.client.findings import HealthReport
+from curve_py.types import ACTIVITY_VOLUMES_MAX
+from metaserver.api.rest import shapes
+from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.shapes import PAGE_DEFAULT, Limit, extended
+from metaserver.features.chunkservers.rest import Chunkserver
+from metaserver.service.passes import in_slices
+
+router = APIRouter(tags=["cluster"])
+
+VolumeIds = Annotated[
+    tuple[Annotated[int, Field(ge=1, lt=shapes.ID_END)], ...],
+    Query(max_length=ACTIVITY_VOLUMES_MAX, description="Report on these volumes only."),
+]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Status(records.ClusterStatus):
+    chunkservers: tuple[Chunkserver, ...]
+    provisioned_bytes: int  # what all replicas would take if every volume were full
+
+
+@router.get("/status")
+@needs("GetClusterStatus")
+async def get_status(cluster: Cluster) -> Status:
+    """The servers, capacity, copysets and recovery."""
+    message = await cluster.leader_status()
+    status, state = records.cluster_status(message), await cluster.state_as_of(message)
+    provisioned_bytes = 0
+    async for volume in in_slices(state.volumes_after(0, state.plain_volume_count)):
+        provisioned_bytes += volume.size_bytes * state.pools[volume.pool_id].replica_count
+    servers = tuple(extended(Chunkserver, each) for each in status.chunkservers)
+    return extended(Status, status, chunkservers=servers, provisioned_bytes=provisioned_bytes)
+
+
+@router.get("/health")
+@needs("GetClusterStatus")
+async def get_health(cluster: Cluster) -> HealthReport:
+    """The verdict and its findings. It answers 200 with any verdict, also without a leader."""
+    return await cluster.run(health.check(cluster.metaservers))
+
+
+@router.get("/activity")
+@needs("GetActivity")
+async def get_activity(
+    cluster: Cluster, volume_id: VolumeIds = (), limit: Limit = PAGE_DEFAULT
+) -> activity.Activity:
+    """The present I/O rates of the cluster, its busiest volumes and its stores."""
+    return await cluster.run(activity.get_activity(volume_id, limit))

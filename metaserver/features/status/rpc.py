@@ -1,0 +1,250 @@
+"""The RPCs about the state of this metaserver and of the whole cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+from collections.abc import Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any
+
+from curve_py.proto import meta_pb2 as pb
+from curve_py.proto import snapshot_pb2, transfer_pb2
+from curve_py.proto.activity_pb2 import Activity, GetActivityRequest
+from curve_py.types import ACTIVITY_VOLUMES_MAX
+from curve_py.version import VERSION
+from metaserver.adapters import log_version
+from metaserver.api.convert import schedule_message
+from metaserver.api.rpc import ALL, VIEWERS, Calls, rpc
+from metaserver.domain.cluster import automatic_features
+from metaserver.domain.ports import NodeView, RaftNode
+from metaserver.domain.state import MetaState
+from metaserver.domain.tables import Tables
+from metaserver.domain.transfers import is_paused
+from metaserver.features.backups.commands.backups import overdue
+from metaserver.features.backups.commands.owners import orphans
+from metaserver.features.backups.notes import BackupNotes
+from metaserver.features.backups.rpc import damaged_message, orders_message
+from metaserver.features.chunkservers.convert import chunkserver_messages
+from metaserver.features.chunkservers.foreign_stores import ForeignStores
+from metaserver.features.members.member_list import MemberList
+from metaserver.features.members.records import Member
+from metaserver.features.members.rpc import standing
+from metaserver.features.pools.rpc import pool_message
+from metaserver.features.replicas.convert import progress_message
+from metaserver.features.replicas.journal import Journal
+from metaserver.features.status.activity import ActivityMeter
+from metaserver.features.status.copyset_condition import CopysetCounts, count_by_pool
+from metaserver.features.transfers.convert import transfer_message
+from metaserver.features.transfers.records import DamagedBackup, Transfer
+from metaserver.features.transfers.workers import Workers
+from metaserver.service.acting_key import is_task_visible, is_visible, narrow, own_pool
+from metaserver.service.metaserver import now_ms
+
+_ROLES = {
+    "follower": pb.NODE_ROLE_FOLLOWER,
+    "candidate": pb.NODE_ROLE_CANDIDATE,
+    "leader": pb.NODE_ROLE_LEADER,
+    "learner": pb.NODE_ROLE_LEARNER,
+    "joining": pb.NODE_ROLE_JOINING,
+}
+_MEMBER_STATES = {
+    "leaving": pb.MEMBER_STATE_LEAVING,
+    "learner": pb.MEMBER_STATE_BEING_FILLED,
+    "voter": pb.MEMBER_STATE_VOTER,
+    "joining": pb.MEMBER_STATE_JOINING,
+}
+_COPIES_MAX = 100
+
+_TROUBLES_MAX = 20  # of each kind in the status of the cluster
+
+
+@dataclass
+class StatusCalls(Calls):
+    _node: RaftNode
+    _listed: MemberList
+    _foreign_stores: ForeignStores
+    _journal: Journal
+    _workers: Workers
+    _backup_notes: BackupNotes
+    _activity: ActivityMeter
+    _grpc_address: str
+    http_address: str = ""  # known once the port is bound
+
+    @rpc(ALL, on_followers=True)
+    async def GetNodeStatus(self, request: pb.GetNodeStatusRequest, _: Any) -> pb.NodeStatus:
+        return self._node_status()
+
+    @rpc(ALL)
+    async def GetClusterInfo(self, request: pb.GetClusterInfoRequest, _: Any) -> pb.ClusterInfo:
+        await self._replicator.read_barrier()
+        return self._cluster_info()
+
+    @rpc(VIEWERS)
+    async def GetClusterStatus(
+        self, request: pb.GetClusterStatusRequest, _: Any
+    ) -> pb.ClusterStatus:
+        state = await self._replicator.read_barrier()
+        servers = chunkserver_messages(state, self._meta.health)
+        there = [server for server in servers if server.life != pb.CHUNKSERVER_LIFE_REMOVED]
+        by_pool = await asyncio.to_thread(
+            count_by_pool, Tables.of(state), self._meta.health.heard()
+        )
+        counts = sum(by_pool.values(), CopysetCounts())
+        answer = pb.ClusterStatus(
+            cluster=self._cluster_info(),
+            leader=self._node_status(),
+            chunkservers=servers,
+            pools=[pool_message(state, pool) for pool in state.pools.values()],
+            volume_count=state.plain_volume_count,
+            volume_bytes=state.volume_bytes,
+            attachment_count=state.attachment_count,
+            deletions_pending=len(state.deletions),
+            capacity_bytes=sum(server.capacity_bytes for server in there),
+            used_bytes=sum(server.usage.used_bytes for server in there),
+            copysets_total=counts.total,
+            copysets_with_leader=counts.with_leader,
+            copysets_degraded=counts.degraded,
+            copysets_at_risk=counts.at_risk,
+            recovery=progress_message(self._journal.progress()),
+            pool_conditions=[pool_condition_message(*each) for each in by_pool.items()],
+            snapshots=snapshot_summary(state),
+            transfers=_transfer_summary(state, self._workers, self._backup_notes.shown()),
+            share_count=len(state.shares),
+            gateway_count=len(state.gateways),
+            export_count=len(state.exports),
+            metadata_reverted=self._replicator.is_reverted,
+            foreign_chunkservers=self._foreign_stores.addresses(),
+            features_required=state.agreement.required,
+            features_enabled=state.agreement.enabled,
+            features_automatic=automatic_features(state),
+            copies=list(islice(self._meta.instances.copies(), _COPIES_MAX)),
+        )
+        _narrow_status(state, answer)
+        return answer
+
+    @rpc(VIEWERS)
+    async def GetActivity(self, request: GetActivityRequest, _: Any) -> Activity:
+        limit = min(request.limit or 100, ACTIVITY_VOLUMES_MAX)
+        return await self._activity.get(set(request.volume_ids), limit)
+
+    def _cluster_info(self) -> pb.ClusterInfo:
+        cluster = self._state.cluster
+        info = pb.ClusterInfo(metaservers=self._member_messages(self._node.status()))
+        if cluster is not None:
+            info.cluster_id = cluster.cluster_id
+            info.name = cluster.name
+            info.created_at_ms = cluster.created_at_ms
+            info.copied_at_ms = self._backup_notes.incarnation().copied_at_ms
+        return info
+
+    def _node_status(self) -> pb.NodeStatus:
+        view = self._node.status()
+        replicator = self._replicator
+        state = replicator.state
+        return pb.NodeStatus(
+            node_id=self._listed.node_id,
+            role=_ROLES.get(view.role, pb.NODE_ROLE_UNSPECIFIED),
+            term=view.term,
+            leader_node_id=replicator.leader_id or b"",
+            leader_address=replicator.leader_address(),
+            cluster_id=state.cluster.cluster_id if state.cluster else b"",
+            commit_index=view.commit_index,
+            applied_index=replicator.applied_index,
+            first_index=view.first_index,
+            last_index=view.last_index,
+            snapshot_index=replicator.snapshot_index,
+            wal_bytes=view.wal_bytes,
+            volume_count=state.plain_volume_count,
+            pid=os.getpid(),
+            hostname=socket.gethostname(),
+            grpc_address=self._grpc_address,
+            http_address=self.http_address,
+            members=self._member_messages(view),
+            log_version=log_version.LOG_VERSION,
+            version=VERSION,
+        )
+
+    def _member_messages(self, view: NodeView) -> list[pb.MetaserverMember]:
+        """Those of the list, then members that are not in it."""
+        lags = dict(view.lag_entries)
+        listed = {member.node_id for member in self._listed.members}
+        others = [Member(i, "", "", True) for i in view.voters + view.learners if i not in listed]
+        return [
+            pb.MetaserverMember(
+                node_id=member.node_id,
+                grpc_address=member.grpc_address,
+                peer_address=member.peer_address,
+                is_leader=member.node_id == self._replicator.leader_id,
+                lag_entries=lags.get(member.node_id, 0),
+                state=_MEMBER_STATES[standing(member, view)],
+            )
+            for member in [*self._listed.members, *others]
+        ]
+
+
+def pool_condition_message(pool_id: int, counts: CopysetCounts) -> pb.PoolCondition:
+    return pb.PoolCondition(
+        pool_id=pool_id,
+        copysets_degraded=counts.degraded,
+        copysets_at_risk=counts.at_risk,
+        copysets_without_leader=counts.without_leader,
+    )
+
+
+def snapshot_summary(state: MetaState) -> snapshot_pb2.SnapshotSummary:
+    index, volumes = state.snapshots, state.volumes
+    failed = [
+        snapshot_pb2.FailedSchedule(
+            volume_name=volumes[i].name, schedule=schedule_message(state, schedule)
+        )
+        for i in sorted(index.failing)[:_TROUBLES_MAX]
+        for schedule in volumes[i].schedules
+        if schedule.failure
+    ]
+    return snapshot_pb2.SnapshotSummary(
+        snapshot_count=len(index.listed_ids),
+        damaged_count=len(index.damaged),
+        damaged_names=[volumes[i].name for i in sorted(index.damaged)[:_TROUBLES_MAX]],
+        failed_schedules=failed[:_TROUBLES_MAX],
+    )
+
+
+def _transfer_summary(
+    state: MetaState, workers: Workers, damaged: Sequence[DamagedBackup] = ()
+) -> transfer_pb2.TransferSummary:
+    unfinished = sorted(state.transfers.open.values(), key=lambda t: not t.base_id)  # loads first
+    unpaused = (t for t in unfinished if not is_paused(state, t.remote))
+    orphaned = (
+        (order, key)
+        for order, key in orphans(state, state.keys.values())
+        if isinstance(order.record, Transfer) or order.volume_id not in state.trash
+    )
+    troubled = (t for t in unpaused if workers.view(t)[0] in ("failed", "waiting"))
+    return transfer_pb2.TransferSummary(
+        troubled=[transfer_message(workers, each) for each in islice(troubled, _TROUBLES_MAX)],
+        orphaned=orders_message(state, orphaned, _TROUBLES_MAX),
+        damaged=map(damaged_message, damaged[-_TROUBLES_MAX:]),
+        overdue=[
+            transfer_pb2.OverdueBackup(
+                volume_name=name, schedule=each.name, backed_up_at_ms=each.backed_up_at_ms
+            )
+            for name, each in islice(overdue(state, now_ms()), _TROUBLES_MAX)
+        ],
+    )
+
+
+def _narrow_status(state: MetaState, answer: pb.ClusterStatus) -> None:
+    def is_own(name: str) -> bool:
+        volume = state.find_volume(name, 0)
+        return volume is not None and is_visible(state, volume.volume_id)
+
+    narrow(answer.snapshots.damaged_names, is_own)
+    narrow(answer.snapshots.failed_schedules, lambda each: is_own(each.volume_name))
+    narrow(answer.transfers.overdue, lambda each: is_own(each.volume_name))
+    narrow(answer.transfers.orphaned.orders, lambda each: is_own(each.volume))
+    narrow(answer.transfers.troubled, lambda each: is_task_visible(state, each.id))
+    if own_pool():
+        answer.transfers.orphaned.omitted_count = 0

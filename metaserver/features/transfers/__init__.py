@@ -1,0 +1,1 @@
+"""The tasks that copy data into and out of the cluster, and their workers."""

@@ -1,0 +1,128 @@
+"""The commands that take the results of workers, and that cancel and retry backups and loads."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+
+from metaserver.domain import fates, schedules, transfers
+from metaserver.domain.command import Command, handles
+from metaserver.domain.event_texts import Text
+from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.results import Done, Reason, RefusedError
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import TASK
+from metaserver.features.snapshots.commands.snapshots import remove_expired
+from metaserver.features.transfers.records import (
+    Progress,
+    Transfer,
+    TransferChanged,
+    TransferKind,
+    TransferState,
+)
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class ReportTransfer(Command[Done]):
+    """Saves how far a run has come. With `ended`, it is done, or has failed if it has an error."""
+
+    at_ms: int
+    transfer_id: int
+    run: int
+    progress: Progress
+    ended: bool = False
+    request_id: bytes = b""
+
+
+def _task(action: str, state: MetaState, transfer_id: int, reason: str = "") -> Text:
+    task = state.transfers.open.get(transfer_id)
+    return Text(action, task.name, task.holder, reason) if task else Text(action, f"#{transfer_id}")
+
+
+def _reported(state: MetaState, command: ReportTransfer) -> Text | None:
+    error = command.progress.error
+    action = "task.fail" if error else "task.finish"
+    return _task(action, state, command.transfer_id, error) if command.ended else None
+
+
+@handles(ReportTransfer, TASK, fates.TASKS, _reported)
+def report_transfer(state: MetaState, command: ReportTransfer) -> Done:
+    transfer = state.transfers.open.get(command.transfer_id)
+    if transfer is None or not transfer.is_active or transfer.run != command.run:
+        return Done(changed=False)
+    transfer = replace(transfer, progress=command.progress)
+    if not command.ended:
+        state.put_transfer(transfer)
+    elif command.progress.error:
+        transfers.end(state, transfer, TransferState.FAILED, command.at_ms)
+    else:
+        transfers.end(state, transfer, TransferState.DONE, command.at_ms)
+        _credit_schedule(state, transfer, command.at_ms)
+    return Done(changed=True)
+
+
+def _credit_schedule(state: MetaState, transfer: Transfer, at_ms: int) -> None:
+    volume = state.volumes.get(transfer.volume_id)
+    if transfer.kind is TransferKind.METADATA and state.metadata_schedule:
+        state.metadata_schedule = replace(state.metadata_schedule, backed_up_at_ms=at_ms)
+    elif volume and (schedule := volume.schedule(transfer.schedule)) and schedule.backup:
+        schedule = replace(schedule, backed_up_at_ms=at_ms, backed_up_id=transfer.snapshot_id)
+        schedules.store(state, volume, schedule)
+        remove_expired(state, volume, schedule)
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class CancelTransfer(Command[TransferChanged]):
+    request_id: bytes
+    at_ms: int
+    transfer_id: int
+    readers_fenced: bool = False  # of a load: the deletions above its base are applied (R17)
+
+
+@handles(CancelTransfer, TASK, fates.TASKS, lambda s, c: _task("task.cancel", s, c.transfer_id))
+def cancel_transfer(state: MetaState, command: CancelTransfer) -> TransferChanged:
+    transfer = need_open(state, command.transfer_id)
+    is_unread = command.readers_fenced and not state.lineage.child_count(transfer.base_id)
+    if transfer.base_id and not is_unread:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Task {transfer.transfer_id} loads volume '{transfer.name}', which would lack data.",
+            "Delete the volume, with its snapshots and clones. That ends the task."
+            + (" A volume in the trash must be purged." if state.trash else ""),
+        )
+    transfers.end(state, transfer, TransferState.CANCELLED, command.at_ms)
+    return TransferChanged(transfer.transfer_id)
+
+
+@since(LOG_0_2)
+@dataclass(frozen=True, slots=True)
+class RetryTransfer(Command[TransferChanged]):
+    request_id: bytes
+    transfer_id: int
+    secrets: str = field(repr=False)
+
+
+@handles(RetryTransfer, TASK, fates.TASKS, lambda s, c: _task("task.retry", s, c.transfer_id))
+def retry_transfer(state: MetaState, command: RetryTransfer) -> TransferChanged:
+    transfer = need_open(state, command.transfer_id)
+    if transfer.is_local:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Only the machine that began task {transfer.transfer_id} can read its source.",
+            "Repeat `curve volume import` there.",
+        )
+    if transfers.is_paused(state, transfer.remote):
+        raise transfers.paused_refusal(transfer.remote)
+    remote = replace(transfer.remote, secrets=command.secrets)
+    return transfers.restart(state, replace(transfer, remote=remote))
+
+
+def need_open(state: MetaState, transfer_id: int) -> Transfer:
+    if transfer_id not in state.transfers.open:
+        raise RefusedError(
+            Reason.NOT_FOUND,
+            f"There is no unfinished backup or load with the id {transfer_id}.",
+            "See: curve task list",
+        )
+    return state.transfers.open[transfer_id]

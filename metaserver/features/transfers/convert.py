@@ -1,0 +1,92 @@
+"""Transfers, from domain records to published messages and back. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Iterable
+from dataclasses import asdict
+from itertools import islice
+
+from curve_py.access.credential import Credential
+from curve_py.proto import transfer_pb2 as pb
+from metaserver.adapters.sealing import unseal
+from metaserver.api.convert import target_message
+from metaserver.domain.state import MetaState
+from metaserver.features.transfers.records import Progress, Transfer, TransferKind
+from metaserver.features.transfers.workers import Report, Workers
+
+LISTED_MAX = 1000  # open transfers in one list, the oldest first
+_TEXT_CHARACTERS_MAX = 1000
+
+
+def report_of(message: pb.TransferReport) -> Report:
+    texts = message.base, message.error, message.error_kind, message.remedy
+    progress = Progress(
+        message.size_bytes,
+        message.done_bytes,
+        message.stored_bytes,
+        message.loaded_bytes,
+        *(text[:_TEXT_CHARACTERS_MAX] for text in texts),
+    )
+    return Report(message.transfer_id, message.run, progress, message.ended)
+
+
+def transfer_message(workers: Workers, transfer: Transfer) -> pb.Transfer:
+    state, worker, progress = workers.view(transfer)
+    is_backup = transfer.kind is TransferKind.BACKUP
+    return pb.Transfer(
+        id=transfer.transfer_id,
+        kind=transfer.kind,
+        state=state,
+        name=transfer.name,
+        volume_id=transfer.snapshot_id if is_backup else transfer.volume_id,
+        url=transfer.remote.url,
+        schedule=transfer.schedule,
+        started_at_ms=transfer.started_at_ms,
+        ended_at_ms=transfer.ended_at_ms,
+        worker=worker,
+        **{name: value for name, value in asdict(progress).items() if name != "loaded_bytes"},
+    )
+
+
+def transfer_messages(state: MetaState, workers: Workers, volume_id: int = 0) -> list[pb.Transfer]:
+    table = state.transfers
+    unfinished: Iterable[Transfer] = table.of(volume_id) if volume_id else table.open.values()
+    ended = (t for t in table.ended.values() if volume_id in (0, t.volume_id, t.snapshot_id))
+    listed = sorted([*islice(unfinished, LISTED_MAX), *ended], key=lambda t: t.transfer_id)
+    return [transfer_message(workers, transfer) for transfer in listed]
+
+
+def assignment_message(
+    state: MetaState, workers: Workers, transfer: Transfer, credential: Credential
+) -> pb.TransferAssignment:
+    remote = transfer.remote
+    message = pb.TransferAssignment(
+        transfer=transfer_message(workers, transfer),
+        run=transfer.run,
+        holder=transfer.holder,
+        full=transfer.full,
+        loaded_bytes=transfer.progress.loaded_bytes,
+    )
+    secrets = unseal(credential, remote.secrets)
+    if transfer.content is None:
+        message.target.CopyFrom(target_message(state, remote))
+        message.target.secrets.CopyFrom(secrets)
+        message.tag_key = hmac.digest(credential.keyring().secret, b"curve backup tags", "sha256")
+    else:
+        message.base_name = state.volumes[transfer.base_id].name
+        message.source.CopyFrom(pb.LoadSource(secrets=secrets, **asdict(transfer.content)))
+        message.source.url, message.source.bytes_per_second = remote.url, remote.bytes_per_second
+    return message
+
+
+def metadata_schedule_message(state: MetaState) -> pb.MetadataSchedule | None:
+    schedule = state.metadata_schedule
+    if schedule is None or schedule.backup is None:
+        return None
+    return pb.MetadataSchedule(
+        every_seconds=schedule.every_seconds,
+        target=target_message(state, schedule.backup),
+        next_at_ms=schedule.next_at_ms,
+        backed_up_at_ms=schedule.backed_up_at_ms,
+    )

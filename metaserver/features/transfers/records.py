@@ -1,0 +1,168 @@
+"""The records of backups and loads, and the table that holds them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from metaserver.domain.log_version import LOG_0_3, since
+
+ENDED_MAX = 200
+
+
+class TransferKind(StrEnum):
+    BACKUP = "backup"
+    LOAD = "load"
+    METADATA = "metadata"
+
+
+class TransferState(StrEnum):
+    ACTIVE = "active"
+    FAILED = "failed"  # it stays until it is retried, cancelled or replaced
+    DONE = "done"
+    CANCELLED = "cancelled"
+
+
+@dataclass(frozen=True, slots=True)
+class Owner:
+    """The key that has ordered a backup. Without a name, it is the cluster's secret."""
+
+    key: str = ""
+    created_at_ms: int = 0  # tells the key from a later one with its name
+
+
+@since(LOG_0_3, "owner")
+@dataclass(frozen=True, slots=True)
+class Remote:
+    """The other end of a transfer."""
+
+    url: str
+    secrets: str = field(default="", repr=False)  # sealed with the cluster's secret
+    bytes_per_second: int = 0
+    recipient: str = ""  # the public key for which backups are encrypted
+    keep: int = 0  # of a schedule's backups; 0: as many as it keeps snapshots
+    owner: Owner | None = None  # of a backup; none is recorded before version 10 of the log
+
+    @property
+    def place(self) -> str:
+        """The URL without its query, which may hold a signature."""
+        return self.url.partition("?")[0]
+
+
+@dataclass(frozen=True, slots=True)
+class Content:
+    """What a load copies, as in the message LoadSource."""
+
+    format: str
+    version: str
+    size_bytes: int
+    local: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """What a worker has reported, as in the message TransferReport."""
+
+    size_bytes: int = 0
+    done_bytes: int = 0
+    stored_bytes: int = 0
+    loaded_bytes: int = 0
+    base: str = ""
+    error: str = ""
+    error_kind: str = ""
+    remedy: str = ""
+
+
+NO_PROGRESS = Progress()
+
+
+@dataclass(frozen=True, slots=True)
+class Transfer:
+    transfer_id: int
+    kind: TransferKind
+    name: str
+    remote: Remote
+    started_at_ms: int
+    volume_id: int = 0  # that is loaded, or whose snapshot is backed up; it may be deleted by now
+    snapshot_id: int = 0  # that it reads
+    base_id: int = 0  # of a load: the hidden volume that it writes
+    content: Content | None = None
+    schedule: str = ""
+    full: bool = False
+    run: int = 1  # reports about an earlier run do not count
+    state: TransferState = TransferState.ACTIVE
+    progress: Progress = NO_PROGRESS
+    ended_at_ms: int = 0
+
+    @property
+    def is_active(self) -> bool:
+        return self.state is TransferState.ACTIVE
+
+    @property
+    def is_local(self) -> bool:
+        return self.content is not None and self.content.local
+
+    @property
+    def holder(self) -> str:
+        """The name on its attachments."""
+        return f"task {self.transfer_id} ({self.kind})"
+
+
+@dataclass(frozen=True, slots=True)
+class TransferChanged:
+    """Stands for the transfer in a remembered result, which must not keep its secrets."""
+
+    transfer_id: int
+
+
+@dataclass(frozen=True, slots=True)
+class DamagedBackup:
+    backup: str  # VOLUME@ID
+    name: str  # VOLUME@SNAPSHOT
+    url: str
+    volume_id: int
+    reported_at_ms: int
+    marked: bool = False  # the repository knows it too
+
+
+@dataclass(frozen=True, slots=True)
+class ClaimTokens:
+    """By these a volume's schedules recognize their claims in repositories."""
+
+    volume_id: int  # 0: the metadata
+    tokens: tuple[str, ...]  # oldest first
+
+
+class TransferTable:
+    def __init__(self) -> None:
+        self.open: dict[int, Transfer] = {}  # active or failed, oldest first
+        self.ended: dict[int, Transfer] = {}  # the last ones
+        self.loads: dict[int, Transfer] = {}  # the open ones by their base; derived, like the next
+        self._of_volume: dict[int, set[int]] = {}
+
+    def get(self, transfer_id: int) -> Transfer | None:
+        return self.open.get(transfer_id) or self.ended.get(transfer_id)
+
+    def of(self, volume_id: int) -> list[Transfer]:
+        """The open transfers of a volume or a snapshot; with 0, those of the metadata."""
+        return [self.open[i] for i in sorted(self._of_volume.get(volume_id, ()))]
+
+    def put(self, transfer: Transfer) -> None:
+        number = transfer.transfer_id
+        volume_ids = {transfer.volume_id, transfer.snapshot_id or transfer.volume_id}
+        if transfer.state in (TransferState.ACTIVE, TransferState.FAILED):
+            self.open[number] = transfer
+            if transfer.base_id:
+                self.loads[transfer.base_id] = transfer
+            for volume_id in volume_ids:
+                self._of_volume.setdefault(volume_id, set()).add(number)
+            return
+        if self.open.pop(number, None):
+            self.loads.pop(transfer.base_id, None)
+            for volume_id in volume_ids:
+                self._of_volume[volume_id].remove(number)
+                if not self._of_volume[volume_id]:
+                    del self._of_volume[volume_id]
+        self.ended[number] = transfer
+        if len(self.ended) > ENDED_MAX:
+            del self.ended[next(iter(self.ended))]

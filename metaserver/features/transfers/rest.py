@@ -1,0 +1,47 @@
+"""The routes for tasks: moving replicas, backups and loads. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated
+
+from fastapi import APIRouter, Path
+
+from curve_py.client import operations, transfer_operations
+from curve_py.client.records import TaskList
+from curve_py.client.transfer_records import TransferInfo
+from metaserver.api.rest import shapes
+from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.shapes import PAGE_MAX, After, Limit
+
+router = APIRouter(prefix="/tasks", tags=["tasks"])
+
+TaskId = Annotated[int, Path(ge=1, lt=shapes.ID_END)]
+
+
+@dataclass(frozen=True)
+class TaskPage(shapes.Page, TaskList):
+    pass
+
+
+@router.get("")
+@needs("ListTasks")
+async def list_tasks(cluster: Cluster, after: After = 0, limit: Limit = PAGE_MAX) -> TaskPage:
+    """The moves of replicas, and a page of the backups and loads (`transfers`)."""
+    tasks = await cluster.run(operations.tasks())
+    page, following = shapes.page_by_id(tasks.transfers, lambda each: each.task_id, after, limit)
+    return shapes.extended(TaskPage, tasks, transfers=page, next=following)
+
+
+@router.get("/{task_id}")
+@needs("ListTransfers")
+async def get_task(cluster: Cluster, task_id: TaskId) -> TransferInfo:
+    """One backup or load."""
+    return await cluster.run(transfer_operations.get(task_id))
+
+
+@router.post("/{task_id}/cancel")
+@needs("CancelTransfer")
+async def cancel_task(cluster: Cluster, task_id: TaskId) -> TransferInfo:
+    return await cluster.run(transfer_operations.cancel(task_id))

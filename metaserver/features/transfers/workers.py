@@ -1,0 +1,312 @@
+"""Hands transfers to workers, and passes the chunkservers' misses on to them.
+
+Which worker has a transfer is known only in the leader's memory, and a new leader learns it from
+the workers' reports. That is enough because two workers on one transfer do no harm: both write the
+same content. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from curve_py.errors import CurveError, ErrorKind
+from curve_py.placement import volume_ranges
+from curve_py.sources.source import WINDOW_BYTES
+from metaserver.domain.state import MetaState
+from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer
+from metaserver.features.transfers.records import Progress, Transfer, TransferKind
+from metaserver.service.health import Health
+from metaserver.service.metaserver import now_ms
+from metaserver.service.passes import Pace, on_change, repeat, wait_for
+from metaserver.service.replicator import Replicator
+
+SILENT_SECONDS = 5.0  # after which a worker's transfers go to another
+_UNSERVED_SECONDS = 20.0
+_BUSY_POLL_SECONDS, _IDLE_POLL_SECONDS = 0.1, 1.0
+_SAVE_SECONDS = 5.0
+_PASS_PAUSE_SECONDS = 0.02
+_WANTED_MAX = 256  # windows of one load; the chunkservers repeat the others
+_BACKUPS_HELD_MAX = 64  # by one worker, with those that wait for their repository
+
+
+class Report(NamedTuple):
+    transfer_id: int
+    run: int
+    progress: Progress
+    ended: bool
+
+
+class Miss(NamedTuple):
+    base_id: int
+    chunk: int
+    offset_bytes: int
+    size_bytes: int
+
+
+@dataclass(slots=True)
+class Worker:
+    name: str
+    backups_max: int
+    local_transfer_id: int  # not 0: it is a client that loads a source of its own
+    heard_at: float = field(default_factory=time.monotonic)
+
+
+@dataclass(slots=True)
+class Orders:
+    start: list[Transfer] = field(default_factory=list)
+    stop_ids: list[int] = field(default_factory=list)
+    wanted: list[tuple[int, int]] = field(default_factory=list)  # transfer, offset of a window
+
+
+@dataclass(slots=True)
+class _Run:
+    """What the leader knows of an active transfer beyond its record."""
+
+    number: int
+    progress: Progress
+    worker: str = ""
+    free_since: float = field(default_factory=time.monotonic)  # it may be assigned from then on
+    saved_at: float = field(default_factory=time.monotonic)
+    wanted: dict[int, None] = field(default_factory=dict)
+
+
+class Workers:
+    """One per process; `supervise` is a duty of the leader."""
+
+    def __init__(
+        self,
+        replicator: Replicator,
+        health: Health,
+        start_worker: Callable[[], Awaitable[None]] | None,
+    ) -> None:
+        self._replicator = replicator
+        self._health = health
+        self._start_worker = start_worker
+        self._workers: dict[str, Worker] = {}
+        self._runs: dict[int, _Run] = {}
+        self._polls: set[asyncio.Event] = set()
+
+    @property
+    def _state(self) -> MetaState:
+        return self._replicator.state
+
+    def view(self, transfer: Transfer) -> tuple[str, str, Progress]:
+        """The state that users see, the worker, and the newest progress."""
+        if not transfer.is_active:
+            return transfer.state, "", transfer.progress
+        run = self._run_of(transfer)
+        if run.worker:
+            return "waiting" if run.progress.error else "running", run.worker, run.progress
+        if _is_unserved(run) and not self._general_workers():
+            remedy = "See the metaserver's log." if self._start_worker else "Start curve-worker."
+            return "waiting", "", _with_error(run.progress, "No worker runs.", remedy)
+        return "queued", "", run.progress
+
+    def _run_of(self, transfer: Transfer) -> _Run:
+        run = self._runs.get(transfer.transfer_id)
+        if run is None or run.number != transfer.run:
+            run = self._runs[transfer.transfer_id] = _Run(transfer.run, transfer.progress)
+        return run
+
+    def _active(self) -> Iterator[tuple[Transfer, _Run]]:
+        return ((t, self._run_of(t)) for t in self._state.transfers.open.values() if t.is_active)
+
+    def _general_workers(self) -> list[Worker]:
+        return [worker for worker in self._workers.values() if not worker.local_transfer_id]
+
+    def _wake_polls(self) -> None:
+        for poll in self._polls:
+            poll.set()
+
+    # --- Workers --------------------------------------------------------------------------------
+
+    async def prepare(self) -> None:
+        """Starts a worker if none runs and the settings allow it."""
+        if self._start_worker and not self._general_workers():
+            await self._start_worker()
+
+    async def heartbeat(self, worker: Worker, reports: Sequence[Report], leaving: bool) -> Orders:
+        """Waits briefly if there is nothing to tell the worker."""
+        self._replicator.require_leader()
+        self._workers[worker.name] = worker
+        orders = Orders()
+        for report in reports:
+            if not await self._take(worker, report):
+                orders.stop_ids.append(report.transfer_id)
+        if leaving:
+            self._forget(worker)
+            return orders
+        reported = {report.transfer_id for report in reports}
+        self._add_work(worker, reported, orders)
+        if orders == Orders():
+            self._polls.add(news := asyncio.Event())
+            try:
+                await wait_for(news, _BUSY_POLL_SECONDS if reports else _IDLE_POLL_SECONDS)
+            finally:
+                self._polls.remove(news)
+            self._add_work(worker, reported, orders)
+        return orders
+
+    async def fail(self, transfer: Transfer, error: CurveError) -> None:
+        """Ends a run that cannot be handed to its worker."""
+        progress = replace(
+            transfer.progress, error=error.message, error_kind=error.kind.value, remedy=error.remedy
+        )
+        await self._replicator.submit(
+            ReportTransfer(now_ms(), transfer.transfer_id, transfer.run, progress, ended=True)
+        )
+
+    async def _take(self, worker: Worker, report: Report) -> bool:
+        """Whether the worker is to go on with the transfer."""
+        transfer = self._state.transfers.open.get(report.transfer_id)
+        if transfer is None or not transfer.is_active or transfer.run != report.run:
+            return False
+        run = self._run_of(transfer)
+        if run.worker not in ("", worker.name):
+            return False
+        run.worker, run.progress = worker.name, report.progress
+        has_advanced = report.progress.loaded_bytes > transfer.progress.loaded_bytes
+        if report.ended or (has_advanced and time.monotonic() > run.saved_at + _SAVE_SECONDS):
+            run.saved_at = time.monotonic()
+            await self._replicator.submit(ReportTransfer(now_ms(), *report))
+        return not report.ended
+
+    def _add_work(self, worker: Worker, reported: set[int], orders: Orders) -> None:
+        if worker.name not in self._workers:  # it has left during its poll
+            return
+        active = list(self._active())
+        held = Counter((run.worker, transfer.kind) for transfer, run in active)
+        busy = Counter((run.worker, t.kind) for t, run in active if not run.progress.error)
+
+        def has_turn(kind: TransferKind) -> bool:
+            able = {
+                each.name: busy[each.name, kind]
+                for each in self._general_workers()
+                if kind is not TransferKind.BACKUP
+                or (
+                    busy[each.name, kind] < each.backups_max
+                    and held[each.name, kind] < _BACKUPS_HELD_MAX
+                )
+            }
+            return able.get(worker.name) == min(able.values(), default=0)
+
+        turns = {kind: has_turn(kind) for kind in TransferKind}
+        for transfer, run in active:
+            number, kind = transfer.transfer_id, transfer.kind
+            fits = number == worker.local_transfer_id if transfer.is_local else turns[kind]
+            if fits and self._is_free(transfer, run):
+                run.worker, run.progress = worker.name, transfer.progress
+                held[worker.name, kind] += 1
+                busy[worker.name, kind] += 1
+                turns[kind] = has_turn(kind)
+            if run.worker == worker.name:
+                if number not in reported:  # also if an earlier answer was lost
+                    orders.start.append(transfer)
+                orders.wanted += [(number, offset) for offset in run.wanted]
+                run.wanted.clear()
+
+    def _is_free(self, transfer: Transfer, run: _Run) -> bool:
+        """A base must not be written before all its copysets have created it (R17)."""
+        is_branching = self._state.is_busy(transfer.base_id)
+        return not run.worker and time.monotonic() >= run.free_since and not is_branching
+
+    def _forget(self, worker: Worker) -> None:
+        self._workers.pop(worker.name, None)
+        for run in self._runs.values():
+            if run.worker == worker.name:
+                run.worker, run.free_since = "", time.monotonic()
+
+    # --- Chunkservers ---------------------------------------------------------------------------
+
+    async def note_misses(self, misses: Iterable[Miss]) -> list[int]:
+        """Returns the bases that no worker is going to load."""
+        self._replicator.require_leader()
+        doubtful = set()
+        for base_id, *place in misses:
+            load = self._state.transfers.loads.get(base_id)
+            if load is None or not load.is_active:
+                doubtful.add(base_id)
+                continue
+            base, wanted = self._state.volumes[base_id], self._run_of(load).wanted
+            chunk, start, length = place
+            layout = base.stripe_unit_bytes, base.stripe_count
+            for offset, size in volume_ranges(chunk, start, length, *layout):
+                windows = range(offset - offset % WINDOW_BYTES, offset + size, WINDOW_BYTES)
+                wanted.update(dict.fromkeys(windows[: _WANTED_MAX - len(wanted)]))
+            self._wake_polls()
+        if doubtful:
+            await self._replicator.read_barrier()
+        return sorted(filter(self._has_failed, doubtful))
+
+    def _has_failed(self, base_id: int) -> bool:
+        """The deletion of a finished base may still be on its way to the copysets."""
+        load = self._state.transfers.loads.get(base_id)
+        return not load.is_active if load else base_id not in self._state.deletions
+
+    # --- The duty -------------------------------------------------------------------------------
+
+    async def supervise(self) -> None:
+        self._workers.clear()
+        self._runs.clear()
+        for _, run in self._active():  # their workers get time to report to this leader
+            run.free_since += SILENT_SECONDS
+        unread: dict[int, set[int]] = {}
+
+        async def one_pass() -> Pace:
+            await self._find_workers()
+            await self._end_unread_loads(unread)
+            if not self._state.transfers.open:
+                return on_change()
+            pause = _PASS_PAUSE_SECONDS * (1 + len(self._runs) / 200)
+            return on_change(unfinished=True, pause_seconds=pause)
+
+        await repeat(one_pass, self._replicator.watches.everything())
+
+    async def _find_workers(self) -> None:
+        for worker in list(self._workers.values()):
+            if time.monotonic() > worker.heard_at + SILENT_SECONDS:
+                self._forget(worker)
+        active = list(self._active())
+        self._runs = {transfer.transfer_id: run for transfer, run in active}
+        free = [(t, run) for t, run in active if self._is_free(t, run)]
+        if any(not transfer.is_local for transfer, _ in free):
+            self._wake_polls()
+            await self.prepare()
+        for transfer, run in free:
+            if transfer.is_local and _is_unserved(run):
+                progress = _with_error(
+                    run.progress,
+                    "The command that was importing it has stopped.",
+                    "Repeat that `curve volume import`, or delete the volume.",
+                )
+                await self._replicator.submit(
+                    ReportTransfer(now_ms(), transfer.transfer_id, run.number, progress, True)
+                )
+
+    async def _end_unread_loads(self, unread: dict[int, set[int]]) -> None:
+        """A base goes only after the deletions of its readers have reached the copysets. Until
+        then a client could still read, and would get zeros for what was never loaded (R17).
+        """
+        state = self._state
+        for base_id, load in list(state.transfers.loads.items()):
+            if base_id in state.volumes and not state.lineage.child_count(base_id):
+                deletions = state.deletions_by_pool().get(state.volumes[base_id].pool_id, {})
+                pending = deletions.keys() - self._health.deleted_in_reach
+                if not unread.setdefault(base_id, pending) & pending:
+                    del unread[base_id]
+                    await self._replicator.submit(
+                        CancelTransfer(b"", now_ms(), load.transfer_id, readers_fenced=True)
+                    )
+
+
+def _is_unserved(run: _Run) -> bool:
+    return not run.worker and time.monotonic() > run.free_since + _UNSERVED_SECONDS
+
+
+def _with_error(progress: Progress, message: str, remedy: str) -> Progress:
+    return replace(progress, error=message, error_kind=ErrorKind.UNAVAILABLE.value, remedy=remedy)

@@ -1,0 +1,60 @@
+"""The RPCs about the trash."""
+
+from __future__ import annotations
+
+import heapq
+from typing import Any
+
+from curve_py.errors import NotFoundError
+from curve_py.proto import meta_pb2 as pb
+from metaserver.api.convert import check_reference, request_id_of
+from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc
+from metaserver.domain.touches import TRASHED, Touches
+from metaserver.features.trash.commands import PurgeVolume, RestoreVolume
+from metaserver.service.acting_key import narrow, own_pool
+from metaserver.service.metaserver import now_ms
+
+_PAGE_MAX = 200
+
+
+class TrashCalls(Calls):
+    @rpc(VIEWERS, Touches(pool="pool_name"))
+    async def ListTrash(self, request: pb.ListTrashRequest, _: Any) -> pb.ListTrashResponse:
+        state = await self._replicator.read_barrier()
+        pool = state.pool_of_name(request.pool_name)
+        if request.pool_name and pool is None:
+            raise NotFoundError(f"There is no pool '{request.pool_name}'.", "See: curve pool list")
+        limit, after = min(request.limit or _PAGE_MAX, _PAGE_MAX), request.after_volume_id
+        own = (i for i in state.trash if not pool or state.volumes[i].pool_id == pool.pool_id)
+        ids = heapq.nsmallest(limit + 1, (i for i in own if i > after))
+        answer = pb.ListTrashResponse(next_after_volume_id=ids[limit - 1] if ids[limit:] else 0)
+        for volume_id in ids[:limit]:
+            volume, trashed = state.volumes[volume_id], state.trash[volume_id]
+            answer.volumes.add(
+                volume_id=volume_id,
+                name=volume.name,
+                pool_name=state.pools[volume.pool_id].name,
+                size_bytes=volume.size_bytes,
+                deleted_at_ms=trashed.deleted_at_ms,
+                expires_at_ms=trashed.expires_at_ms,
+                is_share=trashed.share is not None,
+                labels=dict(volume.labels),
+            )
+        narrow(answer.volumes, lambda each: each.pool_name == own_pool())
+        return answer
+
+    @rpc(PROVISIONERS, TRASHED)
+    async def RestoreVolume(self, request: pb.RestoreVolumeRequest, _: Any) -> pb.Volume:
+        request_id = request_id_of(request.header)
+        check_reference(request.name, request.volume_id)
+        return await self._change_volume(
+            RestoreVolume(request_id, request.name, request.volume_id, request.new_name, now_ms())
+        )
+
+    @rpc(PROVISIONERS, TRASHED)
+    async def PurgeVolume(self, request: pb.PurgeVolumeRequest, _: Any) -> pb.DeleteVolumeResponse:
+        request_id = request_id_of(request.header)
+        check_reference(request.name, request.volume_id)
+        command = PurgeVolume(request_id, request.name, request.volume_id)
+        result = await self._meta.change(command)
+        return pb.DeleteVolumeResponse(volume_id=result.volume_id)

@@ -1,0 +1,1 @@
+"""Creating, resizing, renaming and deleting volumes."""

@@ -1,0 +1,149 @@
+"""The leader's duties that carry deletions to the copysets, first to those that a volume reached.
+
+A copyset without a majority can hold up its deletions for any time. A deletion that gets no further
+therefore makes way for others, which free their space meanwhile, and later asks only the missing
+copysets. The next leader asks all copysets again, which does no harm.
+
+A copyset remembers deleted volumes as ranges of ids (native/copyset/state/fences.h). If it heard
+only of the volumes that reached it, their ids would be scattered, and its checkpoint would grow for
+ever. `spread` therefore tells the rest of the pool. No client and no free space waits for that, so
+the ids go in batches, and a large pool rests between them. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Container, Iterable
+from functools import partial
+from itertools import islice
+
+from metaserver.domain.ports import ChunkserverGateway, CopysetOutcome
+from metaserver.domain.state import Changes, MetaState
+from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.volumes.commands.lifecycle import ConfirmDeleted
+from metaserver.service.commander import Round, order
+from metaserver.service.health import Health
+from metaserver.service.passes import for_each
+from metaserver.service.replicator import Replicator
+
+_DELETIONS_AT_ONCE = 8
+
+_OF_EACH_POOL = 32
+_ENTRIES_PER_ORDER_MAX = 2048  # volumes times copysets, which a store must apply within one call
+_CONFIRMATIONS_AT_ONCE = 32
+_REST_SECONDS_PER_STORE = 0.01
+
+
+class Turns:
+    def __init__(self) -> None:
+        # By pool and volume, who was tried last is the last: copysets that are missing, as bits by
+        # index, since there may be thousands of both.
+        self._waiting: dict[int, dict[int, int]] = {}
+
+    def next(self, state: MetaState, done: Container[int]) -> list[int]:
+        """Volumes: some of each pool, those first that were never tried, and none of `done`."""
+        volume_ids: list[int] = []
+        for pool_id, deletions in state.deletions_by_pool().items():
+            waiting = self._waiting.setdefault(pool_id, {})
+            for volume_id in list(islice(waiting, _OF_EACH_POOL)):
+                if volume_id not in deletions or volume_id in done:
+                    del waiting[volume_id]
+            new = (each for each in deletions if each not in waiting and each not in done)
+            volume_ids += islice(new, _OF_EACH_POOL)
+            volume_ids += (each for each in islice(waiting, _OF_EACH_POOL) if each not in done)
+        return volume_ids
+
+    def missing(self, pool_id: int, volume_id: int, copyset_ids: Iterable[int]) -> set[int]:
+        """Of these copysets of its pool, those that have not confirmed."""
+        bits = self._waiting.get(pool_id, {}).get(volume_id, -1)
+        return {copyset_id for copyset_id in copyset_ids if bits >> (copyset_id & 0xFFFFFFFF) & 1}
+
+    def give_way(self, pool_id: int, volume_id: int, missing: Iterable[int]) -> None:
+        """To all others of its pool."""
+        waiting = self._waiting.setdefault(pool_id, {})
+        waiting.pop(volume_id, None)
+        waiting[volume_id] = sum(1 << (copyset_id & 0xFFFFFFFF) for copyset_id in missing)
+
+
+class Deletions:
+    def __init__(self, replicator: Replicator, gateway: ChunkserverGateway, health: Health) -> None:
+        self._replicator = replicator
+        self._gateway = gateway
+        self._health = health
+
+    async def run(self) -> None:
+        """Deleted volumes get their fence at infinity and give their space back."""
+        turns = Turns()
+        await for_each(
+            self._replicator.watches,
+            lambda: turns.next(self._replicator.state, self._health.deleted_in_reach),
+            partial(self._delete, turns),
+            _DELETIONS_AT_ONCE,
+            lambda volume_id: self._replicator.state.deletions[volume_id].pool_id,
+        )
+
+    async def _delete(self, turns: Turns, volume_id: int) -> bool:
+        """Until the copysets that it reached have confirmed it, or none that is missing does."""
+        state = self._replicator.state
+        deletion = state.deletions.get(volume_id)
+        if deletion is None or not state.pools[deletion.pool_id].is_ready:
+            return False
+
+        async def send(chunkserver: Chunkserver, copyset_ids: list[int]) -> CopysetOutcome:
+            return await self._gateway.delete_volume(
+                chunkserver.admin_address, chunkserver.store_id, volume_id, copyset_ids
+            )
+
+        def still_wanted() -> bool:
+            return volume_id in self._replicator.state.deletions
+
+        pool = state.pools[deletion.pool_id]
+        indexes = deletion.reached or range(pool.usable_count)
+        missing = turns.missing(pool.pool_id, volume_id, (pool.pool_id << 32 | i for i in indexes))
+        round_ = Round([state.copysets[copyset_id] for copyset_id in missing], self._health)
+        tries = pool.replica_count + 1  # of each copyset every replica is asked
+        if await order(lambda: self._replicator.state, round_, send, still_wanted, tries):
+            if len(indexes) < pool.usable_count:  # `spread` tells the others, and confirms it
+                self._health.deleted_in_reach.add(volume_id)
+                self._replicator.watches.notify(Changes(volumes={volume_id}))
+            else:
+                await self._replicator.submit(ConfirmDeleted(volume_id))
+            return True
+        turns.give_way(pool.pool_id, volume_id, round_.pending_ids())
+        return round_.pending < len(missing)
+
+    async def spread(self) -> None:
+        await for_each(
+            self._replicator.watches,
+            lambda: [pool_id for pool_id in self._replicator.state.pools if self._due(pool_id, 1)],
+            self._spread_batch,
+            1,
+            lambda pool_id: pool_id,
+        )
+
+    def _due(self, pool_id: int, count_max: int) -> list[int]:
+        deletions = self._replicator.state.deletions_by_pool().get(pool_id, {})
+        return list(
+            islice(filter(self._health.deleted_in_reach.__contains__, deletions), count_max)
+        )
+
+    async def _spread_batch(self, pool_id: int) -> bool:
+        state = self._replicator.state
+        pool = state.pools[pool_id]
+        round_ = Round(list(state.copysets_of(pool, stop=pool.usable_count)), self._health)
+        led_counts = [len(copyset_ids) for copyset_ids in round_.by_store().values()]
+        volume_ids = self._due(pool_id, max(1, _ENTRIES_PER_ORDER_MAX // max(led_counts)))
+
+        async def send(chunkserver: Chunkserver, copyset_ids: list[int]) -> CopysetOutcome:
+            return await self._gateway.delete_volumes(
+                chunkserver.admin_address, chunkserver.store_id, volume_ids, copyset_ids
+            )
+
+        if not await order(lambda: self._replicator.state, round_, send, lambda: bool(volume_ids)):
+            return False
+        for first in range(0, len(volume_ids), _CONFIRMATIONS_AT_ONCE):
+            part = volume_ids[first : first + _CONFIRMATIONS_AT_ONCE]
+            await asyncio.gather(*(self._replicator.submit(ConfirmDeleted(each)) for each in part))
+            self._health.deleted_in_reach.difference_update(part)
+        await asyncio.sleep(_REST_SECONDS_PER_STORE * len(led_counts))
+        return True

@@ -1,0 +1,199 @@
+"""The record of a volume or a snapshot, and the remedies that refusals about one give."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from curve_py.qos import NO_LIMITS, QosLimits
+from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER
+from metaserver.domain.results import Reason, RefusedError
+from metaserver.features.attachments.records import Attachment, AttachMode, Fence, Publication
+from metaserver.features.shares.records import Share
+from metaserver.features.snapshots.records import Schedule, Snapshot
+
+
+class VolumeContent(StrEnum):
+    """What is known of what was written: decides whether a file system may be made on it."""
+
+    UNKNOWN = "unknown"  # somebody may have written to it
+    NEW = "new"  # nobody has, but perhaps a mkfs that was cut off
+    RAW = "raw"  # used as a raw block device
+    EXT4 = "ext4"
+    XFS = "xfs"
+
+
+@dataclass(frozen=True, slots=True)
+class Branch:
+    """A volume's last clone, rollback or load. It is kept, so that a lost one can be repeated."""
+
+    serial: int
+    snapshot_id: int
+    snapshot_bytes: int  # the copysets that this size reaches have the snapshot
+    size_bytes: int  # the copysets that this size reaches get the branch
+    confirmed: bool = False
+    lost: bool = False  # some copyset did not have the snapshot
+    loads: bool = False  # `snapshot_id` is the base of a load
+
+
+@dataclass(frozen=True, slots=True)
+class Trashed:
+    """What marks a volume record as being in the trash. The record keeps its last name."""
+
+    deleted_at_ms: int
+    expires_at_ms: int
+    share: Share | None = None  # without its server and clients
+
+
+@dataclass(frozen=True, slots=True)
+class Volume:
+    volume_id: int  # never used twice
+    name: str
+    pool_id: int
+    size_bytes: int
+    stripe_unit_bytes: int
+    stripe_count: int
+    placement_id: int
+    created_at_ms: int
+    version: int
+    next_epoch: int
+    fence: Fence
+    fence_seq: int  # of `fence`: raised with each change of it
+    fenced_seq: int  # every copyset that it reaches has applied the fence of this number
+    attachments: tuple[Attachment, ...]  # by epoch
+    labels: tuple[tuple[str, str], ...] = ()  # sorted; what its maker wants remembered with it
+    content: VolumeContent = VolumeContent.UNKNOWN
+    publications: tuple[Publication, ...] = ()  # sorted by node
+    region_chunks: int = 1  # neighbours that share a copyset (curve_py/placement.py)
+    copyset_count: int = 0  # it uses the first so many of its pool; 0: the pool's original count
+    snapshot: Snapshot | None = None
+    hidden: bool = False  # the metaserver created it for itself
+    copy_of: int = 0  # of a hidden one: the snapshot that it is a copy of
+    branch: Branch | None = None
+    source_id: int = 0  # the snapshot or volume that it was cloned from, until it is flattened
+    source_name: str = ""
+    flattening: bool = False
+    schedules: tuple[Schedule, ...] = ()  # by name
+    qos: QosLimits = NO_LIMITS
+    trashed: Trashed | None = None
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether it is listed and counted as a volume."""
+        return self.snapshot is None and not self.hidden and self.trashed is None
+
+    @property
+    def owns_name(self) -> bool:
+        """Several pending snapshots may want one name, and the trash frees a volume's name."""
+        return not self.is_pending and self.trashed is None
+
+    @property
+    def is_pending(self) -> bool:
+        return self.snapshot is not None and self.snapshot.attempt != 0
+
+    @property
+    def is_listed_snapshot(self) -> bool:
+        return self.snapshot is not None and not (self.hidden or self.is_pending)
+
+    @property
+    def is_branching(self) -> bool:
+        return self.branch is not None and not self.branch.confirmed
+
+    @property
+    def is_fenced(self) -> bool:
+        """Whether every attachment that has ended is shut out (R12)."""
+        return self.fenced_seq >= self.fence_seq or not self.was_active
+
+    def schedule(self, name: str) -> Schedule | None:
+        return next((each for each in self.schedules if each.name == name), None)
+
+    def publication(self, node_id: str) -> Publication | None:
+        return next((p for p in self.publications if p.node_id == node_id), None)
+
+    def attachment(self, attachment_id: int) -> Attachment | None:
+        return next((a for a in self.attachments if a.attachment_id == attachment_id), None)
+
+    def stray_attachment(self) -> Attachment | None:
+        """An attachment that was made by hand, and not under a publication."""
+        return next((a for a in self.attachments if self.publication(a.node_id) is None), None)
+
+    def is_active(self, attachment: Attachment) -> bool:
+        return attachment.fence_seq <= self.fenced_seq
+
+    @property
+    def was_active(self) -> bool:
+        """Some attachment was. Else no client has ever got an epoch, and none is to be shut out."""
+        return self.fenced_seq > 0
+
+
+@dataclass(frozen=True, slots=True)
+class Deletion:
+    """A deleted volume of which some copyset has not yet confirmed the fence at infinity."""
+
+    volume_id: int
+    pool_id: int
+    name: str
+    reached: tuple[int, ...] = ()  # indexes of the copysets that it reached; empty: perhaps all
+
+
+@dataclass(frozen=True, slots=True)
+class Deleted:
+    volume_id: int
+    trash_expires_at_ms: int = 0
+
+
+def ending(volume_name: str, attachment_id: int) -> str:
+    """What ends an attachment, whoever has it."""
+    return f"`curve volume detach {volume_name} --attachment {attachment_id}`"
+
+
+def freeing(volume: Volume, attachment: Attachment | None = None) -> str:
+    """How whoever has it gives it up, without I/O errors in a file system that is mounted; a
+    sentence without its end. Without an attachment: of its first publication.
+    """
+    node_id = attachment.node_id if attachment else volume.publications[0].node_id
+    if attachment is None or volume.publication(node_id):
+        return (
+            f"End the pods that use it; where Kubernetes has forgotten it, use "
+            f"{unpublishing(volume.name)}"
+        )
+    if node_id:
+        return f"Unmount it on {node_id}, then run `curve volume detach {volume.name}` there"
+    end = ending(volume.name, attachment.attachment_id)
+    if attachment.holder.startswith((EXPORT_HOLDER, NVME_EXPORT_HOLDER)):
+        return (
+            f"End the export with `curve volume unexport {volume.name}`, or, if its process is "
+            f"gone, with {end}"
+        )
+    return f"End that process; if it is gone already, use {end}"
+
+
+def unpublishing(volume_name: str, node_id: str = "") -> str:
+    """What takes a volume away from a node that Kubernetes has forgotten, or from all."""
+    return f"`curve volume unpublish {volume_name}{f' --node {node_id}' if node_id else ''}`"
+
+
+def check_intact(volume: Volume) -> None:
+    """Raises RefusedError if it is a damaged snapshot."""
+    if volume.snapshot is not None and volume.snapshot.damaged:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Snapshot '{volume.name}' is damaged: a forced reconfiguration lost a part of it.",
+            f"Use another snapshot, and run `curve snapshot delete {volume.name}`.",
+        )
+
+
+def check_mode(volume: Volume, mode: AttachMode) -> None:
+    """Raises RefusedError if it is a snapshot that cannot be used in this mode."""
+    check_intact(volume)
+    if volume.snapshot is not None and mode is not AttachMode.READ_ONLY:
+        raise RefusedError(
+            Reason.INVALID,
+            f"'{volume.name}' is a snapshot, so it can only be read.",
+            f"Use it read-only, or write to a clone: curve volume clone {volume.name} NAME",
+        )
+
+
+def facts_of(snapshot: Volume) -> Snapshot:
+    assert snapshot.snapshot is not None
+    return snapshot.snapshot

@@ -1,0 +1,152 @@
+"""The routes that search, create and change volumes. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from fastapi import APIRouter
+
+from curve_py.client import operations
+from curve_py.client.records import VolumeInfo, VolumeUsage, volume_info
+from curve_py.types import CHUNK_BYTES
+from metaserver.api.convert import volume_message
+from metaserver.api.rest import shapes
+from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
+from metaserver.features.volumes import records
+from metaserver.service.acting_key import is_visible, own_pool
+from metaserver.service.passes import in_slices
+
+router = APIRouter(prefix="/volumes", tags=["volumes"])
+
+_CLAIM_LABEL = "kubernetes.claim"  # the CSI driver sets it
+
+
+@dataclass(frozen=True, kw_only=True)
+class Volume(VolumeInfo):
+    claim: str  # NAMESPACE/NAME
+    nodes: Sequence[str]  # to which it is attached or published
+
+
+@dataclass(frozen=True)
+class VolumePage(shapes.Page):
+    volumes: Sequence[Volume]
+    total: int  # on all pages
+
+
+class NewVolume(shapes.Body):
+    name: shapes.Name
+    size: shapes.Size
+    pool: shapes.Text = "default"
+    stripe_unit_bytes: shapes.Count = CHUNK_BYTES
+    stripe_count: shapes.Count = 1
+
+
+class NewName(shapes.Body):
+    name: shapes.Name
+
+
+class NewSize(shapes.Body):
+    size: shapes.Size
+
+
+class NewClone(shapes.Body):
+    name: shapes.Name
+    size: shapes.Size | None = None
+    pool: shapes.Text = ""
+
+
+class QosChange(shapes.Body):
+    """A limit that is left out stays, and 0 removes it. Bandwidths are per second."""
+
+    iops: shapes.Amount | None = None
+    read_iops: shapes.Amount | None = None
+    write_iops: shapes.Amount | None = None
+    bandwidth: shapes.Size | None = None
+    read_bandwidth: shapes.Size | None = None
+    write_bandwidth: shapes.Size | None = None
+    burst_seconds: shapes.Amount | None = None
+
+
+def volume_of(info: VolumeInfo) -> Volume:
+    return shapes.extended(Volume, info, claim=_claim(info.labels), nodes=_nodes(info))
+
+
+def _claim(labels: Mapping[str, str]) -> str:
+    return labels.get(_CLAIM_LABEL, "")
+
+
+def _nodes(volume: VolumeInfo | records.Volume) -> list[str]:
+    nodes = {each.node_id for each in volume.attachments if each.node_id}
+    return sorted(nodes.union(each.node_id for each in volume.publications))
+
+
+def _matches(volume: records.Volume, wanted: str) -> bool:
+    texts = (volume.name, _claim(dict(volume.labels)), *_nodes(volume))
+    return wanted in "\n".join(texts).casefold()
+
+
+@router.get("")
+@needs("ListVolumes")
+async def list_volumes(
+    cluster: Cluster, search: Filter = "", after: After = 0, limit: Limit = PAGE_DEFAULT
+) -> VolumePage:
+    """In order of id. `search` is a part of the name, the claim or a node, in any letter case."""
+    state = await cluster.current_state()
+    found = state.volumes_after(0, state.plain_volume_count)
+    if own_pool():
+        found = [each async for each in in_slices(found) if is_visible(state, each.volume_id)]
+    if wanted := search.strip().casefold():
+        found = [volume async for volume in in_slices(found) if _matches(volume, wanted)]
+    page, following = shapes.page_by_id(found, lambda each: each.volume_id, after, limit)
+    volumes = [volume_of(volume_info(volume_message(state, v))) async for v in in_slices(page)]
+    return VolumePage(volumes, len(found), next=following)
+
+
+@router.post("", status_code=201)
+@needs("CreateVolume")
+async def create_volume(cluster: Cluster, body: NewVolume) -> Volume:
+    return volume_of(await cluster.run(operations.create_volume(**body.model_dump())))
+
+
+@router.get("/{name}")
+@needs("GetVolume")
+async def get_volume(cluster: Cluster, name: PathName) -> Volume:
+    return volume_of(await cluster.run(operations.get_volume(name)))
+
+
+@router.delete("/{name}", status_code=204)
+@needs("DeleteVolume")
+async def delete_volume(
+    cluster: Cluster, name: PathName, force: Force = False, skip_trash: shapes.SkipTrash = False
+) -> None:
+    """Deletes the volume, or moves it to its pool's trash. Its snapshots and clones stay."""
+    await cluster.run(operations.delete_volume(name, force, skip_trash))
+
+
+@router.post("/{name}/rename")
+@needs("RenameVolume")
+async def rename_volume(cluster: Cluster, name: PathName, body: NewName) -> Volume:
+    return volume_of(await cluster.run(operations.rename_volume(name, body.name)))
+
+
+@router.get("/{name}/usage")
+@needs("GetVolumeUsage")
+async def get_volume_usage(cluster: Cluster, name: PathName) -> VolumeUsage:
+    """Asks the chunkservers how much space the volume takes."""
+    return await cluster.run(operations.volume_usage(name))
+
+
+@router.post("/{name}/resize")
+@needs("ResizeVolume")
+async def resize_volume(cluster: Cluster, name: PathName, body: NewSize) -> Volume:
+    """A volume can only grow."""
+    return volume_of(await cluster.run(operations.resize_volume(name, body.size)))
+
+
+@router.patch("/{name}/qos")
+@needs("SetVolumeQos")
+async def set_volume_qos(cluster: Cluster, name: PathName, body: QosChange) -> Volume:
+    return volume_of(await cluster.run(operations.set_volume_qos(name, **body.model_dump())))
