@@ -375,7 +375,7 @@ def _copysets(status: pb.ClusterStatus) -> Iterator[Finding]:
             yield finding(
                 "copysets_without_leader",
                 pool.name,
-                f"{count} {among} have no leader. Their I/O waits, and attaching a volume fails.",
+                f"{count} {among} have no leader. Their I/O waits, as do attaches that reach them.",
                 "Start the chunkservers that are down. If their disks are lost, see "
                 "`curve copyset recover --help`.",
             )
