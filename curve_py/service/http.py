@@ -16,9 +16,10 @@ from dataclasses import dataclass
 from typing import Any
 
 import uvicorn
-from fastapi import FastAPI, Response
-from fastapi.responses import JSONResponse
 from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_latest
+from starlette.applications import Starlette
+from starlette.requests import Request
+from starlette.responses import JSONResponse, Response
 from starlette.types import Receive, Scope, Send
 from uvicorn.middleware.proxy_headers import ProxyHeadersMiddleware
 
@@ -80,7 +81,7 @@ class HttpPort:
         health: Callable[[], Health],
         readiness: Callable[[], Health] | None = None,
     ) -> None:
-        self.app = FastAPI(docs_url=None, redoc_url=None, openapi_url=None)
+        self.app = Starlette()  # importing FastAPI would take a quarter of a service's start
         self._routes: Any = self.app
         self._registry = registry
         self._health = health
@@ -89,9 +90,9 @@ class HttpPort:
         self._credential: Credential | None = None
         self._acceptor: Acceptor | None = None
         self._task: asyncio.Task[None] | None = None
-        self.app.add_api_route("/metrics", self._metrics, methods=["GET"])
-        self.app.add_api_route("/healthz", self._healthz, methods=["GET"])
-        self.app.add_api_route("/readyz", self._readyz, methods=["GET"])
+        self.app.add_route("/metrics", self._metrics)
+        self.app.add_route("/healthz", self._healthz)
+        self.app.add_route("/readyz", self._readyz)
 
     async def start(
         self, address: str, credential: Credential | None = None, names: Sequence[str] = ()
@@ -146,13 +147,13 @@ class HttpPort:
         else:
             await JSONResponse({"error": _NEEDS_TLS}, 404)(scope, receive, send)
 
-    async def _metrics(self) -> Response:
+    async def _metrics(self, request: Request) -> Response:
         return Response(generate_latest(self._registry), media_type=CONTENT_TYPE_LATEST)
 
-    async def _healthz(self) -> Response:
+    async def _healthz(self, request: Request) -> Response:
         return _answer(self._health())
 
-    async def _readyz(self) -> Response:
+    async def _readyz(self, request: Request) -> Response:
         return _answer(self._readiness())
 
 

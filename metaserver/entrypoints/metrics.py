@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from fastapi import Response
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
+from starlette.requests import Request
+from starlette.responses import Response
 
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.metric_spec import declare
@@ -108,6 +109,6 @@ class MetaserverHttpPort(HttpPort):
         await super().close()
         await self._api.close()
 
-    async def _metrics(self) -> Response:
+    async def _metrics(self, request: Request) -> Response:
         await self._cluster.refresh()
-        return await super()._metrics()
+        return await super()._metrics(request)

@@ -99,7 +99,7 @@ def api(apis):
 def test_a_metaserver_starts_without_the_routes():
     code = "import sys, metaserver.entrypoints.main; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-P", "-c", code], text=True).split()
-    own = [name for name in loaded if "rest" in name.split(".") or name.startswith("jwt")]
+    own = [name for name in loaded if "rest" in name.split(".") or name in ("jwt", "fastapi")]
     assert own == ["metaserver.entrypoints.rest", "metaserver.entrypoints.rest.on_demand"]
 
 

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from fastapi import FastAPI, Request, Response
-from fastapi.responses import PlainTextResponse
-from starlette.requests import ClientDisconnect
+from starlette.applications import Starlette
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import PlainTextResponse, Response
 
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
@@ -42,8 +42,8 @@ class JoinRoute:
         self._metaservers = metaservers
         self._gatekeeper = gatekeeper
 
-    def add_to(self, app: FastAPI) -> None:
-        app.add_api_route("/join", self._join, methods=["POST"])
+    def add_to(self, app: Starlette) -> None:
+        app.add_route("/join", self._join, methods=["POST"])
 
     async def _join(self, request: Request) -> Response:
         from curve_py.service import joining

@@ -13,6 +13,7 @@ from harness.wait import eventually_async
 from hypothesis import given
 from hypothesis import strategies as st
 from prometheus_client import CollectorRegistry
+from starlette.responses import JSONResponse
 
 from curve_py.access import steps
 from curve_py.access.certificates import client_context, create_authority, cross_sign
@@ -96,7 +97,7 @@ class Bed(contextlib.AsyncExitStack):
 
     async def http(self, credential):
         port = HttpPort(CollectorRegistry(), lambda: Health(True, "serving"))
-        port.app.add_api_route("/api", lambda: "private")
+        port.app.add_route("/api", lambda _: JSONResponse("private"))
         self.push_async_callback(port.close)
         return await port.start("127.0.0.1:0", credential, ["curve.example", "no name"])
 
