@@ -35,7 +35,7 @@ def render(values=None, **options):
     assert done.returncode == 0, done.stderr
     return {
         (each["kind"], each["metadata"]["name"]): each
-        for each in yaml.safe_load_all(done.stdout)
+        for each in yaml.load_all(done.stdout, yaml.CSafeLoader)
         if each and each["metadata"].get("annotations", {}).get("helm.sh/hook") != "pre-delete"
     }
 
