@@ -1,4 +1,4 @@
-"""curve.v1.LoginService: registers a key for a Pod that proves its identity with a token.
+"""The RPC that registers a key for a Pod that proves its identity with a token.
 
 Anyone can call it, so few tokens are verified at once, and the caller chooses nothing but the
 public key. Thread: the asyncio loop.

@@ -2,6 +2,7 @@
 
 Invariants: a pool id is never used twice; an id is in `deleted_pools` only if an operator deleted
 that pool when it had no volume, because the stores then lose its replicas unconditionally (R1).
+
 A pool grows by appending to its table. Each volume keeps the prefix of the table that it was
 created with, so no data moves (docs/decisions/0024-pools-that-grow.md). A copyset id gets one
 genesis (R1), and a volume uses only copysets that were formed when it was created, or those of the

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import httpx
 import pytest
+from harness.wait import eventually
 
 from curve_py.access.certificates import create_authority
 from curve_py.access.credential import Credential
@@ -71,8 +72,8 @@ class Machine:
                 return stores
         pytest.fail(str(stores))
 
-    def stop(self):
-        for process in self._running.values():
+    def stop(self, *names):
+        for process in map(self._running.pop, names or list(self._running)):
             process.kill()
             process.wait()
 
@@ -153,6 +154,40 @@ def test_a_host_joins_with_a_whole_disk_and_adds_a_partition(first, new_disk, se
     run_program("wipefs", "--all", disk)
     write_table(*plan_disks(first.layout, [], [Path(disk)], None))
     assert not any(map(holds_store, find_partitions(first.layout, Path(disk))))
+
+
+@pytest.mark.long
+def test_a_dead_disk_is_replaced_as_the_runbook_says(new_disk, second, tmp_path):
+    second.set_up("init", "--disk", new_disk(), new_disk(), new_disk())
+    before = {each["data_address"]: each["store_id"] for each in second.wait_for_stores(3)}
+    second.curve("pool", "create", "small", "--copysets", "4")
+    second.curve("volume", "create", "data", "64MiB", "--pool", "small")
+
+    settings = second.layout.settings_file("chunkserver-1")
+    old = tomllib.loads(settings.read_text())
+    second.stop("chunkserver-1")
+    settings.rename(tmp_path / settings.name)
+    Path(old["store_path"]).rename(tmp_path / "old-store")
+    second.set_up("join", "--disk", disk := new_disk())
+
+    new = tomllib.loads(settings.read_text())
+    assert (new["data_listen"], new["data_device"]) == (old["data_listen"], f"{disk}p2")
+    (allowed,) = second.layout.root.rglob("curve-chunkserver@1.service.d/disk.conf")
+    assert f"{disk}p2" in allowed.read_text()
+    assert old["data_device"] not in allowed.read_text()
+
+    old_id = before[old["data_listen"]]
+    eventually(
+        lambda: second.curve("chunkserver", "remove", old_id, "--lost"),
+        "that the old store counts as down",
+        retry_on=AssertionError,
+    )
+    eventually(
+        lambda: second.curve("chunkserver", "list")["chunkservers"],
+        "the rebuild",
+        holds=lambda stores: {s["replica_count"] for s in stores if s["state"] == "up"} == {4},
+    )
+    eventually(lambda: not second.curve("status")["copysets_degraded"], "0 degraded")
 
 
 def test_one_bad_disk_leaves_all_disks_and_the_host_unchanged(refused, new_disk, tmp_path):
