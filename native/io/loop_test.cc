@@ -43,9 +43,10 @@ TEST(Loop, TurnsByHand) {
   TestLoop loop;
   std::vector<int> order;
   NamedTimer a(&order, 1);
-  loop->arm(&a, loop->now_ns() + 3'000'000);
+  loop->arm(&a, loop->now_ns() + 3600'000'000'000);  // not due, however slow the machine is
   EXPECT_TRUE(loop->turn(0));
   EXPECT_TRUE(order.empty());
+  loop->arm(&a, loop->now_ns() + 3'000'000);
   for (int turns = 0; order.empty() && turns < 100; ++turns) EXPECT_TRUE(loop->turn(1'000'000'000));
   EXPECT_EQ(order.size(), 1u);
   for (int i = 0; i < 3; ++i) EXPECT_TRUE(loop->turn(100'000));  // nothing will ever come
