@@ -149,6 +149,16 @@ def test_a_host_joins_with_a_whole_disk_and_adds_a_partition(first, new_disk, se
     }
 
     second.stop()
+    for device in (
+        link,
+        f"{disk}p1",
+        f"{disk}p2",
+    ):  # a killed server's ring holds it a moment longer
+        eventually(
+            lambda device=device: os.close(os.open(device, os.O_RDONLY | os.O_EXCL)) is None,
+            f"that {device} is released",
+            retry_on=OSError,
+        )
     with pytest.raises(CurveError, match="holds a Curve store"):
         plan_disks(first.layout, [], [link], None)
     run_program("wipefs", "--all", disk)
