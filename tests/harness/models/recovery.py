@@ -412,7 +412,9 @@ class Network:
 class Setup:
     """One metaserver (or several) over a world of chunkservers."""
 
-    def __init__(self, group: Any, count: int, copysets: int, metaservers: int = 1) -> None:
+    def __init__(
+        self, group: Any, count: int, copysets: int, metaservers: int = 1, **limits: Any
+    ) -> None:
         self.group = group
         self.world = World([bytes([n + 1]) * 16 for n in range(count)])
         self.clock = 0.0
@@ -432,7 +434,7 @@ class Setup:
             health = Health(lambda: self.clock, gone_after_seconds=20.0)
             network: Any = Network(self.world)
             settings = RecoverySettings(
-                Limits(syncs_per_store_max=2, moves_max=8, fill_patience_seconds=15.0)
+                Limits(syncs_per_store_max=2, moves_max=8, fill_patience_seconds=15.0, **limits)
             )
             made = Recovery(replicator, network, health, settings)
 
@@ -530,7 +532,7 @@ class Setup:
         else:
             self.hear(store)
 
-    async def run_until(self, condition: Any) -> None:
+    async def run_until(self, condition: Any, explain: Any = None) -> None:
         """Fails as soon as the model sees a violation."""
 
         def holds() -> bool:
@@ -539,7 +541,7 @@ class Setup:
             assert not self.world.violations, self.world.violations
             return False
 
-        await eventually_async(holds, pause_seconds=0.005)
+        await eventually_async(holds, pause_seconds=0.005, explain=explain)
 
     async def drain(self, store: bytes, drain: bool = True) -> None:
         request_id = next(self._requests).to_bytes(16, "big")

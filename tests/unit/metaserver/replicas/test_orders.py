@@ -90,7 +90,20 @@ class Story:
         """One stays dead; everything else is well from now on."""
         self.world.loss = self.world.again = 0.0
         self.world.dead = set(sorted(self.world.dead)[:1])
-        await self.setup.run_until(self.is_over)
+        await self.setup.run_until(self.is_over, self.describe)
+
+    def describe(self):
+        state, world = self.setup.state, self.world
+        parts = (
+            world.dead,
+            self.drained,
+            state.moves,
+            state.copysets,
+            world.groups,
+            world.replicas,
+        )
+        parts += (state.unfenced_volumes(), state.deletions, self.setup.journal.waits)
+        return "\n".join(map(repr, parts))
 
     def is_over(self) -> bool:
         state, out = self.setup.state, self.world.dead | self.drained
@@ -124,7 +137,8 @@ Events = list[tuple[Callable[[Story, int], Awaitable[None]], int, int]]
 async def tell(make_group: Any, seed: int, events: Events) -> None:
     """`events`: what happens, to whom, and for how many seconds nothing else does."""
     with make_group() as group:
-        setup = Setup(group, STORES, COPYSETS, METASERVERS)
+        # A bar runs by the wall clock, and the story's clock is a hundred times as fast.
+        setup = Setup(group, STORES, COPYSETS, METASERVERS, bar_seconds=1.0)
         setup.world.rng.seed(seed)
         try:
             await setup.start()
