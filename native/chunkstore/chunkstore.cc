@@ -327,6 +327,10 @@ uint32_t ChunkStore::blocks_available() const {
   return static_cast<uint32_t>(s.extents.mappable(s.space.available(), pages));
 }
 
+uint64_t ChunkStore::blocks_total() const { return state_->space.total(); }
+uint64_t ChunkStore::blocks_mapped() const {
+  return state_->space.mapped() - state_->extents.placed();
+}
 uint64_t ChunkStore::blocks_loose() const { return state_->space.available(); }
 
 uint32_t ChunkStore::blocks_kept() const {
@@ -343,7 +347,7 @@ Usage ChunkStore::usage() const {
   usage.blocks_free = s.space.free() - s.extents.promised();
   usage.blocks_reserved = s.space.reserved() - s.extents.promised();
   usage.blocks_pending_free = s.space.pending();
-  usage.blocks_mapped = s.space.mapped() - s.extents.placed();
+  usage.blocks_mapped = blocks_mapped();
   usage.blocks_of_map = s.extents.promised() + s.extents.placed();
   usage.fixed_map = s.geometry.extents_max == 0;
   usage.blocks_taken = s.space.taken();

@@ -281,6 +281,8 @@ class ChunkStore {
   // False: no space (kNoSpace).
   bool reserve(uint32_t blocks, uint32_t pages, bool into_reserve = false);
   void unreserve(uint32_t blocks, uint32_t pages);
+  uint64_t blocks_total() const;
+  uint64_t blocks_mapped() const;
   uint32_t blocks_available() const;  // so many more may be reserved, each with a page of its own
   uint32_t blocks_kept() const;       // the reserve, likewise
   uint64_t blocks_loose() const;  // free, neither set aside nor kept; whatever there is of pages

@@ -5,7 +5,7 @@ curve_library(copyset UNITY
           repair/repair.cc repair/responder.cc
           space/fence_space.cc space/follower_space.cc space/headroom.cc space/reservations.cc space/wait_queue.cc
           flush/backpressure.cc flush/block_writer.cc flush/checkpoint_records.cc flush/flusher.cc flush/log_window.cc flush/plan.cc flush/unmapper.cc
-          backfill/plan.cc backfill/source.cc backfill/target.cc
+          backfill/journal.cc backfill/plan.cc backfill/source.cc backfill/target.cc
           layers/description.cc layers/jobs.cc layers/mover.cc layers/usage.cc layers/write_holds.cc
           frontend/frontend.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
           scrub/comparisons.cc scrub/reconciler.cc scrub/restorer.cc scrub/scrubber.cc scrub/volume_checks.cc

@@ -61,6 +61,10 @@ struct ServerOptions {
   uint32_t unauthenticated_max = 256;
   uint32_t headroom_percent = 0;  // space/headroom.h
   uint64_t sync_bytes_inflight_max = 4u << 20;
+  uint64_t journal_bytes = 0;  // backfill/journal.h; 0: by the size of the store
+  // Free blocks of a device are discarded (chunkstore/trimmer.h). A file keeps its space, which the
+  // store has promised to writes (R8), unless a test sets `trim_files`.
+  bool trim = true, trim_files = false;
   uint64_t scrub_bytes_per_second = 8u << 20;                     // 0: no scrub
   uint64_t scrub_interval_ns = 7ull * 24 * 3600 * 1'000'000'000;  // from one pass to the next
   uint64_t layer_bytes_per_second = 64u << 20;  // merged and flattened, of all copysets led here

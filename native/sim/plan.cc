@@ -446,6 +446,9 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
       random.chance(0.5) ? 0 : random.between(500, 3000) * kMillisecond;
   plan.server.background_blocks_max = static_cast<uint32_t>(random.between(1, 32));
   plan.client.splits_at_blocks = seed % 2 == 0;
+  // A third of the runs forget changes soon, so that backfills also copy whole pages.
+  if (seed % 3 == 0) plan.server.journal_bytes = uint64_t{256} << seed / 3 % 6;
+  plan.server.trim_files = seed % 4 != 0;
   plan.server.background_step_max = 1;  // a turn for each copyset, and faults between them
   if (random.chance(0.4)) {  // writes wait for room in the log, and sometimes too many of them
     plan.server.raft.inflight_bytes_max = random.between(4, 64) << 10;

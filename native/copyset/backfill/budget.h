@@ -39,16 +39,20 @@ class BackfillBudget {
       const uint64_t burst = std::max(limits_.bytes_per_second / 10, bytes);
       const uint64_t more = (now_ns - refilled_ns_) / 1000 * limits_.bytes_per_second / 1'000'000;
       if (more != 0) {
-        tokens_ = std::min(burst, tokens_ + more);
+        tokens_ = std::min(static_cast<int64_t>(burst), tokens_ + static_cast<int64_t>(more));
         refilled_ns_ = now_ns;
       }
-      if (tokens_ < bytes) return false;
-      tokens_ -= bytes;
+      if (tokens_ < static_cast<int64_t>(bytes)) return false;
+      tokens_ -= static_cast<int64_t>(bytes);
     }
     inflight_bytes_ += bytes;
     return true;
   }
   void return_bytes(uint64_t bytes) { inflight_bytes_ -= bytes; }
+  // Corrects the rate for a request whose size was not known when it took `taken` bytes.
+  void settle(uint64_t taken, uint64_t actual) {
+    tokens_ += static_cast<int64_t>(taken) - static_cast<int64_t>(actual);
+  }
 
   // Backfills that wait for space may ask for a flush cycle only every few seconds.
   bool may_ask_for_flush(uint64_t now_ns) {
@@ -62,7 +66,8 @@ class BackfillBudget {
   static constexpr uint32_t kForegroundShare = 64;
   SyncLimits limits_;
   uint32_t running_ = 0;
-  uint64_t inflight_bytes_ = 0, tokens_ = 0;
+  uint64_t inflight_bytes_ = 0;
+  int64_t tokens_ = 0;
   uint64_t foreground_ns_ = 0, refilled_ns_ = 0, asked_for_flush_ns_ = 0;
 };
 

@@ -168,6 +168,75 @@ TEST_F(Fill, WhatIsGoneIsTakenAwayWithoutAsking) {
   EXPECT_TRUE(contents(behind) == contents(leader));
 }
 
+// The replica had all of the data before it went away.
+struct FillOfChanges : Fill {
+  FillOfChanges() {
+    chunk = 5;
+    data = pattern(48 * kBlockBytes, 1);
+  }
+  void SetUp() override {
+    Fill::SetUp();
+    leave_one_behind();
+    come_back();
+    run_until([] {}, [&] { return in_step(); });
+    checkpoint(behind);
+    stop_server(behind);
+  }
+  // The bytes that the replica fetched for the copyset of the data.
+  uint64_t catch_up() {
+    come_back();
+    uint64_t bytes = 0;
+    bool filled = false;
+    run_until([] {},
+              [&] {
+                const CopysetStatus status = status_of(behind);
+                filled |= status.syncing;
+                bytes = std::max(bytes, status.sync_bytes_done);
+                return in_step();
+              });
+    EXPECT_TRUE(filled);
+    EXPECT_TRUE(contents(behind) == contents(leader_of(copyset)));
+    return bytes;
+  }
+};
+
+TEST_F(FillOfChanges, FetchesOnlyTheChangedSectors) {
+  change_all();
+  outrun_with_parts();
+  EXPECT_EQ(catch_up(), data.size() / kSectorsPerBlock);
+}
+
+TEST_F(FillOfChanges, TakesAwayTheDiscardedSectors) {
+  change_all();
+  ASSERT_EQ(io(client::IoType::kDiscard, chunk * uint64_t{kChunkBytes} + 3 * kSectorBytes, {},
+               kSectorBytes),
+            Code::kOk);
+  outrun_with_parts();
+  EXPECT_EQ(catch_up(), data.size() / kSectorsPerBlock + kSectorBytes);
+}
+
+TEST_F(FillOfChanges, FetchesWholePagesFromALeaderThatRestartedSince) {
+  change_all();
+  outrun_with_parts();
+  for (int i = 0; i < 3; ++i) {
+    if (i == behind) continue;
+    stop_server(i);
+    open_server(i);
+    introduce(i);
+  }
+  EXPECT_EQ(catch_up(), data.size());
+}
+
+struct FillOfForgottenChanges : FillOfChanges {
+  FillOfForgottenChanges() { options.journal_bytes = 256; }
+};
+
+TEST_F(FillOfForgottenChanges, FetchesWholePages) {
+  change_all();
+  outrun_with_parts();
+  EXPECT_EQ(catch_up(), data.size());
+}
+
 // More fences than a frame can carry.
 TEST_F(Fill, FencesComeInPieces) {
   leave_one_behind();

@@ -3,7 +3,8 @@
 //
 // The target first makes "being backfilled" durable. It then asks for the leader's applied index S
 // with the fences and configuration at S (kBegin), for the list of pages (kPages), and for each
-// block that differs (kBlock). A last checkpoint says "applied S", and the log goes on at S + 1.
+// block that differs (kBlock), or for just its changed sectors. A last checkpoint says "applied S",
+// and the log goes on at S + 1.
 //
 // Blocks are read at different indexes >= S. That is safe, because all of them are committed, the
 // replica replays the entries behind S before it serves anything, and writing a sector is
@@ -22,10 +23,18 @@ namespace curve::copyset {
 
 enum class SyncKind : uint8_t { kBegin = 1, kPages = 2, kBlock = 3 };
 
+// Which sectors a block request asks for. Releases before 0.3.0 know only the first.
+enum class SyncSectors : uint8_t {
+  kPadded = 0,   // all, in a payload that is the whole block
+  kAll = 1,      // all, in a payload that has only those with data
+  kChanged = 2,  // those that changed behind the `applied` of kBegin, in the same form
+};
+
 struct SyncRequestBody {
   uint8_t kind = 0;
-  uint8_t ranges = 1;  // kBegin: the target understands ranges of deleted volumes (fences.h)
-  uint8_t reserved[2] = {};
+  uint8_t ranges = 1;   // kBegin: the target understands ranges of deleted volumes (fences.h)
+  uint8_t sectors = 0;  // a SyncSectors; kBegin: the highest that the target will ask for
+  uint8_t reserved = 0;
   uint32_t cursor = 0;  // kPages: number of pages already listed; kBegin: bytes that came already
   CopysetId copyset = 0;
   VolumeId volume = 0;  // kBlock
@@ -43,10 +52,11 @@ static_assert(sizeof(SyncRequestBody) == 48);
 //  - kBlock: 16 CRCs, and the whole block as payload. `term` is a mask of sectors that no replica
 //  can read now; the target stores them as corrupt, so one bad sector does not stop a backfill
 //  (R11). The upper half of `count` is the mask of the block's holes. A block with nothing but
-//  holes has no payload.
+//  holes has no payload. If the reply is `packed`, it speaks only of the sectors in the lower half
+//  of `count`, and its payload has just the `written` ones, in order.
 struct SyncReplyBody {
   uint8_t kind = 0;
-  uint8_t reserved = 0;
+  uint8_t packed = 0;
   uint16_t code = 0;  // curve::Code
   uint32_t count = 0;
   CopysetId copyset = 0;

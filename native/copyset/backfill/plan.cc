@@ -19,7 +19,6 @@ void BackfillPlan::reset(Index passed) {
   last_page_ = before_first_page(copyset_.id);
   listed_ = 0;
   all_listed_ = all_compared_ = false;
-  blocks_planned_ = 0;
 }
 
 bool BackfillPlan::part_done(const chunkstore::PageId& page) {
@@ -65,15 +64,14 @@ chunkstore::PageId BackfillPlan::id_of(const SyncPage& page) const {
   return {copyset_.id, {page.volume, page.chunk}, static_cast<uint8_t>(page.page)};
 }
 
-void BackfillPlan::want(const chunkstore::PageId& page, uint64_t blocks) {
+void BackfillPlan::want(const chunkstore::PageId& page, uint64_t blocks, bool only_changed) {
   if (blocks == 0) return;
   const auto count = static_cast<uint32_t>(std::popcount(blocks));
   parts_left_[page] += count;
-  blocks_planned_ += count;
   for (; blocks != 0; blocks &= blocks - 1) {
     const uint32_t k = static_cast<uint32_t>(std::countr_zero(blocks));
-    wanted.push_back(
-        {page.chunk, static_cast<uint16_t>(page.page * chunkstore::kBlocksPerPage + k)});
+    wanted.push_back({page.chunk, static_cast<uint16_t>(page.page * chunkstore::kBlocksPerPage + k),
+                      only_changed});
   }
 }
 
@@ -123,7 +121,8 @@ void BackfillPlan::compare_page(const SyncPage& page) {
       page.page + 1 == chunkstore::kPagesPerChunk ? (uint64_t{1} << kInLastPage) - 1 : kAll;
   const bool unchanged = known && page.index <= here;
   const uint64_t there = page.blocks | page.recent;
-  want(id, (unchanged ? page.recent : there) & possible);
+  want(id, (unchanged ? page.recent : there) & possible,
+       unchanged || CURVE_MUTANT("r10_changes_fill_an_unknown_page"));
   if (!unchanged) take_away(id, store_.chunks.covered_in_page(id) & ~there);
 }
 

@@ -18,7 +18,7 @@ class BackfillPlan {
   struct Want {
     ChunkKey chunk;
     uint16_t block;
-    auto operator<=>(const Want&) const = default;
+    bool only_changed = false;  // the block's other sectors are here already
   };
   // Blocks that are here and not on the leader.
   struct Gone {
@@ -40,7 +40,6 @@ class BackfillPlan {
   // Compares some more pages, until `wanted` has `enough` blocks.
   void compare_some(size_t enough);
   bool all_compared() const { return all_compared_; }
-  uint64_t blocks_planned() const { return blocks_planned_; }
   // One wanted block or one Gone of the page is done. True: that was the last one.
   bool part_done(const chunkstore::PageId& page);
 
@@ -52,7 +51,7 @@ class BackfillPlan {
   chunkstore::PageId id_of(const SyncPage& page) const;
   bool doubts_own_pages() const;
   void compare_page(const SyncPage& page);
-  void want(const chunkstore::PageId& page, uint64_t blocks);
+  void want(const chunkstore::PageId& page, uint64_t blocks, bool only_changed);
   void take_away(const chunkstore::PageId& page, uint64_t blocks);
 
   const Store store_;
@@ -62,7 +61,6 @@ class BackfillPlan {
   chunkstore::PageId last_page_;
   uint32_t listed_ = 0;
   bool all_listed_ = false, all_compared_ = false;
-  uint64_t blocks_planned_ = 0;
   std::map<chunkstore::PageId, uint32_t> parts_left_;
 };
 

@@ -18,11 +18,22 @@ namespace {
 constexpr uint32_t kPagesPerReply = 1024;
 constexpr uint64_t kGoesOnNs = 10'000'000'000;
 
+// Moves the sectors of `mask` to the start of the read's buffer, and returns their number.
+uint32_t pack(SectorRead& read, uint16_t mask) {
+  uint32_t packed = 0;
+  each_run(mask, [&](uint32_t first, uint32_t count) {
+    if (first != packed) std::memmove(read.slot(packed), read.slot(first), count * kSectorBytes);
+    packed += count;
+    return true;
+  });
+  return packed;
+}
+
 }  // namespace
 
 BackfillSource::BackfillSource(const Store& store, const Copysets& copysets, SectorReader& reader,
                                Repair& repair)
-    : store_(store), copysets_(copysets), reader_(reader), repair_(repair) {
+    : store_(store), copysets_(copysets), reader_(reader), repair_(repair), journal_(store) {
   bind_timer<&BackfillSource::list_some>(timer_, this);
   pace_timer_.fire = [](io::Timer*) {};
 }
@@ -53,7 +64,7 @@ void BackfillSource::on_request(const StoreId& peer, wire::Connection* connectio
   const auto body = reader.get<SyncRequestBody>();
   const auto kind = static_cast<SyncKind>(body.kind);
   if (!reader.done() || kind < SyncKind::kBegin || kind > SyncKind::kBlock ||
-      body.block >= kBlocksPerChunk)
+      body.block >= kBlocksPerChunk || body.sectors > static_cast<uint8_t>(SyncSectors::kChanged))
     return store_.replica.malformed(connection, "sync request");
   Copyset* copyset = copysets_.find_replica(body.copyset);
   if (!copyset) return refuse(connection, kind, body.copyset, Code::kNoCopyset, frame.tag);
@@ -103,10 +114,21 @@ bool BackfillSource::list(Listing& listing, uint32_t& left) {
   if (!copyset) return refused(Code::kNoCopyset);
   if (!listing.begun) {
     if (const Code code = begin_listing(listing, *copyset); code != Code::kOk) return refused(code);
-    left -= std::min<uint32_t>(left, 1 + static_cast<uint32_t>(listing.newer.size()));
+    --left;
   }
   const auto pass = passes_.find({listing.copyset, listing.peer});
   if (pass == passes_.end()) return refused(Code::kBusy);
+  while (!listing.overlay_left.empty()) {
+    if (left == 0) return false;
+    left -= std::min(left, 1 + list_overlay(listing, *copyset, pass->second));
+  }
+  if (listing.collecting) {
+    const Index since = listing.asked.applied;
+    if (!journal_.collect(copyset->id, since, listing.cursor, left, pass->second.changed))
+      return false;
+    listing.collecting = false;
+    if (copyset->changes_known_since <= since) listing.known_since = since;
+  }
   for (; left > 0; --left) {
     if (!list_next(listing, *copyset, pass->second)) return true;
   }
@@ -131,24 +153,20 @@ Code BackfillSource::begin_listing(Listing& listing, Copyset& copyset) {
   pass.asked(store_.now_ns());
   listing.before = std::exchange(pass, {});
   listing.before.pages = {};
-  listing.follows = listing.before.start != 0 && asked.applied >= listing.before.start &&
-                    !CURVE_MUTANT("r10_passes_do_not_shrink");
+  listing.before.changed = {};
+  listing.follows = listing.before.start != 0 && asked.applied >= listing.before.start;
+  // A later pass does not depend on the journal, which may forget changes during a long one.
+  if (listing.follows && !CURVE_MUTANT("r10_passes_do_not_shrink")) {
+    listing.known_since = listing.before.start;
+    pass.changed = std::move(listing.before.moved);
+  }
+  listing.collecting =
+      !listing.follows && asked.applied != 0 && copyset.changes_known_since <= asked.applied;
+  pass.by_sector = asked.sectors == static_cast<uint8_t>(SyncSectors::kChanged);
   listing.at = before_first_page(copyset.id);
-  SyncPage* has = nullptr;  // of the last block: mostly also of the next
-  copyset.overlay.visit_blocks([&](const ChunkKey& chunk, uint32_t block) {
-    if (copyset.is_dropped(chunk.volume)) return;
-    const uint8_t page = static_cast<uint8_t>(block / chunkstore::kBlocksPerPage);
-    if (!has || has->volume != chunk.volume || has->chunk != chunk.chunk || has->page != page) {
-      has = &listing.newer[{copyset.id, chunk, page}];
-      has->volume = chunk.volume;
-      has->chunk = chunk.chunk;
-      has->page = page;
-    }
-    const uint64_t bit = uint64_t{1} << (block % chunkstore::kBlocksPerPage);
-    has->blocks |= bit;
-    if (asked.applied == 0 || copyset.overlay.changed_since(chunk, block, asked.applied))
-      has->recent |= bit;
-  });
+  listing.overlay_left = copyset.overlay.chunk_keys();
+  std::ranges::sort(listing.overlay_left);
+  pass.since = asked.applied;
   pass.start = copyset.applied;
   pass.term = raft.term_at(copyset.applied);
   pass.begun_ns = pass.busy_ns = store_.now_ns();
@@ -164,6 +182,27 @@ Code BackfillSource::begin_listing(Listing& listing, Copyset& copyset) {
     writer.put(uint32_t{0});
   copyset.layers.encode(writer);
   return Code::kOk;
+}
+
+// Takes in one chunk of the overlay, and returns its number of blocks. A change that is flushed
+// before its chunk's turn reaches the pass through flushing().
+uint32_t BackfillSource::list_overlay(Listing& listing, const Copyset& copyset, Pass& pass) {
+  const ChunkKey chunk = listing.overlay_left.back();
+  listing.overlay_left.pop_back();
+  if (copyset.is_dropped(chunk.volume)) return 0;
+  uint32_t blocks = 0;
+  for (uint32_t block = 0; block < kBlocksPerChunk; ++block) {
+    if (!copyset.overlay.has_block(chunk, block)) continue;
+    const auto number = static_cast<uint8_t>(block / chunkstore::kBlocksPerPage);
+    SyncPage& page = listing.newer[{copyset.id, chunk, number}];
+    page.volume = chunk.volume;
+    page.chunk = chunk.chunk;
+    page.page = number;
+    page.blocks |= uint64_t{1} << (block % chunkstore::kBlocksPerPage);
+    pass.changed.add(chunk, block, copyset.overlay.changed_since(chunk, block, pass.since));
+    ++blocks;
+  }
+  return blocks;
 }
 
 // False: that was the last one, and the target has its answer.
@@ -199,25 +238,29 @@ bool BackfillSource::list_next(Listing& listing, Copyset& copyset, Pass& pass) {
     return true;
   }
   pass.listed = true;
-  pass.bytes = listing.blocks * kBlockBytes;
+  pass.bytes = listing.sectors * kSectorBytes;
   std::memcpy(pass.head.data(), &pass.bytes, sizeof pass.bytes);
   if (listing.follows) keep_ahead(copyset, listing.before, pass.bytes);
   send_head(store_.replica.peer_connection(listing.peer), copyset.id, pass, 0, listing.tag);
   return false;
 }
 
-// The target holds everything through the S of the pass before. For it, a page has changed only in
-// the blocks that were flushed since or are in the overlay, and `recent` names both (R10).
+// If the leader knows every change behind an index that the target has, a page counts as unchanged
+// since that index, except for the blocks in `recent` (R10).
 void BackfillSource::add_page(Listing& listing, SyncPage page, Pass& pass) {
-  if (listing.follows && page.index > listing.before.start) {
-    page.index = listing.before.start;
-    const auto moved = listing.before.moved.find(listing.at);
-    if (moved != listing.before.moved.end()) page.recent |= moved->second;
+  if (listing.known_since != 0) page.index = std::min(page.index, listing.known_since);
+  int changed_sectors = 0;
+  if (const ChangedSectors::Masks* masks = pass.changed.of_page(listing.at)) {
+    for (uint32_t block = 0; block < masks->size(); ++block) {
+      page.recent |= uint64_t{(*masks)[block] != 0} << block;
+      changed_sectors += std::popcount((*masks)[block]);
+    }
   }
   pass.pages.push_back(page);
   const bool whole = page.index == 0 || page.index > listing.asked.applied;
-  listing.blocks +=
-      static_cast<uint64_t>(std::popcount(whole ? page.blocks | page.recent : page.recent));
+  const int blocks = std::popcount(whole ? page.blocks | page.recent : page.recent);
+  listing.sectors += whole || !pass.by_sector ? static_cast<uint64_t>(blocks) * kSectorsPerBlock
+                                              : static_cast<uint64_t>(changed_sectors);
 }
 
 // A backfill must end whatever the clients do (R10). If about as much changed during the last pass
@@ -286,9 +329,14 @@ void BackfillSource::pages(const StoreId& peer, wire::Connection* connection, Co
 
 void BackfillSource::block(const StoreId& peer, Copyset& copyset, const SyncRequestBody& body,
                            uint64_t tag) {
-  if (const auto pass = passes_.find({copyset.id, peer}); pass != passes_.end())
-    pass->second.asked(store_.now_ns());
   BlockRead& block = reads_.emplace_back();
+  block.packed = body.sectors != static_cast<uint8_t>(SyncSectors::kPadded);
+  if (const auto pass = passes_.find({copyset.id, peer}); pass != passes_.end()) {
+    pass->second.asked(store_.now_ns());
+    const uint16_t changed = pass->second.changed.of_block({body.volume, body.chunk}, body.block);
+    if (body.sectors == static_cast<uint8_t>(SyncSectors::kChanged) && changed != 0)
+      block.sectors = changed;
+  }
   block.source = this;
   block.peer = peer;
   block.tag = tag;
@@ -305,11 +353,14 @@ void BackfillSource::block(const StoreId& peer, Copyset& copyset, const SyncRequ
   const uint32_t first = body.block * kSectorsPerBlock;
   if (!copyset.is_dropped(body.volume)) {
     const chunkstore::Coverage has = coverage_of(store_, copyset, read.chunk, body.block);
-    block.written = has.data;
-    if (!CURVE_MUTANT("r15_backfill_without_holes")) block.holes = has.holes;
+    block.written = has.data & block.sectors;
+    if (!CURVE_MUTANT("r15_backfill_without_holes")) block.holes = has.holes & block.sectors;
   }
   reader_.begin(read, kSectorsPerBlock);
-  reader_.add(read, first, kSectorsPerBlock, 0);
+  each_run(block.packed ? block.written : UINT16_MAX, [&](uint32_t sector, uint32_t count) {
+    reader_.add(read, first + sector, count, sector);
+    return true;
+  });
   if (reader_.submit(read)) send_block(block);
 }
 
@@ -348,11 +399,12 @@ void BackfillSource::send_block(BlockRead& block) {
     reply.block = block.block;
     reply.written = block.written;
     reply.index = read.copyset->applied;  // no sector is newer than this
-    reply.count = kSectorsPerBlock | uint32_t{block.holes} << 16;
-    const bool only_holes = block.written == 0 && block.holes != 0;
+    reply.packed = block.packed;
+    reply.count = (block.packed ? block.sectors : kSectorsPerBlock) | uint32_t{block.holes} << 16;
+    uint32_t sectors = block.written == 0 && block.holes != 0 ? 0 : kSectorsPerBlock;
+    if (block.packed) sectors = pack(read, block.written);
     connection->send(wire::FrameType::kSyncReply, block.tag, wire::body_bytes(reply),
-                     std::as_bytes(std::span(read.crcs)), read.buffer, 0,
-                     only_holes ? 0 : kBlockBytes);
+                     std::as_bytes(std::span(read.crcs)), read.buffer, 0, sectors * kSectorBytes);
   }
   reads_.remove_if([&](const BlockRead& each) { return &each == &block; });
   store_.service.request_ended();
@@ -372,18 +424,19 @@ bool BackfillSource::admits_write(const Copyset& copyset) {
   return false;
 }
 
-// A write pays for the blocks that it adds to the next pass.
+// A write pays for the sectors that it adds to the next pass.
 void BackfillSource::proposed(const Copyset& copyset, const RangeCommand& range,
                               uint64_t payload_bytes) {
   WritePace& pace = paces_[copyset];
   if (!pace.limited()) return;
   uint32_t added = 0;
   for (uint32_t block = range.first_block(); block <= range.last_block(); ++block)
-    added += !is_in_next_pass(copyset, range.chunk_key(), block);
+    added += added_to_next_pass(copyset, range, block);
   pace.take(added, payload_bytes);
 }
 
 void BackfillSource::flushing(Copyset& copyset, std::span<const Overlay::FrozenBlock> blocks) {
+  journal_.record(copyset, blocks);
   auto at = passes_.lower_bound({copyset.id, StoreId{}});
   if (at == passes_.end() || at->first.first != copyset.id) return;
   const std::vector<raft::Progress> followers = copyset.raft().progress();
@@ -397,28 +450,32 @@ void BackfillSource::flushing(Copyset& copyset, std::span<const Overlay::FrozenB
     }
     for (const Overlay::FrozenBlock& block : blocks) {
       if (CURVE_MUTANT("r10_passes_forget_changes")) break;
-      if (!copyset.overlay.changed_since(block.chunk, block.block, at->second.start)) continue;
-      const auto page = static_cast<uint8_t>(block.block / chunkstore::kBlocksPerPage);
-      at->second.moved[{copyset.id, block.chunk, page}] |=
-          uint64_t{1} << (block.block % chunkstore::kBlocksPerPage);
+      Pass& pass = at->second;
+      const auto since = [&](Index index) {
+        return copyset.overlay.changed_since(block.chunk, block.block, index);
+      };
+      pass.moved.add(block.chunk, block.block, since(pass.start));
+      if (!pass.listed && !CURVE_MUTANT("r10_listing_misses_a_flush"))
+        pass.changed.add(block.chunk, block.block, since(pass.since));
     }
     ++at;
   }
 }
 
-bool BackfillSource::is_in_next_pass(const Copyset& copyset, const ChunkKey& chunk,
-                                     uint32_t block) const {
-  const auto page = static_cast<uint8_t>(block / chunkstore::kBlocksPerPage);
-  const uint64_t bit = uint64_t{1} << (block % chunkstore::kBlocksPerPage);
-  auto at = passes_.lower_bound({copyset.id, StoreId{}});
-  bool again = false;
-  for (; at != passes_.end() && at->first.first == copyset.id; ++at) {
-    const auto moved = at->second.moved.find({copyset.id, chunk, page});
-    again = (moved != at->second.moved.end() && (moved->second & bit)) ||
-            copyset.overlay.changed_since(chunk, block, at->second.start);
-    if (!again) return false;
+// The most sectors that the command adds in this block to the next pass of any target.
+uint32_t BackfillSource::added_to_next_pass(const Copyset& copyset, const RangeCommand& range,
+                                            uint32_t block) const {
+  const ChunkKey chunk = range.chunk_key();
+  uint32_t most = 0;
+  for (auto at = passes_.lower_bound({copyset.id, StoreId{}});
+       at != passes_.end() && at->first.first == copyset.id; ++at) {
+    const Pass& pass = at->second;
+    const uint32_t known =
+        pass.moved.of_block(chunk, block) | copyset.overlay.changed_since(chunk, block, pass.start);
+    const auto added = static_cast<uint32_t>(std::popcount(range.mask_in(block) & ~known));
+    most = std::max(most, pass.by_sector ? added : known == 0 ? kSectorsPerBlock : 0);
   }
-  return again;
+  return most;
 }
 
 void BackfillSource::peer_closed(const StoreId& peer) {
@@ -441,6 +498,7 @@ void BackfillSource::forget_targets(CopysetId copyset) {
 
 void BackfillSource::forget(CopysetId copyset) {
   forget_targets(copyset);
+  journal_.forget(copyset);
   std::erase_if(listings_, [&](const Listing& each) { return each.copyset == copyset; });
 }
 

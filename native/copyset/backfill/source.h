@@ -1,6 +1,6 @@
 // BackfillSource is the leader's side of a backfill (messages.h describes the protocol). For each
-// target it keeps the list of pages made at kBegin, and the blocks that were flushed since. It also
-// throttles clients that change blocks faster than the target can fetch them.
+// target it keeps the list of pages made at kBegin, and the sectors that were flushed since. It
+// also throttles clients that change blocks faster than the target can fetch them.
 //
 // It needs no lease, because the followers that it backfills may be the ones that a new leader
 // needs to get a lease.
@@ -12,6 +12,7 @@
 #include <map>
 #include <vector>
 
+#include "native/copyset/backfill/journal.h"
 #include "native/copyset/backfill/messages.h"
 #include "native/copyset/backfill/write_pace.h"
 #include "native/copyset/repair/repair.h"
@@ -35,6 +36,7 @@ class BackfillSource {
   // The leader asks before it appends a write or a discard, and reports it afterwards.
   bool admits_write(const Copyset& copyset);
   void proposed(const Copyset& copyset, const RangeCommand& range, uint64_t payload_bytes);
+  const ChangeJournal& journal() const { return journal_; }
   uint64_t open_reads() const { return reads_.size(); }
 
  private:
@@ -43,16 +45,20 @@ class BackfillSource {
     StoreId peer;
     uint64_t tag = 0;
     uint16_t block = 0, written = 0, holes = 0;
+    uint16_t sectors = UINT16_MAX;  // of which the reply speaks
+    bool packed = false;
     SectorRead read;
   };
   void send_block(BlockRead& block);
   uint16_t unreadable(BlockRead& block) const;
   bool goes_on(CopysetId copyset) const;  // a target is active, and does not wait for space
-  bool is_in_next_pass(const Copyset& copyset, const ChunkKey& chunk, uint32_t block) const;
+  uint32_t added_to_next_pass(const Copyset& copyset, const RangeCommand& range,
+                              uint32_t block) const;
   void refuse(wire::Connection* connection, SyncKind kind, CopysetId copyset, Code code,
               uint64_t tag);
   struct Pass {
     Index start = 0;  // S of the last kBegin; 0: none
+    Index since = 0;  // the target's index in that kBegin
     // When the pass began, moved forward by its pauses, and how many bytes it has to fetch.
     uint64_t begun_ns = 0, asked_ns = 0, bytes = 0;
     uint64_t busy_ns = 0;  // when it went on last
@@ -71,8 +77,12 @@ class BackfillSource {
       asked_ns = now_ns;
     }
     static constexpr uint64_t kPauseNs = 500'000'000;
-    // Blocks that went to the store since: with those in the overlay, all that changed behind S.
-    std::map<chunkstore::PageId, uint64_t> moved;
+    bool by_sector = false;  // the target can fetch single sectors
+    // What changed between the target's index and S. Unless the listing knew all of that, these are
+    // only the changes that were still in the overlay.
+    ChangedSectors changed;
+    // What went to the store since S: with the overlay, all that changed behind S.
+    ChangedSectors moved;
   };
   // A list of pages in the making. A full store has some hundred thousand pages, so the list grows
   // by a few in each turn of the loop.
@@ -82,15 +92,20 @@ class BackfillSource {
     SyncRequestBody asked;
     uint64_t tag = 0;
     bool begun = false, follows = false;
-    Pass before;                                   // of the pass that this one follows
-    std::map<chunkstore::PageId, SyncPage> newer;  // what the overlay had at S
+    bool collecting = false;  // from the journal, at `cursor`
+    uint64_t cursor = 0;
+    Index known_since = 0;               // not 0: Pass::changed has every change behind this index
+    Pass before;                         // of the pass that this one follows
+    std::vector<ChunkKey> overlay_left;  // chunks that the overlay had at S
+    std::map<chunkstore::PageId, SyncPage> newer;  // what it had of the others
     chunkstore::PageId at;
-    uint64_t blocks = 0;
+    uint64_t sectors = 0;  // that the target will fetch
   };
   bool has_list(CopysetId copyset, const StoreId& peer) const;
   void list_some();
   bool list(Listing& listing, uint32_t& left);
   Code begin_listing(Listing& listing, Copyset& copyset);
+  uint32_t list_overlay(Listing& listing, const Copyset& copyset, Pass& pass);
   bool list_next(Listing& listing, Copyset& copyset, Pass& pass);
   void add_page(Listing& listing, SyncPage page, Pass& pass);
   void keep_ahead(Copyset& copyset, const Pass& before, uint64_t bytes);
@@ -104,6 +119,7 @@ class BackfillSource {
   const Copysets& copysets_;
   SectorReader& reader_;
   Repair& repair_;
+  ChangeJournal journal_;
   std::list<BlockRead> reads_;  // in flight
   PerCopyset<WritePace> paces_;
   io::Timer pace_timer_;  // makes the loop turn when a throttled write may go on

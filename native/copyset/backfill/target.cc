@@ -28,6 +28,26 @@ constexpr size_t kWantedMax = 1 << 20;
 constexpr uint64_t kSilentNs = 10'000'000'000;  // a leader that does not answer: others go on
 constexpr uint64_t kTargetWindows = 4;          // all copysets together, in windows of one
 constexpr uint32_t kPassesMax = 32;             // of a leader that does not keep to that
+// What a request for changed sectors takes of the budget until its size is known. A disk does about
+// four small writes in the time of one block.
+constexpr uint64_t kSectorsCost = kBlockBytes / 4;
+
+uint64_t cost_of(const BackfillPlan::Want& want) {
+  return want.only_changed ? kSectorsCost : kBlockBytes;
+}
+
+// A packed payload, with each sector at its place in the block.
+base::Buffer unpack(base::BufferPool& pool, base::Buffer packed, uint16_t mask) {
+  if (mask == 0 || mask == UINT16_MAX) return packed;
+  base::Buffer block = pool.take(kBlockBytes);
+  const std::byte* next = packed.data();
+  each_run(mask, [&](uint32_t first, uint32_t count) {
+    std::memcpy(block.data() + first * kSectorBytes, next, count * kSectorBytes);
+    next += count * kSectorBytes;
+    return true;
+  });
+  return block;
+}
 
 }  // namespace
 
@@ -35,6 +55,8 @@ struct BackfillTargets::Write {
   BackfillTargets* owner = nullptr;
   BackfillTarget* target = nullptr;
   std::weak_ptr<bool> alive;  // of the target
+  BackfillPlan::Want want{};
+  uint64_t bytes = 0;  // that it counts for in its pass
   base::Buffer payload;
   chunkstore::WriteOp op;
   uint16_t clear = 0, holes = 0;
@@ -96,8 +118,8 @@ void BackfillTargets::write_done(Write* write) {
     uses_.repair.want(
         {.copyset = op.copyset, .chunk = op.chunk, .block = op.block, .mask = write->damaged});
   }
-  if (write->alive.expired()) return uses_.budget.return_bytes(kBlockBytes);
-  write->target->block_written(op.chunk, op.block);
+  if (write->alive.expired()) return uses_.budget.return_bytes(cost_of(write->want));
+  write->target->block_written(*write);
 }
 
 BackfillTarget::BackfillTarget(BackfillTargets& owner, Copyset& copyset, const StoreId& leader)
@@ -118,7 +140,7 @@ BackfillTarget::~BackfillTarget() {
   copyset_.backfill = nullptr;
   give_turn_back();
   store_.loop.disarm(&timer_);
-  uses_.budget.return_bytes(uint64_t{requested_ - writes_} * kBlockBytes);
+  uses_.budget.return_bytes(std::exchange(unsubmitted_cost_, 0));
 }
 
 void BackfillTarget::poll() {
@@ -192,7 +214,7 @@ void BackfillTarget::lost() {
   head_.clear();
   asked_.clear();
   ready_.clear();
-  uses_.budget.return_bytes(uint64_t{requested_ - writes_} * kBlockBytes);
+  uses_.budget.return_bytes(std::exchange(unsubmitted_cost_, 0));
   if (!CURVE_MUTANT("liveness_fill_without_leader_goes_first")) give_turn_back();
   requested_ = writes_;
 }
@@ -201,19 +223,22 @@ void BackfillTarget::begin_pass(Index passed) {
   ++attempt_;
   state_.phase = Phase::kBeginning;
   begin_sent_ = listing_ = false;
+  bytes_of_pass_ = 0;
   plan_.reset(passed);
 }
 
-void BackfillTarget::send(SyncKind kind, const ChunkKey& chunk, uint32_t block) {
+void BackfillTarget::send(SyncKind kind, const Want& want) {
   wire::Connection* connection = store_.replica.peer_connection(leader_);
   if (!connection) return;
   SyncRequestBody body;
   body.kind = static_cast<uint8_t>(kind);
   body.cursor = plan_.pages_listed();
   body.copyset = copyset_.id;
-  body.volume = chunk.volume;
-  body.chunk = chunk.chunk;
-  body.block = block;
+  body.volume = want.chunk.volume;
+  body.chunk = want.chunk.chunk;
+  body.block = want.block;
+  const bool by_sector = want.only_changed || kind == SyncKind::kBegin;
+  body.sectors = static_cast<uint8_t>(by_sector ? SyncSectors::kChanged : SyncSectors::kAll);
   if (kind == SyncKind::kBegin) {
     body.applied = plan_.unchanged_since();
     body.commit = copyset_.raft().commit();
@@ -252,7 +277,7 @@ bool BackfillTarget::on_head(const SyncReplyBody& reply, std::span<const std::by
   part = part.first(std::min(part.size(), reply.count - head_.size()));
   head_.insert(head_.end(), part.begin(), part.end());
   if (head_.size() < reply.count) {
-    send(SyncKind::kBegin, {}, 0);
+    send(SyncKind::kBegin);
     return true;
   }
   const std::vector<std::byte> whole = std::exchange(head_, {});
@@ -323,17 +348,17 @@ void BackfillTarget::pump() {
       store_.replica.peer_connection(leader_) && take_turn()) {
     begin_sent_ = true;
     heard_ns_ = now;
-    send(SyncKind::kBegin, {}, 0);
+    send(SyncKind::kBegin);
   }
   look_at_leader(now);
   if (state_.phase != Phase::kCopying) return;
   write_next();
   plan_.compare_some(waits_for_space_ ? kWantedMax
-                                      : store_.options.sync_bytes_inflight_max / kBlockBytes);
+                                      : store_.options.sync_bytes_inflight_max / kSectorsCost);
   ask_for_blocks(now);
   if ((plan_.wanted.empty() || waits_for_space_) && plan_.needs_pages() && !listing_) {
     listing_ = true;
-    send(SyncKind::kPages, {}, 0);
+    send(SyncKind::kPages);
   }
   if (plan_.all_compared() && plan_.wanted.empty() && plan_.gone.empty() && requested_ == 0 &&
       complete_.empty())
@@ -352,12 +377,14 @@ bool BackfillTarget::is_urgent() const {
 
 bool BackfillTarget::ask_for_next(uint64_t now) {
   const uint64_t bytes_max = store_.options.sync_bytes_inflight_max;
-  if (requested_ >= bytes_max / kBlockBytes ||
-      !uses_.budget.take_bytes(kBlockBytes, now, kTargetWindows * bytes_max, is_urgent()))
+  const Want& want = plan_.wanted.front();
+  if (requested_ >= bytes_max / cost_of(want) ||
+      !uses_.budget.take_bytes(cost_of(want), now, kTargetWindows * bytes_max, is_urgent()))
     return false;
   ++requested_;
-  asked_.insert(plan_.wanted.front());
-  send(SyncKind::kBlock, plan_.wanted.front().chunk, plan_.wanted.front().block);
+  unsubmitted_cost_ += cost_of(want);
+  asked_.emplace(std::pair(want.chunk, want.block), want);
+  send(SyncKind::kBlock, want);
   plan_.wanted.pop_front();
   return true;
 }
@@ -386,8 +413,8 @@ void BackfillTarget::ask_for_blocks(uint64_t now) {
 // The replica now holds everything through S. Another pass follows only if this one was long.
 // Passes get shorter, because the leader throttles fast writers (BackfillSource::keep_ahead).
 void BackfillTarget::end_pass() {
-  const uint64_t longest = store_.wal.capacity_bytes() / kLastPassShare / kBlockBytes;
-  if (plan_.blocks_planned() <= longest || ++passes_ == kPassesMax) return finish();
+  const uint64_t longest = store_.wal.capacity_bytes() / kLastPassShare;
+  if (bytes_of_pass_ <= longest || ++passes_ == kPassesMax) return finish();
   begin_pass(state_.index);
   pump();
 }
@@ -404,11 +431,21 @@ bool BackfillTarget::on_pages(const SyncReplyBody& reply, std::span<const std::b
 bool BackfillTarget::on_block(const SyncReplyBody& reply, std::span<const std::byte> rest,
                               base::Buffer payload) {
   const auto holes = static_cast<uint16_t>(reply.count >> 16);
-  const bool only_holes = reply.written == 0 && holes != 0;
-  if (rest.size() != kSectorsPerBlock * 4 || payload.size() != (only_holes ? 0 : kBlockBytes) ||
-      (holes & reply.written) != 0 || asked_.erase({{reply.volume, reply.chunk}, reply.block}) == 0)
+  const auto sectors = static_cast<uint16_t>(reply.packed ? reply.count : UINT16_MAX);
+  const size_t padded_bytes = reply.written == 0 && holes != 0 ? 0 : kBlockBytes;
+  const size_t payload_bytes =
+      reply.packed ? static_cast<size_t>(std::popcount(reply.written)) * kSectorBytes
+                   : padded_bytes;
+  const auto asked = asked_.find({{reply.volume, reply.chunk}, reply.block});
+  if (rest.size() != kSectorsPerBlock * 4 || payload.size() != payload_bytes ||
+      (holes & reply.written) != 0 || ((holes | reply.written) & ~sectors) != 0 ||
+      asked == asked_.end() || (sectors != UINT16_MAX && !asked->second.only_changed))
     return false;
+  if (reply.packed) payload = unpack(store_.pool, std::move(payload), reply.written);
   auto write = std::make_unique<Write>();
+  write->want = asked_.extract(asked).mapped();
+  write->bytes = static_cast<uint64_t>(std::popcount(sectors)) * kSectorBytes;
+  uses_.budget.settle(cost_of(write->want), write->bytes);
   write->target = this;
   write->alive = alive_;
   write->op.owner = write.get();
@@ -418,7 +455,8 @@ bool BackfillTarget::on_block(const SyncReplyBody& reply, std::span<const std::b
   write->op.mask = reply.written;
   std::memcpy(write->op.crc.data(), rest.data(), rest.size());
   const auto here = store_.chunks.block_state(copyset_.id, write->op.chunk, reply.block);
-  for (uint32_t i = 0; i < kSectorsPerBlock && !only_holes; ++i) {
+  for (uint32_t i = 0; i < kSectorsPerBlock; ++i) {
+    if (!(reply.written >> i & 1)) continue;
     const auto sector = payload.bytes().subspan(i * kSectorBytes, kSectorBytes);
     if (reply.term >> i & 1) {  // what is here already may be good
       const bool same = here.physical && (here.written >> i & 1) && here.crc[i] == write->op.crc[i];
@@ -426,7 +464,7 @@ bool BackfillTarget::on_block(const SyncReplyBody& reply, std::span<const std::b
       if (!same) write->damaged |= static_cast<uint16_t>(1u << i);
       continue;
     }
-    if ((reply.written >> i & 1) && base::crc32c(sector) != write->op.crc[i]) {
+    if (base::crc32c(sector) != write->op.crc[i]) {
       base::log(base::LogLevel::kError, "sync_block_damaged",
                 {{"copyset", copyset_.id}, {"from", leader_.text()}});
       restart(leader_);
@@ -436,11 +474,11 @@ bool BackfillTarget::on_block(const SyncReplyBody& reply, std::span<const std::b
   newest_ = std::max(newest_, reply.index);
   // Not before the page is complete.
   write->op.index = CURVE_MUTANT("r10_page_complete_early") ? state_.index : 0;
-  write->clear = static_cast<uint16_t>(~reply.written);
+  write->clear = sectors & ~reply.written;
   write->holes = holes;
   write->payload = std::move(payload);
   write->op.from = write->payload.bytes();
-  store_.counters.sync_bytes += kBlockBytes;
+  store_.counters.sync_bytes += payload_bytes;
   ready_.push_back(std::move(write));
   pump();
   return true;
@@ -448,10 +486,12 @@ bool BackfillTarget::on_block(const SyncReplyBody& reply, std::span<const std::b
 
 // The block is as the leader has it. The last part of a page makes the page count as complete at S,
 // also after a restart.
-void BackfillTarget::block_done(const ChunkKey& chunk, uint16_t block) {
+void BackfillTarget::block_done(const Write& write) {
+  const auto& [chunk, block, only_changed] = write.want;
   --requested_;
-  bytes_done_ += kBlockBytes;
-  uses_.budget.return_bytes(kBlockBytes);
+  bytes_done_ += write.bytes;
+  bytes_of_pass_ += write.bytes;
+  uses_.budget.return_bytes(cost_of(write.want));
   part_done({copyset_.id, chunk, static_cast<uint8_t>(block / chunkstore::kBlocksPerPage)});
 }
 
@@ -467,16 +507,17 @@ void BackfillTarget::write_next() {
   for (size_t left = ready_.size(); left > 0; --left) {
     std::unique_ptr<Write> write = std::move(ready_.front());
     ready_.pop_front();
+    unsubmitted_cost_ -= cost_of(write->want);
     clear(write->op.chunk, write->op.block, write->clear);
     if (!punch(*write) || !reserve(*write)) {  // asked for again; what gives blocks back goes on
-      plan_.wanted.push_back({write->op.chunk, write->op.block});
+      plan_.wanted.push_back(write->want);
       --requested_;
-      uses_.budget.return_bytes(kBlockBytes);
+      uses_.budget.return_bytes(cost_of(write->want));
       continue;
     }
     if (write->op.mask == 0) {
       ask_after_ns_ = 0;  // where space is short: perhaps more of it is empty there
-      block_done(write->op.chunk, write->op.block);
+      block_done(*write);
       continue;
     }
     ++writes_;
@@ -486,9 +527,9 @@ void BackfillTarget::write_next() {
   if (waits_for_space_ && has_turn_) uses_.space.local.want_flush();
 }
 
-void BackfillTarget::block_written(const ChunkKey& chunk, uint16_t block) {
+void BackfillTarget::block_written(const Write& write) {
   --writes_;
-  block_done(chunk, block);
+  block_done(write);
   pump();
 }
 
@@ -597,6 +638,8 @@ void BackfillTarget::last_checkpoint(Code code) {
   copyset_.fences.clear();
   (void)decode_fences_and_layers(state_.fences, copyset_.fences, copyset_.layers);
   copyset_.applied = std::max(copyset_.applied, state_.index);
+  if (!CURVE_MUTANT("r10_backfilled_changes_are_known"))
+    copyset_.changes_known_since = copyset_.applied;
   copyset_.backfilled_at = state_.index;
   copyset_.backfilled_through = std::max(copyset_.backfilled_through, newest_);
   store_.replica.finish_sync(*copyset_.group, state_.index, state_.term, state_.config,

@@ -9,7 +9,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <set>
 #include <vector>
 
 #include "native/copyset/backfill/budget.h"
@@ -64,7 +63,7 @@ class BackfillTarget {
   [[nodiscard]] bool reply(wire::Frame& frame);  // false: malformed
   void restart(const StoreId& leader);
   void lost();  // gives up the current attempt; another begins when the leader is connected
-  void block_written(const ChunkKey& chunk, uint16_t block);
+  void block_written(const BackfillTargets::Write& write);
 
   const StoreId& leader() const { return leader_; }
   uint64_t bytes_done() const { return bytes_done_; }
@@ -84,7 +83,7 @@ class BackfillTarget {
   void begin_pass(Index passed);
   void end_pass();
 
-  void send(SyncKind kind, const ChunkKey& chunk, uint32_t block);
+  void send(SyncKind kind, const Want& want = {});
   bool is_urgent() const;
   bool ask_for_next(uint64_t now);
   void ask_for_blocks(uint64_t now);
@@ -96,7 +95,7 @@ class BackfillTarget {
   void write_next();
   void clear(const ChunkKey& chunk, uint16_t block, uint16_t mask);
   void clear_gone();
-  void block_done(const ChunkKey& chunk, uint16_t block);
+  void block_done(const Write& write);
   void part_done(const chunkstore::PageId& page);
   void mark_complete();
   bool punch(const Write& write);
@@ -123,13 +122,14 @@ class BackfillTarget {
   Index newest_ = 0;      // the highest index to which a received block may belong
   bool has_turn_ = false, begin_sent_ = false, listing_ = false, waits_for_space_ = false;
   uint64_t begin_after_ns_ = 0, ask_after_ns_ = 0, heard_ns_ = 0, said_waits_ns_ = 0;
-  std::vector<std::byte> head_;               // the answer to kBegin, as far as it has come
-  std::set<Want> asked_;                      // and not yet answered
-  std::deque<std::unique_ptr<Write>> ready_;  // these wait while a checkpoint runs
+  std::vector<std::byte> head_;  // the answer to kBegin, as far as it has come
+  std::map<std::pair<ChunkKey, uint16_t>, Want> asked_;  // and not yet answered
+  std::deque<std::unique_ptr<Write>> ready_;             // these wait while a checkpoint runs
   uint32_t requested_ = 0;  // blocks asked for and not yet written; each counts in the budget
   uint32_t writes_ = 0;     // in flight
+  uint64_t unsubmitted_cost_ = 0;  // what `asked_` and `ready_` have taken of the budget
   std::vector<std::pair<chunkstore::PageId, Index>> complete_;  // to be marked with that index
-  uint64_t bytes_done_ = 0, bytes_total_ = 0;
+  uint64_t bytes_done_ = 0, bytes_total_ = 0, bytes_of_pass_ = 0;
   std::function<void()> then_;  // of a checkpoint that is to be tried again
   uint64_t checkpoint_after_ns_ = 0;
   io::Timer timer_;

@@ -1,5 +1,5 @@
-// WritePace is a token bucket for the blocks that the writes to one copyset add to the next pass of
-// a backfill. It is unlimited except while blocks change faster than the backfill fetches them
+// WritePace is a token bucket for the sectors that the writes to one copyset add to the next pass
+// of a backfill. It is unlimited except while they change faster than the backfill fetches them
 // (R10, docs/decisions/0015). A write may overdraw the bucket; the next one then waits.
 #pragma once
 
@@ -33,10 +33,10 @@ class WritePace {
     return (static_cast<uint64_t>(-budget_) * 1000 + 1000) / blocks_per_second_ + 1;
   }
   // A backfill must end before a quarter of the WAL is written (R7), so logged bytes count too:
-  // eight blocks of them cost as much as one touched block.
-  void take(uint32_t blocks, uint64_t logged_bytes) {
+  // eight of them cost as much as one byte of the next pass.
+  void take(uint32_t sectors, uint64_t logged_bytes) {
     if (!limited()) return;
-    budget_ -= std::max(int64_t{blocks} * kUnit,
+    budget_ -= std::max(int64_t{sectors} * kUnit / kSectorsPerBlock,
                         static_cast<int64_t>(logged_bytes * kUnit / (8 * kBlockBytes)));
   }
 

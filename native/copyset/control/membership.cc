@@ -299,6 +299,7 @@ void Membership::forget(Copyset& copyset) {
   copyset.layers.clear();
   copyset.dropped_layers.clear();
   copyset.applied = copyset.backfilled_through = copyset.backfilled_at = 0;
+  copyset.changes_known_since = 0;
   on_removed_(copyset);
 }
 

@@ -2,6 +2,7 @@
 #include <cstring>
 
 #include "native/base/log.h"
+#include "native/base/mutant.h"
 #include "native/copyset/sectors/lookup.h"
 #include "native/copyset/server/parts.h"
 #include "native/raft/config.h"
@@ -37,6 +38,8 @@ Outcome StoreServer::Parts::recover() {
     if (record.group.removed) continue;
     Copyset& copyset = copysets.find_or_add(record.copyset);
     copyset.applied = copyset.dropped_through = record.group.applied;
+    if (!CURVE_MUTANT("r10_changes_outlive_a_restart"))
+      copyset.changes_known_since = copyset.applied;
     (void)decode_fences_and_layers(record.fences, copyset.fences, copyset.layers);
   }
   auto report = replica.recover(groups, checkpoint->replay_position);

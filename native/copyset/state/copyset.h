@@ -76,6 +76,8 @@ struct Copyset {
   // Backfilled blocks may be as new as this index. Until it is applied, the replica's blocks belong
   // to different indexes and must not be compared (R10). A restart forgets it.
   Index backfilled_through = 0;
+  // The replica knows which sectors the entries behind this index have changed (ChangeJournal).
+  Index changes_known_since = 0;
 
   // The contents of a removed replica go with the next flush cycle that begins.
   enum class Purge : uint8_t { kNone, kWanted, kRunning };

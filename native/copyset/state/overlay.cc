@@ -230,23 +230,24 @@ bool Overlay::has_block(const ChunkKey& key, uint32_t block) const {
   return chunk && (chunk->ids[0][block] || chunk->ids[1][block]);
 }
 
-bool Overlay::changed_since(const OverlayBlock& block, Index index) const {
-  for (uint32_t mask = block.present; mask != 0; mask &= mask - 1) {
-    const uint32_t low = block.sectors[static_cast<size_t>(std::countr_zero(mask))].index_low;
-    if (newest_ - (static_cast<uint32_t>(newest_) - low) > index) return true;
-  }
-  return false;
+Index Overlay::index_of(const OverlayBlock& block, uint32_t sector) const {
+  return newest_ - (static_cast<uint32_t>(newest_) - block.sectors[sector].index_low);
 }
 
-bool Overlay::changed_since(const ChunkKey& key, uint32_t block, Index index) const {
+uint16_t Overlay::changed_since(const ChunkKey& key, uint32_t number, Index index) const {
   const Chunk* chunk = find_chunk(key);
+  uint32_t changed = 0;
   for (uint32_t generation = 0; chunk && generation < 2; ++generation) {
-    const uint32_t id = chunk->ids[generation][block];
-    if (OverlayPool::is_shared(id) ? chunk->zeroed[generation] > index
-                                   : id != 0 && changed_since(pool_.at(id), index))
-      return true;
+    const uint32_t id = chunk->ids[generation][number];
+    if (OverlayPool::is_shared(id) && chunk->zeroed[generation] > index) return UINT16_MAX;
+    if (id == 0 || OverlayPool::is_shared(id)) continue;
+    const OverlayBlock& block = pool_.at(id);
+    for (uint32_t mask = block.present; mask != 0; mask &= mask - 1) {
+      const auto sector = static_cast<uint32_t>(std::countr_zero(mask));
+      changed |= uint32_t{index_of(block, sector) > index} << sector;
+    }
   }
-  return false;
+  return static_cast<uint16_t>(changed);
 }
 
 void Overlay::visit_blocks(
@@ -256,6 +257,22 @@ void Overlay::visit_blocks(
       if (chunk->ids[0][block] || chunk->ids[1][block]) visit(key, block);
     }
   }
+}
+
+Index Overlay::newest_index(const FrozenBlock& frozen) const {
+  if (OverlayPool::is_shared(frozen.id)) return find_chunk(frozen.chunk)->zeroed[active_ ^ 1];
+  const OverlayBlock& block = pool_.at(frozen.id);
+  Index newest = 0;
+  for (uint32_t mask = block.present; mask != 0; mask &= mask - 1)
+    newest = std::max(newest, index_of(block, static_cast<uint32_t>(std::countr_zero(mask))));
+  return newest;
+}
+
+std::vector<ChunkKey> Overlay::chunk_keys() const {
+  std::vector<ChunkKey> keys;
+  keys.reserve(chunks_.size());
+  for (const auto& [key, chunk] : chunks_) keys.push_back(key);
+  return keys;
 }
 
 uint16_t Overlay::zero_mask(const ChunkKey& key, uint32_t block) const {

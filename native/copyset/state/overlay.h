@@ -125,10 +125,12 @@ class Overlay {
   void drop_frozen();
   // In either generation.
   bool has_block(const ChunkKey& chunk, uint32_t block) const;
-  // By an entry behind that one. True also of a block that was zeroed as a whole before it, when
-  // another one of its chunk was later.
-  bool changed_since(const ChunkKey& chunk, uint32_t block, Index index) const;
+  // The block's sectors that an entry behind that one has changed. A block that was zeroed as a
+  // whole before it counts too, if another one of its chunk was later.
+  uint16_t changed_since(const ChunkKey& chunk, uint32_t block, Index index) const;
   void visit_blocks(const std::function<void(const ChunkKey&, uint32_t block)>& visit) const;
+  Index newest_index(const FrozenBlock& block) const;  // at least that of its last change
+  std::vector<ChunkKey> chunk_keys() const;  // of all that it has something of, in no order
   // Sectors that read as zeros in either generation, whatever has come behind.
   uint16_t zero_mask(const ChunkKey& chunk, uint32_t block) const;
   bool active_has_data(const ChunkKey& chunk, uint32_t block) const;
@@ -153,7 +155,7 @@ class Overlay {
   Chunk& make_chunk(const ChunkKey& chunk);
   OverlayBlock& active_block(const ChunkKey& chunk, uint32_t block);
   void zero_block(const ChunkKey& chunk, uint32_t block, Index index, bool hole);
-  bool changed_since(const OverlayBlock& block, Index index) const;
+  Index index_of(const OverlayBlock& block, uint32_t sector) const;
   OverlayPool& pool_;
   std::unordered_map<ChunkKey, std::unique_ptr<Chunk>> chunks_;
   std::unordered_map<VolumeId, uint32_t> volumes_;  // how many of them each has
