@@ -367,6 +367,25 @@ TEST_F(HourlyScrub, GoesOnAfterTheClockWasSetBack) {
   EXPECT_EQ(passes(), 1u);
 }
 
+struct ScrubWithADeadline : SimulatedScrub {
+  ScrubWithADeadline() {
+    options.scrub_interval_ns = 20 * kSecond;
+    options.scrub_bytes_per_second = 256u << 10;
+  }
+};
+
+// The reads take about half of the interval, which the pauses between them must allow for.
+TEST_F(ScrubWithADeadline, EndsWithinItsIntervalOnASlowDisk) {
+  const auto status = [&] { return servers[0]->status(false).scrub; };
+  write_chunks(20);
+  checkpoint_all();
+  slow_disk(0, 3600 * kSecond, 50, "data");
+  for (int turns = 0; turns < 1000 && status().passes == 0; ++turns) wait(100 * kMillisecond);
+  ASSERT_EQ(status().passes, 1u);
+  EXPECT_GT(status().blocks_done, 500u);
+  EXPECT_LT(status().finished_ns - status().started_ns, options.scrub_interval_ns);
+}
+
 struct IdleStore : SimulatedScrub {
   IdleStore() { options.checkpoint_idle_ns = options.checkpoint_interval_ns = kSecond; }
 };

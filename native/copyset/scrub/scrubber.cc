@@ -12,9 +12,11 @@ namespace curve::copyset {
 namespace {
 
 constexpr uint8_t kScrubRecordVersion = 1;
-constexpr uint64_t kYieldMax = 4;      // turns that foreground work may take before a block is read
+constexpr uint64_t kBusyShare = 4;     // of its rate is left to it beside foreground work
 constexpr uint32_t kBusyRequests = 4;  // open ones of clients: foreground work
 constexpr uint64_t kIdleCheckNs = 60'000'000'000;  // whether a pass is due
+constexpr uint64_t kSecondNs = 1'000'000'000;
+constexpr uint64_t kCatchUpNs = 20'000'000;  // of a delay are made up for
 constexpr uint64_t kSaveBlocks = 4096;  // a checkpoint remembers the position at least so often
 
 }  // namespace
@@ -51,6 +53,29 @@ void Scrubber::arm(uint64_t delay_ns) {
   if (!stopped_) store_.loop.arm(&timer_, store_.now_ns() + delay_ns);
 }
 
+// The rate at which the pass ends a tenth of the interval before the next one is due. A pass that
+// is late already gets another tenth.
+uint64_t Scrubber::needed_bytes_per_second() const {
+  if (store_.options.scrub_bytes_per_second == 0) return 0;
+  const uint64_t interval_ns = store_.options.scrub_interval_ns, now = store_.loop.wall_ns();
+  const uint64_t end_ns = std::min(status_.started_ns, now) + interval_ns / 10 * 9;
+  const uint64_t left_ns = now < end_ns ? end_ns - now : interval_ns / 10;
+  const uint64_t blocks = std::max(status_.blocks_total, store_.chunks.blocks_mapped());
+  return (blocks - std::min(blocks, status_.blocks_done)) * kBlockBytes /
+         std::max<uint64_t>(left_ns / kSecondNs, 1);
+}
+
+// Arms the next read after one of so many bytes. The time that this one took counts as a part of
+// the pause. Foreground work slows a pass down only as far as its deadline allows.
+void Scrubber::pace(uint64_t bytes) {
+  const uint64_t share = open_requests_() > kBusyRequests ? kBusyShare : 1;
+  const uint64_t rate =
+      std::max({status_.bytes_per_second / share, needed_bytes_per_second(), uint64_t{1}});
+  const uint64_t now = store_.now_ns();
+  due_ns_ = std::max(due_ns_, now - std::min(now, kCatchUpNs)) + bytes * kSecondNs / rate;
+  arm(due_ns_ - std::min(due_ns_, now));
+}
+
 void Scrubber::start() {
   comparisons_.start();
   if (status_.started_ns == 0) status_.started_ns = store_.loop.wall_ns();
@@ -69,10 +94,16 @@ void Scrubber::begin(uint64_t bytes_per_second) {
     block_ = chunkstore::kBlocksPerPage;
     roots_read_ = false;
   }
+  due_ns_ = 0;
   if (!reading_) arm(0);
 }
 
-ScrubStatus Scrubber::status() const { return status_; }
+ScrubStatus Scrubber::status() const {
+  ScrubStatus status = status_;
+  if (status.running)
+    status.bytes_per_second = std::max(status.bytes_per_second, needed_bytes_per_second());
+  return status;
+}
 
 void Scrubber::encode(base::Writer& writer) const {
   writer.put(kScrubRecordVersion);
@@ -113,17 +144,10 @@ void Scrubber::tick() {
     const uint64_t interval = store_.options.scrub_interval_ns;
     // A start in the future: the clock was wrong then or is now, by years perhaps.
     const bool due = now >= status_.started_ns + interval || now < status_.started_ns;
-    if (due && store_.options.scrub_bytes_per_second) {
-      // A large store is to be through when the next pass is due.
-      const uint64_t bytes = store_.chunks.usage().blocks_mapped * kBlockBytes;
-      const uint64_t least = bytes / std::max<uint64_t>(interval / 1'000'000'000, 1);
-      return begin(std::max(store_.options.scrub_bytes_per_second, least));
-    }
+    if (due && store_.options.scrub_bytes_per_second)
+      return begin(store_.options.scrub_bytes_per_second);
     return arm(std::min(kIdleCheckNs, store_.options.scrub_interval_ns));
   }
-  if (open_requests_() > kBusyRequests && ++yielded_ < kYieldMax)
-    return arm(kBlockBytes * 1'000'000'000ull / status_.bytes_per_second);
-  yielded_ = 0;
   if (!roots_read_ && !CURVE_MUTANT("r5_scrub_skips_roots")) {
     reading_ = roots_read_ = true;
     return store_.chunks.check_roots(&roots_op_);
@@ -205,7 +229,7 @@ void Scrubber::page_done(int32_t result) {
                {"page", uint64_t{at_.page}},
                {"offset", page_op_.offset_bytes}});
   }
-  arm(chunkstore::kBlocksPerPage * 1'000'000'000ull / status_.bytes_per_second);
+  pace(chunkstore::kBlocksPerPage);
 }
 
 void Scrubber::block_done(int32_t result) {
@@ -219,7 +243,7 @@ void Scrubber::block_done(int32_t result) {
   }
   if (result < 0 && restorer_.repair_block(at_.copyset, at_.chunk, read_op_.block))
     ++status_.damaged_blocks;
-  arm(kBlockBytes * 1'000'000'000ull / status_.bytes_per_second);
+  pace(kBlockBytes);
 }
 
 // After the leader has read a whole chunk, it compares the replicas.

@@ -2,8 +2,8 @@
 // slowly reads every page and block of the store, has corrupt ones repaired, and has the replicas
 // of each chunk compared.
 //
-// It reads one block at a time and yields to foreground work. Its position is part of the
-// checkpoint, so a restart goes on where it was.
+// It reads one block at a time and yields to foreground work, as long as the pass still ends
+// within its interval. Its position is part of the checkpoint, so a restart goes on where it was.
 #pragma once
 
 #include "native/copyset/flush/flusher.h"
@@ -32,6 +32,8 @@ class Scrubber {
  private:
   void tick();
   void arm(uint64_t delay_ns);
+  uint64_t needed_bytes_per_second() const;
+  void pace(uint64_t bytes);
   bool next_page();
   bool read_next_block();
   void roots_done(int32_t result);
@@ -50,7 +52,8 @@ class Scrubber {
   VolumeChecks volume_checks_;
   chunkstore::PageId at_;  // the page being read; copyset 0: none yet
   uint32_t block_ = 0;     // the next one of that page
-  uint64_t yielded_ = 0, since_saved_ = 0;
+  uint64_t due_ns_ = 0;    // of the next read
+  uint64_t since_saved_ = 0;
   bool reading_ = false, stopped_ = false;
   bool roots_read_ = true;  // in this pass; each start of the store reads them too
   base::Buffer buffer_;
