@@ -21,7 +21,7 @@ constexpr uint64_t kPlacedShare = 4;
 constexpr double kLatest = 1.0 / 8;  // a cycle that is this far behind goes at full speed
 
 // These shares are of the WAL's free space at the cut. Writes get the first part at once. The last
-// part is kept for the time that the checkpoint takes.
+// part is kept for the time that the checkpoint takes to become durable.
 constexpr double kAtOnce = 1.0 / 4, kForCheckpoint = 1.0 / 10;
 // Writes that are led here are guaranteed half of what each of three leaders would get.
 constexpr double kOwnShare = 1.0 / 6, kOwedBytesMax = 256 << 10;
@@ -45,7 +45,8 @@ void Backpressure::cycle_begins() {
           .overlay_blocks = overlay_.taken(),
           .moved_bytes = store_.replica.moved_bytes()};
   running_ = true;
-  planned_ = started_ = 0;
+  planned_ = started_ = pages_ = 0;
+  dirty_pages_.reset();
   led_bytes_ = store_.replica.led_bytes();
   opened_bytes_ = owed_bytes_ = 0;
 }
@@ -58,9 +59,15 @@ double Backpressure::bytes_since_cut() const {
       std::max(store_.wal.head_position() - cut_.head, blocks * kSectorBytes));
 }
 
-// Precondition: the cycle has blocks.
+// The share of the cycle's device writes that have begun. On a large store, scattered writes change
+// about as many pages of the map as blocks, so the checkpoint is half of the work.
 double Backpressure::progress() const {
-  return static_cast<double>(started_) / static_cast<double>(planned_);
+  if (planned_ == 0) return 1;
+  const size_t pages = CURVE_MUTANT("liveness_checkpoint_stops_writers") ? 0 : pages_;
+  size_t pages_left = dirty_pages_ ? 0 : pages;
+  if (dirty_pages_ > 0u && store_.chunks.checkpoint_running())
+    pages_left = pages * std::min(store_.chunks.dirty_pages(), *dirty_pages_) / *dirty_pages_;
+  return static_cast<double>(started_ + pages - pages_left) / static_cast<double>(planned_ + pages);
 }
 
 // Entries that the last cycle moved to the head of the WAL do not count. No cycle is due while most
@@ -108,8 +115,7 @@ uint32_t Backpressure::blocks_in_flight_max(bool waited_for) const {
 // all the space, so the writes led here are owed a share of whatever the cycle opens.
 bool Backpressure::admits_write() {
   if (!overlay_has_space()) return false;
-  if (!running_ || started_ == planned_ || CURVE_MUTANT("liveness_full_log_stops_writers"))
-    return true;
+  if (!running_ || progress() >= 1 || CURVE_MUTANT("liveness_full_log_stops_writers")) return true;
   const double share = kAtOnce + (1 - kAtOnce - kForCheckpoint) * progress();
   const double opened = share * static_cast<double>(cut_.free_bytes);
   const double more = opened - std::exchange(opened_bytes_, opened);

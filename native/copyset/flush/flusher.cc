@@ -1,6 +1,7 @@
 #include "native/copyset/flush/flusher.h"
 
 #include <algorithm>
+#include <bitset>
 #include <cerrno>
 #include <utility>
 
@@ -202,12 +203,16 @@ void Flusher::gather_chunk(const ChunkKey& chunk) {
   for (const Overlay::FrozenBlock& block : frozen_) base::prefetch(copyset.overlay.block(block.id));
   if (copyset.group) hooks_.flushing(copyset, frozen_);
   bool has_discards = false;
+  std::bitset<chunkstore::kPagesPerChunk> pages;
   for (const Overlay::FrozenBlock& block : frozen_) {
-    if (copyset.overlay.block(block.id).data() != 0)
-      backpressure_.blocks_planned(plan_.add(copyset, block));
-    else
+    if (copyset.overlay.block(block.id).data() == 0) {
       has_discards = true;
+      continue;
+    }
+    backpressure_.blocks_planned(plan_.add(copyset, block));
+    pages.set(block.block / chunkstore::kBlocksPerPage);
   }
+  backpressure_.pages_planned(pages.count());
   if (has_discards) unmapper_.add_discards(copyset, chunk);
 }
 
@@ -241,6 +246,7 @@ void Flusher::next_window() {
   if (failed()) return finish(Code::kIo);
   if (!plan_.next_window()) {
     if (!cleared) return next_turn(write_timer_);
+    backpressure_.checkpoint_begins();
     return store_.chunks.checkpoint(&checkpoint_op_, records_.take());
   }
   plan_.list_positions(positions_);

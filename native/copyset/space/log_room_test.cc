@@ -99,6 +99,29 @@ TEST_F(LogRoom, WritersAreSlowedAsTheLogFillsAndNotStoppedWhenItIsFull) {
   EXPECT_LT(overtaken, 3 * kWriters);
 }
 
+// As on a large store, every block is in a page of the map of its own.
+struct ScatteredLogRoom : LogRoom {
+  ScatteredLogRoom() {
+    wal_bytes = 64u << 20;
+    volume_bytes = kBlocks * kChunkBytes;
+    options.background_blocks_max = 32;
+  }
+  uint64_t next_offset(const Writer&) override { return random.below(kBlocks) * kChunkBytes; }
+};
+
+TEST_F(ScatteredLogRoom, WritersGoOnWhileACheckpointWritesItsPages) {
+  start();
+  slow_disk(0, 3600 * kSecond, 100, "data");
+  uint64_t seen_writes = 0, seen_ns = world->now_ns(), longest_pause_ns = 0;  // of simulated time
+  write_until([&] {
+    if (std::exchange(seen_writes, writes) != writes) seen_ns = world->now_ns();
+    longest_pause_ns = std::max(longest_pause_ns, world->now_ns() - seen_ns);
+    return counters(0).checkpoints >= 4;
+  });
+  EXPECT_GT(counters(0).waited, 0u);
+  EXPECT_LT(longest_pause_ns, 300 * kMillisecond);
+}
+
 // Many volumes, each with a leader of its own in the same store.
 struct SharedLogRoom : LogRoom {
   SharedLogRoom() { volume_bytes = kRegions * kRegionBytes; }
