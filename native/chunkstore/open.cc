@@ -541,25 +541,26 @@ Outcome State::load_page(uint32_t number, const PageSlot& found) {
                    " of volume " + std::to_string(found.volume) + " a second time");
   Page& page = map.page(number);
   page.index = found.index;
+  map.reserve(page, kBlocksPerPage - static_cast<uint32_t>(std::ranges::count(found.physical, 0u)));
   for (uint32_t slot = 0; slot < kBlocksPerPage; ++slot) {
     const uint32_t physical = found.physical[slot];
     const uint16_t written = found.written[slot];
     const uint16_t holes = found.holes[slot];
     if (physical == 0 && written == 0 && holes == 0) continue;
-    const std::string where = "block " + std::to_string(slot) + " of the page";
+    const auto where = [slot] { return "block " + std::to_string(slot) + " of the page"; };
     if (holes != 0 && ((holes & written) != 0 || slot >= blocks_in_page(id.page)))
-      return bad(where + " with holes only where nothing is written",
+      return bad(where() + " with holes only where nothing is written",
                  "holes " + hex(holes) + ", written " + hex(written));
     map.set_holes(page, slot, holes);
     if (physical == 0 && written == 0) continue;
     if (physical == 0 || written == 0 || slot >= blocks_in_page(id.page))
-      return bad(where + " mapped and written, or neither",
+      return bad(where() + " mapped and written, or neither",
                  "physical block " + std::to_string(physical) + ", written " + hex(written));
     if (physical > geometry.blocks)
-      return bad(where + " at a physical block of 1.." + std::to_string(geometry.blocks),
+      return bad(where() + " at a physical block of 1.." + std::to_string(geometry.blocks),
                  std::to_string(physical));
     if (space.references(physical) > 0)
-      return bad(where + " at a physical block of its own",
+      return bad(where() + " at a physical block of its own",
                  "block " + std::to_string(physical) + ", which is mapped twice");
     space.retake(physical);
     space.reference(physical);

@@ -130,6 +130,11 @@ bool PageMap::checkpoint_durable(size_t pages_max) {
   return covered_.empty();
 }
 
+void PageMap::reserve(Page& page, uint32_t entries) {
+  assert(page.present == 0);
+  if (entries != 0) resize(page, capacity_for(entries));
+}
+
 Entry& PageMap::insert(Page& page, uint32_t slot) {
   const uint64_t bit = uint64_t{1} << slot;
   assert(slot < kBlocksPerPage && !(page.present & bit));

@@ -18,6 +18,7 @@
 #include <bit>
 #include <cstdint>
 #include <cstdlib>
+#include <deque>
 #include <map>
 #include <memory>
 #include <memory_resource>
@@ -96,7 +97,8 @@ class PageMap {
   uint32_t create(const PageId& id);
   bool create_at(uint32_t number, const PageId& id);  // false: the number or the id is in use
   void remove(uint32_t number);                       // its entries are gone already; its holes go
-  Entry& insert(Page& page, uint32_t slot);           // zeroed; absent before
+  void reserve(Page& page, uint32_t entries);  // for so many calls of insert() on an empty page
+  Entry& insert(Page& page, uint32_t slot);    // zeroed; absent before
   void erase(Page& page, uint32_t slot);
   void clear(Page& page);  // erases all entries
   void set_holes(Page& page, uint32_t slot, uint16_t holes);
@@ -151,8 +153,8 @@ class PageMap {
   // It has four buckets per page of the pool, and the largest map has about four pages per bucket.
   ZeroedArray<uint32_t> table_;
   BitTree free_, empties_;  // page numbers; empties: live, without entries or holes
-  std::vector<uint32_t> removed_,
-      covered_;  // likewise, by no checkpoint yet and by the one that runs
+  // Page numbers that wait for the next checkpoint, and for the one that runs.
+  std::deque<uint32_t> removed_, covered_;
   std::unique_ptr<std::pmr::unsynchronized_pool_resource> nodes_;
   std::unique_ptr<Order> order_;
   std::map<std::pair<CopysetId, VolumeId>, VolumeUse> volumes_;
