@@ -77,6 +77,11 @@ class StoreOptions(BaseModel):
         description="Rate at which the store copies data to merge deleted snapshots and to flatten "
         "clones, over all copysets that it leads.",
     )
+    trim: bool = Field(
+        True,
+        description="Discard free blocks on a data device. Turn it off if the device is a thin "
+        "volume whose space must stay allocated. A data file is never trimmed.",
+    )
 
     @model_validator(mode="after")
     def _check(self) -> StoreOptions:

@@ -1,4 +1,4 @@
-curve_library(chunkstore UNITY SOURCES block_io.cc block_space.cc checkpoint.cc chunkstore.cc layout.cc map_extents.cc metadata_check.cc open.cc page_map.cc repair.cc DEPS base io)
+curve_library(chunkstore UNITY SOURCES block_io.cc block_space.cc checkpoint.cc chunkstore.cc layout.cc map_extents.cc metadata_check.cc open.cc page_map.cc repair.cc trimmer.cc DEPS base io)
 curve_test(chunkstore_test SOURCES chunkstore_test.cc DEPS chunkstore io_uring)
 curve_test(block_space_test SOURCES block_space_test.cc DEPS chunkstore io_uring)
 curve_test(map_extents_test SOURCES map_extents_test.cc DEPS chunkstore io_uring)

@@ -3,6 +3,7 @@
 // not zero. One thread, no allocation after the constructor.
 #pragma once
 
+#include <algorithm>
 #include <bit>
 #include <cstddef>
 #include <cstdint>
@@ -30,6 +31,14 @@ class BitTree {
       word |= uint64_t{1} << (bit % 64);
       if (!was_zero) return;
       bit /= 64;
+    }
+  }
+  void set_all() {
+    uint64_t bits = size_;
+    for (auto& level : levels_) {
+      std::ranges::fill(level, UINT64_MAX);
+      if (bits % 64 != 0) level.back() >>= 64 - bits % 64;
+      bits = level.size();
     }
   }
   void reset(uint64_t bit) {

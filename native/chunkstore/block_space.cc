@@ -1,6 +1,7 @@
 // See block_space.h.
 #include "native/chunkstore/block_space.h"
 
+#include <algorithm>
 #include <cassert>
 
 #include "native/base/mutant.h"
@@ -13,16 +14,21 @@ BlockSpace::BlockSpace(uint64_t blocks, uint64_t kept)
       free_count_(blocks),
       free_(blocks),
       whole_(blocks / kRunBlocks),
+      untrimmed_(blocks),
       uses_(blocks + 1) {
-  for (uint64_t bit = 0; bit < blocks; ++bit) free_.set(bit);
-  for (uint64_t run = 0; run < blocks / kRunBlocks; ++run) whole_.set(run);
+  for (BitTree* bits : {&free_, &whole_, &untrimmed_}) bits->set_all();
+}
+
+void BlockSpace::remove_free(uint64_t bit) {
+  assert(free_.test(bit));
+  free_.reset(bit);
+  untrimmed_.reset(bit);
+  if (bit / kRunBlocks < whole_.size()) whole_.reset(bit / kRunBlocks);
+  --free_count_;
 }
 
 uint32_t BlockSpace::claim(uint64_t bit) {
-  assert(free_.test(bit));
-  free_.reset(bit);
-  if (bit / kRunBlocks < whole_.size()) whole_.reset(bit / kRunBlocks);
-  --free_count_;
+  remove_free(bit);
   ++taken_;
   uses_[bit + 1].taken = 1;
   return static_cast<uint32_t>(bit + 1);
@@ -61,6 +67,7 @@ void BlockSpace::make_free(uint32_t block) {
   const uint64_t bit = block - 1;
   assert(!free_.test(bit) && uses_[block].references == 0);
   free_.set(bit);
+  untrimmed_.set(bit);
   ++free_count_;
   const uint64_t run = bit / kRunBlocks;
   if (run < whole_.size() && free_.word(run) == UINT64_MAX) whole_.set(run);
@@ -124,6 +131,27 @@ bool BlockSpace::checkpoint_durable(size_t blocks_max) {
     covered_.pop_back();
   }
   return covered_.empty();
+}
+
+BlockSpace::Run BlockSpace::hold_untrimmed(uint32_t blocks_max) {
+  uint64_t first = untrimmed_.next(trim_cursor_);
+  if (first == BitTree::kNone) first = untrimmed_.next(0);
+  if (first == BitTree::kNone) return {};
+  const uint64_t end = first + std::min({uint64_t{blocks_max}, available() / 2, total_ - first});
+  uint64_t bit = first;
+  for (; bit < end && untrimmed_.test(bit); ++bit)
+    CURVE_MUTANT("r5_trimmed_block_is_free") ? untrimmed_.reset(bit) : remove_free(bit);
+  trim_cursor_ = bit;
+  waiting_ += bit - first;
+  return {static_cast<uint32_t>(first + 1), static_cast<uint32_t>(bit - first)};
+}
+
+void BlockSpace::release_trimmed(Run run) {
+  waiting_ -= run.count;
+  for (uint32_t i = 0; i < run.count && !CURVE_MUTANT("r5_trimmed_block_is_free"); ++i) {
+    make_free(run.first + i);
+    untrimmed_.reset(run.first + i - 1);
+  }
 }
 
 bool BlockSpace::reserve(uint64_t blocks, bool into_reserve) {

@@ -8,11 +8,12 @@
 //    pin is left on it. A taken block that is given back was in no map and needs no checkpoint.
 //  - R8: allocations that were reserved always succeed: free >= reserved, except inside the call
 //  that spends it.
-// Thread: the loop's. Allocates only where a list of freed blocks outgrows its past.
+// Thread: the loop's. Allocates only for the lists of freed blocks.
 #pragma once
 
 #include <cassert>
 #include <cstdint>
+#include <deque>
 #include <unordered_map>
 #include <vector>
 
@@ -52,6 +53,14 @@ class BlockSpace {
   // So many of those are free now, where nothing pins them. False: there are more.
   bool checkpoint_durable(size_t blocks_max = SIZE_MAX);
 
+  struct Run {
+    uint32_t first = 0, count = 0;
+  };
+  // Takes neighbouring free blocks that were not trimmed since they became free, at most half of
+  // those available (R8). They count as pending until release_trimmed(). The run may be empty.
+  Run hold_untrimmed(uint32_t blocks_max);
+  void release_trimmed(Run run);
+
   bool reserve(uint64_t blocks, bool into_reserve);
   void unreserve(uint64_t blocks);
 
@@ -75,19 +84,22 @@ class BlockSpace {
   };
   static constexpr uint32_t kPinsMax = 0x3fff;
   static constexpr uint64_t kRunBlocks = 64;  // a word of the bitmap: 4 MiB
+  void remove_free(uint64_t bit);
   uint32_t claim(uint64_t bit);
   void release(uint32_t block);
   void make_free(uint32_t block);
 
   uint64_t total_ = 0, kept_ = 0, free_count_ = 0, reserved_ = 0, mapped_ = 0, taken_ = 0,
            waiting_ = 0;
-  BitTree free_;   // bit i: block i + 1
-  BitTree whole_;  // bit i: all of word i is free
-  uint64_t cursor_ = 0, run_cursor_ = 0, take_cursor_ = 0;
+  BitTree free_;       // bit i: block i + 1
+  BitTree whole_;      // bit i: all of word i is free
+  BitTree untrimmed_;  // a subset of `free_`
+  uint64_t cursor_ = 0, run_cursor_ = 0, take_cursor_ = 0, trim_cursor_ = 0;
   std::vector<Use> uses_;  // by block number
   // Beyond kPinsMax: many read one block at once.
   std::unordered_map<uint32_t, uint64_t> more_pins_;
-  std::vector<uint32_t> freed_, covered_;
+  // Not vectors, whose growth would hold the loop up for a second when terabytes are freed.
+  std::deque<uint32_t> freed_, covered_;
 };
 
 }  // namespace curve::chunkstore

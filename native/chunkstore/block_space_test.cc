@@ -38,6 +38,18 @@ TEST(BitTree, AgreesWithASet) {
   }
 }
 
+TEST(BitTree, SetAllSetsNothingBeyondItsSize) {
+  for (uint64_t size : {0u, 1u, 64u, 65u, 4096u, 4097u, 300'000u}) {
+    BitTree tree(size);
+    tree.set_all();
+    for (uint64_t bit = 0; bit < size; ++bit) {
+      ASSERT_EQ(tree.next(0), bit);
+      tree.reset(bit);
+    }
+    EXPECT_EQ(tree.next(0), BitTree::kNone);
+  }
+}
+
 TEST(BitTree, AnEmptyOneHasNothing) { EXPECT_EQ(BitTree(0).next(0), BitTree::kNone); }
 
 // The rules of block_space.h, written down the slow way.
@@ -53,6 +65,42 @@ struct NaiveSpace {
     }
   }
 };
+
+TEST(BlockSpace, NoBlockIsAllocatedWhileItIsTrimmed) {
+  BlockSpace space(100, 0);
+  const BlockSpace::Run run = space.hold_untrimmed(10);
+  ASSERT_EQ(run.count, 10u);
+  while (const uint32_t block = space.take(true))
+    EXPECT_TRUE(block < run.first || block >= run.first + run.count);
+  space.release_trimmed(run);
+  EXPECT_EQ(space.free(), 10u);
+  EXPECT_EQ(space.hold_untrimmed(10).count, 0u);
+}
+
+TEST(BlockSpace, TrimmingLeavesReservedBlocksAlone) {
+  BlockSpace space(100, 10);
+  ASSERT_TRUE(space.reserve(80, false));
+  EXPECT_EQ(space.hold_untrimmed(100).count, 5u);
+  EXPECT_EQ(space.pending(), 5u);
+}
+
+TEST(BlockSpace, AFreedBlockIsTrimmedOnceAndOnlyAfterItsCheckpoint) {
+  BlockSpace space(100, 0);
+  const auto trim_all = [&] {
+    uint32_t blocks = 0;
+    for (BlockSpace::Run run; (run = space.hold_untrimmed(8)).count != 0; blocks += run.count)
+      space.release_trimmed(run);
+    return blocks;
+  };
+  const uint32_t block = space.take(false);
+  space.reference(block);
+  space.unreference(block);
+  space.begin_checkpoint();
+  EXPECT_EQ(trim_all(), 99u);
+  space.checkpoint_durable();
+  EXPECT_EQ(trim_all(), 1u);
+  EXPECT_EQ(trim_all(), 0u);
+}
 
 TEST(BlockSpace, AnyNumberOfReadsPinABlock) {
   constexpr int kReads = 100'000;

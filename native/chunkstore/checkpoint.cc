@@ -293,6 +293,7 @@ void State::free_blocks() {
   if (!space.checkpoint_durable(kFreedAtOnce) || !map.checkpoint_durable(kFreedAtOnce) ||
       !extents.shrink(pages_reserved, names.first(names.size()), kFreedAtOnce / kPagesPerExtent))
     return loop.arm(&checkpoint.free_timer, loop.now_ns() + 1);
+  trimmer.checkpoint_ended();
   end_checkpoint();
 }
 

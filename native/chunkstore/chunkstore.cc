@@ -337,6 +337,10 @@ uint32_t ChunkStore::blocks_kept() const {
   return static_cast<uint32_t>(state_->extents.mappable(state_->space.kept(), state_->pages_kept));
 }
 
+void ChunkStore::start_trimming() { state_->trimmer.enable(); }
+void ChunkStore::stop_trimming() { state_->trimmer.disable(); }
+bool ChunkStore::discard_running() const { return !state_->trimmer.idle(); }
+
 io::Silence ChunkStore::silence() const { return state_->file.silence(); }
 
 Usage ChunkStore::usage() const {

@@ -183,7 +183,7 @@ struct Usage {
   uint64_t blob_bytes = 0,
            blob_bytes_max = 0;       // of the last checkpoint (heads of 16 bytes included); of any
   uint64_t memory_bytes = 0;         // of the map
-  uint64_t blocks_pending_free = 0;  // wait for a checkpoint or a reader
+  uint64_t blocks_pending_free = 0;  // wait for a checkpoint, a reader or a discard
   uint64_t pages_pending_free = 0;   // wait for a checkpoint
   uint64_t read_errors = 0, crc_errors = 0;
 };
@@ -321,6 +321,11 @@ class ChunkStore {
   void checkpoint(io::Op* op, std::vector<GroupBlob> blobs);
   bool checkpoint_running() const;
   uint64_t dirty_pages() const;
+  // Free blocks are discarded on the device from the next checkpoint on (trimmer.h). The store may
+  // be destroyed only while no discard runs.
+  void start_trimming();
+  void stop_trimming();
+  bool discard_running() const;
   Usage usage() const;
   io::Silence silence() const;  // of its file
   bool failed()

@@ -13,6 +13,7 @@
 #include "native/chunkstore/layout.h"
 #include "native/chunkstore/map_extents.h"
 #include "native/chunkstore/page_map.h"
+#include "native/chunkstore/trimmer.h"
 
 namespace curve::chunkstore {
 
@@ -71,6 +72,7 @@ struct ChunkStore::State {
   PageMap map;
   BlockSpace space;
   MapExtents extents;
+  Trimmer trimmer{loop, file, path, geometry, space};
   ZeroedArray<PageName>
       names;      // of the durable root; while a checkpoint runs: of the one in the making
   BitTree dirty;  // page numbers

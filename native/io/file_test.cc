@@ -286,6 +286,12 @@ TEST_F(FileTest, ABlockDevice) {
     EXPECT_EQ(memory.span()[4095], std::byte{5});
     file.discard(&discard, 1 << 20, 65536);
     EXPECT_EQ(wait(discard), 0);
+    ASSERT_EQ(file.read_sync(1 << 20, memory.span()), 0);
+    EXPECT_EQ(memory.span()[65535], std::byte{0});  // a loop device punches a hole
+    EXPECT_EQ(memory.span()[65536], std::byte{5});
+    Tracked<FileOp> beyond;
+    file.discard(&beyond, 16 << 20, 65536);
+    EXPECT_EQ(wait(beyond), -EINVAL);
     EXPECT_EQ(file.allocate_zeroed_sync(2 << 20), 0);
     ASSERT_EQ(file.read_sync(1 << 20, memory.span()), 0);
     EXPECT_EQ(memory.span()[1 << 19], std::byte{0});

@@ -88,8 +88,8 @@ class File {
   void read(FileOp* op);
   void write(FileOp* op);
   void sync(FileOp* op);  // fdatasync
-  // Punches a hole. Best effort: 0 also where the file system or device cannot give space back, so
-  // the contents afterwards are the old ones or zeros.
+  // Discards a range of a device, or punches a hole in a file. Its contents are undefined
+  // afterwards. -EOPNOTSUPP: the device or file system cannot give space back.
   void discard(FileOp* op, uint64_t offset_bytes, uint64_t bytes);
 
   // May block: start-up and recovery only. 0 or -errno; a short transfer is -EIO. Buffers aligned

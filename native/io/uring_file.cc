@@ -20,6 +20,7 @@
 
 #include "native/base/log.h"
 #include "native/base/types.h"
+#include "native/io/device_discard.h"
 #include "native/io/nvme_device.h"
 #include "native/io/passthrough.h"
 #include "native/io/uring_backend.h"
@@ -38,10 +39,11 @@ enum Slot {
   kExpected = 2,
   kRequest = 3,
   kRetries = 4,
-  kLength = 5,    // of a discard
+  kLength = 5,    // of a hole
+  kPipe = 5,      // of a discard: device_discard.h
   kCommands = 5,  // of any other request: its NVMe commands in flight
 };
-enum class Request : uint64_t { kRead, kWrite, kSync, kDiscard };
+enum class Request : uint64_t { kRead, kWrite, kSync, kPunchHole, kDiscard };
 
 int fd_of(int64_t handle) { return static_cast<int>(handle & 0xffffffff); }
 
@@ -160,13 +162,13 @@ std::unique_ptr<Passthrough> try_passthrough(LoopBackend& loop, const std::strin
 // The block device takes retries and discards, and decides about misaligned transfers.
 bool suits_passthrough(const FileOp& op) {
   const auto request = static_cast<Request>(op.backend[kRequest]);
-  if (op.backend[kRetries] > 0 || request == Request::kDiscard) return false;
+  if (op.backend[kRetries] > 0 || request >= Request::kPunchHole) return false;
   return request == Request::kSync || sector_aligned(op);
 }
 
 bool has_commands_in_flight(const FileOp& op) {
   return op.backend[kCommands] > 0 &&
-         static_cast<Request>(op.backend[kRequest]) != Request::kDiscard;
+         static_cast<Request>(op.backend[kRequest]) < Request::kPunchHole;
 }
 
 NvmeOpcode opcode_of(const FileOp& op) {
@@ -316,6 +318,10 @@ void LoopBackend::submit_file(FileOp* op) {
       io_uring_prep_fsync(entry, fd, IORING_FSYNC_DATASYNC);
       break;
     case Request::kDiscard:
+      io_uring_prep_read(entry, static_cast<int>(op->backend[kPipe]), &op->result,
+                         sizeof op->result, 0);
+      break;
+    case Request::kPunchHole:
       io_uring_prep_fallocate(entry, fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
                               static_cast<off_t>(op->offset_bytes),
                               static_cast<off_t>(op->backend[kLength]));
@@ -333,11 +339,15 @@ void LoopBackend::file_completed(FileOp* op, int32_t result) {
   OpenFile& file = files_[op->backend[kFd]];
   if (static_cast<Request>(op->backend[kRequest]) == Request::kRead) file.reads.end(now_ns());
   if (static_cast<Request>(op->backend[kRequest]) == Request::kWrite) file.writes.end(now_ns());
-  if (result >= 0 && static_cast<uint64_t>(result) != op->backend[kExpected]) result = -EIO;
-  if (static_cast<Request>(op->backend[kRequest]) == Request::kDiscard &&
-      (result == -EOPNOTSUPP || result == -ENOSYS)) {
-    result = 0;  // best effort: the space stays allocated
+  if (static_cast<Request>(op->backend[kRequest]) == Request::kDiscard) {
+    // If the read failed, this waits for the discard, which must not outlive its operation.
+    const auto pipe_fd = static_cast<int>(op->backend[kPipe]);
+    while (result < 0 && ::read(pipe_fd, &op->result, sizeof op->result) < 0 && errno == EINTR) {
+    }
+    ::close(pipe_fd);
+    result = op->result;
   }
+  if (result >= 0 && static_cast<uint64_t>(result) != op->backend[kExpected]) result = -EIO;
   finish(op, result);
 }
 
@@ -355,7 +365,7 @@ void start(Loop* loop, int64_t handle, FileOp* op, Request request) {
   op->backend[kExpected] = bytes;
   op->backend[kRequest] = static_cast<uint64_t>(request);
   op->backend[kRetries] = 0;
-  if (request != Request::kDiscard) op->backend[kCommands] = 0;
+  if (request < Request::kPunchHole) op->backend[kCommands] = 0;
   if (bytes > INT32_MAX || op->iov.size() > IOV_MAX) return backend->finish(op, -EINVAL);
   LoopBackend::OpenFile& file = backend->files_[op->backend[kFd]];
   if (request == Request::kRead) file.reads.begin(backend->now_ns());
@@ -371,7 +381,15 @@ void File::sync(FileOp* op) { start(loop_, handle_, op, Request::kSync); }
 
 void File::discard(FileOp* op, uint64_t offset_bytes, uint64_t bytes) {
   op->offset_bytes = offset_bytes;
-  op->backend[kLength] = bytes;
+  if (!(handle_ & kBlockDevice)) {
+    op->backend[kLength] = bytes;
+    return start(loop_, handle_, op, Request::kPunchHole);
+  }
+  if (loop_->abandoned()) return;
+  const int pipe_fd = begin_device_discard(fd_of(handle_), offset_bytes, bytes);
+  op->backend[0] = 0;
+  if (pipe_fd < 0) return loop_->backend()->finish(op, pipe_fd);
+  op->backend[kPipe] = static_cast<uint64_t>(pipe_fd);
   start(loop_, handle_, op, Request::kDiscard);
 }
 

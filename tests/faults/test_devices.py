@@ -143,6 +143,35 @@ def test_a_chunkserver_on_devices_in_a_cluster(tmp_path: Path, device: MakeDevic
         servers.remove()
 
 
+def test_a_deleted_volume_is_discarded_on_the_device(tmp_path: Path, device: MakeDevice) -> None:
+    data = device("data", DATA_BYTES)
+    kept, deleted = os.urandom(MIB), os.urandom(MIB)
+
+    def sectors_of_deleted() -> int:
+        return (tmp_path / "data.img").read_bytes().count(deleted[:4096])
+
+    servers = RunningCluster(tmp_path / "cluster")
+    try:
+        servers.local.directory.make()
+        name = servers.describe(1, 1).chunkservers[0].name
+        servers.configure(name, data_bytes=None, data_device=str(data), wal_bytes=WAL_BYTES)
+        servers.start()
+        with servers.connect() as cluster:
+            volumes = cluster.volumes()
+            for volume_name, content in (("kept", kept), ("deleted", deleted)):
+                volumes.create(volume_name, "64MiB")
+                with volumes.open(volume_name) as volume:
+                    for offset in range(0, 64 * MIB, MIB):
+                        volume.write(offset, content)
+            eventually(lambda: sectors_of_deleted() == 64, "the data is on the device")
+            volumes.delete("deleted", force=True)
+            eventually(lambda: sectors_of_deleted() <= 6, "nine tenths of it are discarded")
+            with volumes.open("kept") as volume:
+                assert all(volume.read(at, MIB) == kept for at in range(0, 64 * MIB, MIB))
+    finally:
+        servers.remove()
+
+
 def test_what_is_on_a_device_is_not_destroyed(tmp_path: Path, device: MakeDevice) -> None:
     wal, data = device("wal", WAL_BYTES), device("data", DATA_BYTES)
     config = config_of(tmp_path, wal_device=str(wal), data_device=str(data))

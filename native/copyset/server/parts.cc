@@ -88,6 +88,8 @@ void StoreServer::Parts::start() {
   replica.start();
   flusher.start();
   scrubber.start();
+  if (options.trim && (options.trim_files || chunks->io_path() != io::IoPath::kFile))
+    chunks->start_trimming();
 }
 
 void StoreServer::Parts::turn() {
@@ -135,6 +137,7 @@ void StoreServer::Parts::stop_parts() {
   layer_jobs.stop();
   repair.stop();
   scrubber.stop();
+  chunks->stop_trimming();
   listener.close_connections();
   replica.stop();
 }
@@ -150,7 +153,7 @@ void StoreServer::Parts::on_stop_timer() {
 void StoreServer::Parts::check_stopped() {
   if (!stopped_) return;
   if (!reader.idle() || !flusher.idle() || !repair.idle() || wal->busy() || !scrubber.idle() ||
-      !listener.idle() || !replica.idle())
+      !listener.idle() || !replica.idle() || chunks->discard_running())
     return store.loop.arm(&stop_timer_, store.now_ns() + kStopPollNs);
   store.loop.disarm(&stop_timer_);
   store.loop.remove_turn_hook(&hook_);
