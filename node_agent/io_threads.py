@@ -7,8 +7,9 @@ choice therefore respects the limits of this process's cgroup and its ancestors,
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
 from pathlib import Path
+
+from curve_py.service.cgroups import own_cgroups, read_numbers
 
 THREADS_MAX = 16  # VolumeNode::kThreadsMax
 _AUTOMATIC_MAX = 4
@@ -19,30 +20,10 @@ _MEMORY_BYTES_PER_THREAD = 256 << 20
 def automatic_threads(cpus: int, root: Path = Path("/")) -> int:
     """`cpus`: how many this process may run on. `root` contains proc and sys."""
     bounds = [_AUTOMATIC_MAX, cpus // _CPUS_PER_THREAD]
-    for group in _cgroups(root):
-        match _numbers(group, "cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us"):
+    for group in own_cgroups(root):
+        match read_numbers(group, "cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us"):
             case [quota, period]:
                 bounds.append(math.ceil(quota / period))
-        for limit_bytes in _numbers(group, "memory.max", "memory.limit_in_bytes"):
+        for limit_bytes in read_numbers(group, "memory.max", "memory.limit_in_bytes"):
             bounds.append(limit_bytes // _MEMORY_BYTES_PER_THREAD)
     return max(1, min(bounds))
-
-
-def _cgroups(root: Path) -> Iterator[Path]:
-    for line in _read(root / "proc/self/cgroup").splitlines():
-        _, controllers, path = line.split(":", 2)
-        own = Path(path.lstrip("/"))
-        for group in (own, *own.parents):
-            yield root / "sys/fs/cgroup" / controllers / group
-
-
-def _numbers(group: Path, *files: str) -> list[int]:
-    """Leaves out `max` and -1, which mean that there is no limit."""
-    return [int(word) for file in files for word in _read(group / file).split() if word.isdigit()]
-
-
-def _read(path: Path) -> str:
-    try:
-        return path.read_text()
-    except OSError:
-        return ""
