@@ -20,7 +20,6 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
     with Cluster.connect(directory.path) as cluster:
         report = cluster.health()
     names = Names(directory)
-    notices = (f"NOTE  {each.code}: {each.message}\n      {each.remedy}" for each in report.notices)
-    lines = [report.health, *finding_lines(report, names), *notices]
+    lines = [report.health, *finding_lines((*report.findings, *report.notices), names)]
     Output(json).result(health_fields(report, names), *lines)
     raise typer.Exit(_EXIT_CODES[report.health])

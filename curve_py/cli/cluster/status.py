@@ -115,7 +115,7 @@ def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A0
             *_gateway_lines(survey.gateways),
             *feature_lines(features, names),
             f"health     {report.health}",
-            *finding_lines(report, names),
+            *finding_lines(report.findings, names),
         )
 
 

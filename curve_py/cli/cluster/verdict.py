@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from typing import Any
 
 from curve_py.cli.chunkserver.names import Names
 from curve_py.client import HealthReport
+from curve_py.client.findings import Finding, Severity
 
 _SHOWN_PER_CODE_MAX = 10  # for people; JSON has all
 
@@ -19,11 +20,12 @@ def health_fields(report: HealthReport, names: Names) -> dict[str, Any]:
     return {"health": report.health, "findings": findings, "notices": notices}
 
 
-def finding_lines(report: HealthReport, names: Names) -> Iterator[str]:
-    for code, group in itertools.groupby(report.findings, key=lambda each: each.code):
+def finding_lines(found: Sequence[Finding], names: Names) -> Iterator[str]:
+    for code, group in itertools.groupby(found, key=lambda each: each.code):
         findings = list(group)
+        rank = "NOTE" if findings[0].severity is Severity.OK else findings[0].severity
         for each in findings[:_SHOWN_PER_CODE_MAX]:
-            yield f"{each.severity:<5} {code}: {names.told(each.message)}"
+            yield f"{rank:<5} {code}: {names.told(each.message)}"
             yield f"      {each.remedy}"
         if (more := len(findings) - _SHOWN_PER_CODE_MAX) > 0:
-            yield f"{findings[0].severity:<5} {code}: {more} more; --json lists all."
+            yield f"{rank:<5} {code}: {more} more; --json lists all."
