@@ -32,6 +32,7 @@ from curve_py.host.disks import plan_disks
 from curve_py.host.first_pool import ensure_first_pool
 from curve_py.host.host import Host
 from curve_py.host.layout import METASERVER_PORTS, Layout, chunkserver_ports
+from curve_py.host.memory_check import memory_warning
 from curve_py.host.record import DiskRecord, HostRecord, MetaserverRecord
 from curve_py.host.services import Services
 from curve_py.pool_settings import parse_disk_class
@@ -292,16 +293,18 @@ class Setup:
 
     def _outcome(self, host: Host, *, may_create_pool: bool) -> Outcome:
         commands = self._commands(host.record)
+        disks = [disk for disk in host.record.disks if disk.service in commands]
+        warning = memory_warning(disks, uses_systemd=self._services.uses_systemd)
         if not self._services.uses_systemd:
-            advice = ["When all hosts run, a new cluster needs a pool: curve pool create"]
-            return Outcome(host.record, commands, False, advice)
+            advice = ["When all hosts run, a new cluster needs a pool: curve pool create", warning]
+            return Outcome(host.record, commands, False, list(filter(None, advice)))
         advice = [ensure_first_pool(host.cluster, may_create=may_create_pool)]
         if (count := len(host.cluster.status().metaservers)) < metaserver_step.METASERVERS_WANTED:
             advice.append(
                 f"The cluster has {count} of the {metaserver_step.METASERVERS_WANTED} metaservers "
                 "that it needs to survive the loss of a host."
             )
-        return Outcome(host.record, commands, True, list(filter(None, advice)))
+        return Outcome(host.record, commands, True, list(filter(None, [*advice, warning])))
 
 
 def _check_texts(options: Options) -> None:

@@ -20,6 +20,7 @@ from curve_py.access.certificates import create_authority
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster
 from curve_py.errors import CurveError, UnauthenticatedError
+from curve_py.host import memory_check
 from curve_py.host.disks import plan_disks
 from curve_py.host.layout import Layout
 from curve_py.host.partitions import find_partitions, write_table
@@ -28,6 +29,7 @@ from curve_py.local.processes import clean_environment, console_script
 from curve_py.programs import run_program
 from curve_py.proto.meta_pb2 import RegisterNodeRequest
 from curve_py.service.joining import JoinRequest, JoinToken
+from curve_py.service.memory_limits import MemoryLimit
 from curve_py.service.secret import load_secret
 from curve_py.signatures import foreign_content, holds_store
 
@@ -103,6 +105,14 @@ def setup_of(machine, disks=(), **others):
     defaults = {"size_bytes": None, "disk_class": "", "address": machine.address, "name": ""}
     options = Options([*map(Path, disks)], **defaults | others, zone="", start=False)
     return Setup(machine.layout, options, print)
+
+
+@pytest.mark.parametrize(("total_mib", "warns"), [(600, True), (800, False)])
+def test_a_host_with_too_little_memory_is_warned(first, monkeypatch, total_mib, warns):
+    limits = [MemoryLimit(1, False, total_mib << 20, 0)]
+    monkeypatch.setattr(memory_check, "memory_limits", lambda: limits)
+    outcome = setup_of(first).join(None, metaserver=None, replaces="", pool=False)
+    assert any(f"has {total_mib} MiB of memory" in each for each in outcome.advice) == warns
 
 
 @pytest.fixture
