@@ -14,6 +14,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from curve_py.store_memory import memory_needed_bytes
+from curve_py.types import log_bytes
+
 CHART = Path(__file__).parents[2] / "deploy/helm/curve"
 CURVE_AS_DEFAULT = [{"name": "c", "default": True, "fsType": "xfs", "reclaimPolicy": "Delete"}]
 ZONES = [{"name": name, "nodeSelector": {"zone": name}} for name in "abc"]
@@ -127,6 +130,49 @@ def test_the_driver_is_told_which_claims_are_the_servers():
         assert not re.fullmatch(variable["value"], claim)
 
 
+def chunkserver_resources(values, **options):
+    pod = pods(render({"chunkserver": values}, **options))["curve-chunkserver"]
+    return pod["containers"][0]["resources"]
+
+
+@pytest.mark.parametrize(
+    ("values", "store_bytes"),
+    [
+        ({}, 80 * 2**30),
+        ({"dataBytes": "1GiB"}, 2**30),
+        ({"dataBytes": "100G"}, 100 * 2**30),
+        ({"dataBytes": "1.5 TiB"}, 3 * 2**39),
+        ({"dataBytes": "30TB"}, 30 * 10**12),
+        ({"dataBytes": "255TiB"}, 255 * 2**40),
+        ({"volumeMode": "Block", "storageClassName": "local", "storage": "4T"}, 4 * 10**12),
+    ],
+)
+def test_a_chunkserver_requests_the_memory_of_its_full_store(values, store_bytes):
+    needed = memory_needed_bytes(
+        capacity_bytes=store_bytes, wal_bytes=log_bytes(store_bytes), data_bytes=store_bytes
+    )
+    memory = f"{max(512, -(-needed // 2**20))}Mi"
+    assert chunkserver_resources(values) == {"requests": {"cpu": "500m", "memory": memory}}
+
+
+@pytest.mark.parametrize(
+    ("resources", "memory"),
+    [
+        ({"requests": {"memory": "512Mi"}}, "512Mi"),
+        ({"requests": {"memory": None}}, None),
+        ({"requests": None}, None),
+        (None, None),
+        ({"limits": {"memory": "2Gi"}}, "2Gi"),
+        ({"limits": {"memory": 2 * 10**9}}, 2 * 10**9),
+        ({"limits": {"memory": 64 * 10**9}}, "6548Mi"),
+        ({"limits": {"memory": "64G"}}, "6548Mi"),
+    ],
+)
+def test_given_resources_win_over_the_size_of_the_store(resources, memory):
+    rendered = chunkserver_resources({"dataBytes": "4TiB", "resources": resources})
+    assert (rendered.get("requests") or {}).get("memory") == memory
+
+
 @pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
 def test_the_values_of_a_release_are_enough(tmp_path, version):
     chart = shutil.copytree(CHART, tmp_path / "chart")
@@ -135,6 +181,10 @@ def test_the_values_of_a_release_are_enough(tmp_path, version):
     assert claim_classes(objects) == ({None} if version == "0.1.0" else claim_classes(render()))
     script = objects["ConfigMap", "curve-config"]["data"]["chunkserver.sh"]
     assert ('data_bytes = "80GiB"' in script) == (version == "0.1.0")
+    large = {"dataBytes": "4TiB"}
+    assert chunkserver_resources(large, chart=chart)["requests"]["memory"] == "512Mi"
+    automatic = large | {"resources": {"requests": {"memory": "auto"}}}
+    assert chunkserver_resources(automatic, chart=chart) == chunkserver_resources(large)
     key = ("Deployment", "curve-share-server")
     assert objects[key] == render()[key]
     assert render({"shares": {"replicas": 2}}, chart=chart)[key]["spec"]["replicas"] == 2

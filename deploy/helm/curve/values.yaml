@@ -111,9 +111,10 @@ chunkserver:
   diskClass: ""
   # Priority class of the chunkservers.
   priorityClassName: system-cluster-critical
-  # Resources of each chunkserver.
+  # Resources of each chunkserver. The memory request `auto` is what a full store needs, and at
+  # least 512Mi. It stays within a memory limit, if you set one.
   resources:
-    requests: { cpu: 500m, memory: 512Mi }
+    requests: { cpu: 500m, memory: auto }
   # Nodes that may run chunkservers.
   nodeSelector: {}
   # Tolerations of the chunkservers.

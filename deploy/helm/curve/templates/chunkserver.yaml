@@ -122,7 +122,7 @@ spec:
             # Replicas catch up for a minute before a drain of nodes stops the next one.
             periodSeconds: 10
             successThreshold: 6
-          resources: {{- include "curve.serverResources" (dict "root" $ "resources" $.Values.chunkserver.resources) | nindent 12 }}
+          resources: {{- include "curve.chunkserverResources" $ | nindent 12 }}
           volumeMounts:
             - { name: {{ eq $.Values.chunkserver.volumeMode "Block" | ternary "log" "data" }}, mountPath: /data }
             - { name: run, mountPath: /run/curve }

@@ -1,0 +1,45 @@
+{{/*
+The chunkservers' memory request. The formula is that of curve_py/store_memory.py, which explains its
+constants; tests/deploy/test_chart.py holds the two equal.
+*/}}
+
+{{/* The bytes of memory that a full store needs. Takes the bytes of `data` and of `wal`. */}}
+{{- define "curve.storeMemoryBytes" -}}
+{{- $mib := 1048576 -}}
+{{- /* A constant in MiB per TiB is divided by 1048576, and one in MiB per GiB by 1024. */ -}}
+{{- $base := mul 160 $mib -}}
+{{- $map := div (mul .data 1229) 1048576 -}}
+{{- $journal := max (mul 16 $mib) (div (mul .data 128) 1048576) -}}
+{{- $overlay := div (mul .wal 28) 1024 -}}
+{{- $overlayTables := min (div (mul .data 128) 1048576) (div (mul .wal 168) 1024) -}}
+{{- add $base $map $journal $overlay $overlayTables -}}
+{{- end -}}
+
+{{/* What `memory: auto` stands for. It is never below 512Mi, the request of versions 0.1.0 and 0.2.0. */}}
+{{- define "curve.chunkserverMemoryMib" -}}
+{{- $mib := 1048576 -}}
+{{- $values := .Values.chunkserver -}}
+{{- /* A store whose size depends on the free space has at most 80GiB. */ -}}
+{{- $data := include "curve.bytes" (dict "size" (include "curve.dataBytes" . | default "80GiB") "bare" 1024) | int64 -}}
+{{- if eq $values.volumeMode "Block" -}}
+{{- $data = include "curve.bytes" (dict "size" $values.storage "bare" 1000) | int64 -}}
+{{- end -}}
+{{- /* The chunkserver chooses the WAL's size, also with `Block`, where `logStorage` only has to hold it. */ -}}
+{{- $wal := min (max (div $data 10) (mul 256 $mib)) (mul 16384 $mib) -}}
+{{- $bytes := include "curve.storeMemoryBytes" (dict "data" $data "wal" $wal) | int64 -}}
+{{- max 512 (div (add $bytes $mib -1) $mib) -}}
+{{- end -}}
+
+{{- define "curve.chunkserverResources" -}}
+{{- $resources := deepCopy (default dict .Values.chunkserver.resources) -}}
+{{- if eq (toString (default dict $resources.requests).memory) "auto" -}}
+{{- $mib := include "curve.chunkserverMemoryMib" . | int64 -}}
+{{- $_ := set $resources.requests "memory" (printf "%dMi" $mib) -}}
+{{- /* Kubernetes refuses a request above the limit. */ -}}
+{{- with (default dict $resources.limits).memory -}}
+{{- $limit := kindIs "string" . | ternary (include "curve.bytes" (dict "size" . "bare" 1000)) . | int64 -}}
+{{- if lt $limit (mul $mib 1048576) }}{{ $_ := set $resources.requests "memory" . }}{{ end -}}
+{{- end -}}
+{{- end -}}
+{{- include "curve.serverResources" (dict "root" . "resources" $resources) -}}
+{{- end -}}
