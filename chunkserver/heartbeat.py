@@ -22,9 +22,11 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from chunkserver.memory_gauge import MemoryGauge
 from chunkserver.metadata_witness import MetadataWitness
 from chunkserver.ports import NativeStatus
 from chunkserver.report import store_features, store_report
+from chunkserver.scrub_deadline import ScrubDeadline
 from chunkserver.scrub_findings import ScrubFindings
 from chunkserver.store import Store
 from curve_py.errors import (
@@ -77,6 +79,8 @@ class Heartbeats:
         interval_seconds: float,
         metaservers: int = 1,
         witness: MetadataWitness | None = None,
+        memory: MemoryGauge | None = None,
+        scrub_deadline: ScrubDeadline | None = None,
     ) -> None:
         self._store = store
         self._client = client
@@ -85,6 +89,8 @@ class Heartbeats:
         self._interval_seconds = interval_seconds
         self._metaservers = metaservers
         self._witness = witness
+        self._memory = memory
+        self._scrub_deadline = scrub_deadline
         self._hostname = socket.gethostname()
         self._complaint = ""
         self._reported_refusals = 0
@@ -256,6 +262,11 @@ class Heartbeats:
         before = since.status if since else None
         copysets = status.copysets(before)
         summary = status.summary()
+        report = store_report(summary | {"copysets": copysets})
+        if self._memory:
+            report.memory.CopyFrom(self._memory.sample(summary))
+        if self._scrub_deadline and (delay := self._scrub_deadline.delay(summary)):
+            report.scrub_delay.CopyFrom(delay)
         refusals = pb.DataRefusals(**native.refusals())
         refusals.count -= self._reported_refusals
         answer = await self._client.call(
@@ -265,7 +276,7 @@ class Heartbeats:
                 store_id=native.store_id,
                 incarnation=native.incarnation,
                 topology_version=held.topology_version,
-                report=store_report(summary | {"copysets": copysets}),
+                report=report,
                 pid=os.getpid(),
                 hostname=self._hostname,
                 report_number=held.number,

@@ -19,10 +19,12 @@ from chunkserver.admin_servicer import AdminServicer
 from chunkserver.disk_class import detect_disk_class
 from chunkserver.heartbeat import Heartbeats
 from chunkserver.lost import remember, report_lost
+from chunkserver.memory_gauge import MemoryGauge
 from chunkserver.metadata_witness import MetadataWitness
 from chunkserver.metrics import make_registry
 from chunkserver.misses import MissReports
 from chunkserver.ports import NativeStore
+from chunkserver.scrub_deadline import ScrubDeadline
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import Store, format_store, open_store, was_complete
 from curve_py.access.credential import Credential
@@ -125,7 +127,8 @@ async def serve(
     """Runs one chunkserver until `stop` is set. Raises CurveError."""
     store = Store(native)
     store.set_keyring(credential.keyring())
-    registry = make_registry(native)
+    memory_gauge, scrub_deadline = MemoryGauge(), ScrubDeadline(settings.options)
+    registry = make_registry(native, memory_gauge, scrub_deadline)
     heartbeats: Heartbeats | None = None  # needs the address of the HTTP port
 
     def readiness() -> Health:
@@ -168,6 +171,8 @@ async def serve(
             settings.heartbeat_interval_ms / 1000,
             len(settings.metaservers),
             MetadataWitness(settings.store_path),
+            memory_gauge,
+            scrub_deadline,
         )
         servicer.on_formed = heartbeats.hurry
         await heartbeats.enter(stop)

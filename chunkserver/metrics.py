@@ -14,8 +14,10 @@ from prometheus_client.core import HistogramMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from chunkserver.memory_gauge import MemoryGauge
 from chunkserver.ports import NativeStore
 from chunkserver.report import store_report
+from chunkserver.scrub_deadline import ScrubDeadline
 from curve_py.service.metric_spec import MetricSpec, declare
 
 _PREFIX = "curve_chunkserver"
@@ -88,6 +90,25 @@ _COUNTERS = declare(
     scrub_chunks_compared="Chunks whose replicas scrub compared.",
     scrub_chunks_differ="Chunks whose replicas differed.",
 )
+# The keys are fields of StoreMemory.
+_MEMORY = declare(
+    f"{_PREFIX}_memory",
+    "gauge",
+    used_bytes="Resident memory of the process, without the pages of files.",
+    needed_bytes="Memory that the process needs under heavy load, with the store's present data.",
+    needed_full_bytes="Memory that the process needs under heavy load when the store is full.",
+)
+_MEMORY_AVAILABLE = MetricSpec(
+    f"{_PREFIX}_memory_available_bytes",
+    "gauge",
+    "Memory that the process uses, plus what is free on its host and within its cgroup's limits. "
+    "Other chunkservers there count the same free memory.",
+)
+_SCRUB_OVERDUE = MetricSpec(
+    f"{_PREFIX}_scrub_overdue_seconds",
+    "gauge",
+    "Time by which scrub has missed its interval, or 0.",
+)
 _PAGES_MAX = MetricSpec(
     f"{_PREFIX}_pages_max", "gauge", "Metadata pages that the store has space for."
 )
@@ -112,15 +133,20 @@ METRICS = (
     _REPLICAS,
     _LATENCY,
     _PAGES_MAX,
+    *_MEMORY.values(),
+    _MEMORY_AVAILABLE,
     *_GAUGES.values(),
+    _SCRUB_OVERDUE,
     *_COUNTERS.values(),
     _ACCESS_REFUSALS,
 )
 
 
 class _Store(Collector):
-    def __init__(self, native: NativeStore) -> None:
+    def __init__(self, native: NativeStore, memory: MemoryGauge, scrub: ScrubDeadline) -> None:
         self._native = native
+        self._memory = memory
+        self._scrub = scrub
 
     def collect(self) -> Iterator[Metric]:
         status = self._native.status()
@@ -128,6 +154,14 @@ class _Store(Collector):
         for key, spec in _USAGE.items():
             yield spec.single(getattr(usage, key))
         yield _PAGES_MAX.single(status.get("gauges", {}).get("pages_total", 0))
+        memory = self._memory.sample(status)
+        for key, spec in _MEMORY.items():
+            yield spec.single(getattr(memory, key))
+        if memory.limits:
+            free_bytes = min(limit.free_bytes for limit in memory.limits)
+            yield _MEMORY_AVAILABLE.single(memory.used_bytes + free_bytes)
+        delay = self._scrub.delay(status)
+        yield _SCRUB_OVERDUE.single(delay.overdue_seconds if delay else 0)
         for section, specs in (("gauges", _GAUGES), ("counters", _COUNTERS)):
             for key, value in status.get(section, {}).items():
                 yield specs[key].single(value)
@@ -152,9 +186,11 @@ def _latency(latency: dict[str, Any]) -> Iterator[Metric]:
     yield family
 
 
-def make_registry(native: NativeStore) -> CollectorRegistry:
+def make_registry(
+    native: NativeStore, memory: MemoryGauge, scrub: ScrubDeadline
+) -> CollectorRegistry:
     registry = CollectorRegistry()
-    registry.register(_Store(native))
+    registry.register(_Store(native, memory, scrub))
     ProcessCollector(registry=registry)
     PlatformCollector(registry=registry)
     return registry

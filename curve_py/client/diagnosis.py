@@ -31,7 +31,9 @@ from curve_py.client.share_diagnosis import share_findings
 from curve_py.client.share_records import ShareList
 from curve_py.client.snapshot_diagnosis import snapshot_findings
 from curve_py.client.transfer_diagnosis import transfer_findings
+from curve_py.durations import format_duration
 from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
+from curve_py.memory_budget import MemoryBudget, tightest_budgets
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.sizes import format_size
@@ -65,6 +67,7 @@ class Survey:
 def diagnose(survey: Survey) -> HealthReport:
     status = survey.status
     found = [*_metaservers(survey), *_copysets(status), *_recovery(survey), *_versions(survey)]
+    budgets = _memory_budgets(status)
     for chunkserver in status.chunkservers:
         if chunkserver.life == pb.CHUNKSERVER_LIFE_REMOVED:
             continue
@@ -80,6 +83,8 @@ def diagnose(survey: Survey) -> HealthReport:
             continue
         found += _lost_writes(chunkserver)
         found += _store(chunkserver)
+        found += _memory(chunkserver, budgets.get(chunkserver.store_id))
+        found += _scrub_delay(chunkserver)
         found += _corruption(chunkserver, survey.scrubs.get(chunkserver.store_id))
     for pool in status.pools:
         found += _pool_space(pool, survey)
@@ -320,6 +325,56 @@ def _store(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
         yield _about(chunkserver, "store_full", "is full", _ADD_SPACE)
     elif percent >= NEARLY_FULL_PERCENT:
         yield _about(chunkserver, "store_nearly_full", f"is {percent} % full", _ADD_SPACE)
+
+
+def _memory_budgets(status: pb.ClusterStatus) -> dict[bytes, MemoryBudget]:
+    up = (each for each in status.chunkservers if each.state == pb.CHUNKSERVER_STATE_UP)
+    return tightest_budgets({each.store_id: (each.capacity_bytes, each.memory) for each in up})
+
+
+def _memory(chunkserver: pb.Chunkserver, budget: MemoryBudget | None) -> Iterator[Finding]:
+    if budget is None or not (budget.is_low or budget.is_too_small):
+        return
+    place = "within the limit of its cgroup" if budget.is_cgroup else "on its host"
+    if others := budget.chunkserver_count - 1:
+        place += f", together with {_count(others, 'other chunkserver')}"
+    predicate = (
+        f"can get {format_size(budget.available_bytes)} of memory {place}. Of that, "
+        f"{format_size(budget.used_bytes)} is in use. Under load, the present data needs "
+        f"{format_size(budget.needed_bytes)}, and the full capacity "
+        f"{format_size(budget.needed_full_bytes)}"
+    )
+    more = (
+        "Raise the limit (chunkserver.resources in the chart, MemoryMax in systemd)"
+        if budget.is_cgroup
+        else "Add memory to the host or move other programs away"
+    )
+    remedy = (
+        f"{more}, or add chunkservers on other hosts so that this store holds less "
+        "(docs/guides/sizing.md, Memory)."
+    )
+    code = "memory_low" if budget.is_low else "memory_too_small"
+    yield _about(chunkserver, code, predicate, remedy)
+
+
+def _scrub_delay(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
+    delay = chunkserver.scrub_delay
+    if not delay.overdue_seconds:
+        return
+    interval = format_duration(delay.interval_seconds)
+    late = format_duration(delay.overdue_seconds // 60 * 60)
+    if delay.running:
+        predicate = f"has not finished its scrub within the interval of {interval}"
+        remedy = (
+            "`curve scrub status` shows the progress. Unless the chunkserver was down, its disk is "
+            "too slow or too busy: check it, add chunkservers, or raise the store option "
+            "scrub_interval_s."
+        )
+    else:
+        predicate = f"has not begun a scrub within the interval of {interval}"
+        store = uuid_text(chunkserver.store_id)
+        remedy = f"Run `curve scrub start --store {store}`, and check its log and its clock."
+    yield _about(chunkserver, "scrub_overdue", f"{predicate}, and is {late} late", remedy)
 
 
 def _corruption(

@@ -88,6 +88,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     "store_full": (_WARN, "A store refuses writes that need new space."),
     "pool_nearly_full": (_WARN, f"A store of the pool is at least {NEARLY_FULL_PERCENT} % full."),
     "store_nearly_full": (_WARN, f"A store is at least {NEARLY_FULL_PERCENT} % full."),
+    "memory_low": (_WARN, "A chunkserver will soon need more memory than it can get."),
     "pool_near_limit": (
         _WARN,
         f"The volumes' sizes have reached {NEARLY_FULL_PERCENT} % of the pool's quota or of its "
@@ -95,6 +96,7 @@ CODES: dict[str, tuple[Severity, str]] = {
     ),
     "corruption_found": (_WARN, "Scrub or a read has found corrupt data on a store."),
     "replicas_differ": (_WARN, "Scrub has found replicas that differ despite valid checksums."),
+    "scrub_overdue": (_WARN, "A store's scrub has not finished or not begun within its interval."),
     "failure_domain_shared": (
         _WARN,
         "Replicas share a server or a zone, although their pool was created to keep them apart.",
@@ -136,6 +138,10 @@ CODES: dict[str, tuple[Severity, str]] = {
         Severity.OK,
         f"A store came back in an earlier state within {REVERT_NOTICE_HOURS} hours, and was "
         "rebuilt. This is a notice.",
+    ),
+    "memory_too_small": (
+        Severity.OK,
+        "A chunkserver has enough memory now, but not for its full store. This is a notice.",
     ),
     "not_strict": (Severity.OK, "The cluster is open. This is a notice, and not a finding."),
     "feature_off": (Severity.OK, "An upgraded cluster can enable the feature `guards`. A notice."),

@@ -206,7 +206,7 @@ class StoreFeatures(_message.Message):
     def __init__(self, supported: _Optional[int] = ..., enabled: _Optional[int] = ...) -> None: ...
 
 class StoreReport(_message.Message):
-    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path", "features", "reverted_at_ms")
+    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path", "features", "reverted_at_ms", "memory", "scrub_delay")
     USAGE_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     STATUS_JSON_FIELD_NUMBER: _ClassVar[int]
@@ -214,6 +214,8 @@ class StoreReport(_message.Message):
     IO_PATH_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
     REVERTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_DELAY_FIELD_NUMBER: _ClassVar[int]
     usage: StoreUsage
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaReport]
     status_json: str
@@ -221,7 +223,41 @@ class StoreReport(_message.Message):
     io_path: str
     features: StoreFeatures
     reverted_at_ms: int
-    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[StoreFeatures, _Mapping]] = ..., reverted_at_ms: _Optional[int] = ...) -> None: ...
+    memory: StoreMemory
+    scrub_delay: ScrubDelay
+    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[StoreFeatures, _Mapping]] = ..., reverted_at_ms: _Optional[int] = ..., memory: _Optional[_Union[StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[ScrubDelay, _Mapping]] = ...) -> None: ...
+
+class StoreMemory(_message.Message):
+    __slots__ = ("used_bytes", "needed_bytes", "needed_full_bytes", "limits")
+    USED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    NEEDED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    NEEDED_FULL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    LIMITS_FIELD_NUMBER: _ClassVar[int]
+    used_bytes: int
+    needed_bytes: int
+    needed_full_bytes: int
+    limits: _containers.RepeatedCompositeFieldContainer[MemoryLimit]
+    def __init__(self, used_bytes: _Optional[int] = ..., needed_bytes: _Optional[int] = ..., needed_full_bytes: _Optional[int] = ..., limits: _Optional[_Iterable[_Union[MemoryLimit, _Mapping]]] = ...) -> None: ...
+
+class MemoryLimit(_message.Message):
+    __slots__ = ("id", "is_cgroup", "free_bytes")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    IS_CGROUP_FIELD_NUMBER: _ClassVar[int]
+    FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    is_cgroup: bool
+    free_bytes: int
+    def __init__(self, id: _Optional[int] = ..., is_cgroup: _Optional[bool] = ..., free_bytes: _Optional[int] = ...) -> None: ...
+
+class ScrubDelay(_message.Message):
+    __slots__ = ("overdue_seconds", "interval_seconds", "running")
+    OVERDUE_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    INTERVAL_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    RUNNING_FIELD_NUMBER: _ClassVar[int]
+    overdue_seconds: int
+    interval_seconds: int
+    running: bool
+    def __init__(self, overdue_seconds: _Optional[int] = ..., interval_seconds: _Optional[int] = ..., running: _Optional[bool] = ...) -> None: ...
 
 class TraceStage(_message.Message):
     __slots__ = ("name", "count", "sum_ns", "max_ns", "bucket_ns", "bucket_counts")

@@ -339,7 +339,7 @@ class PoolCondition(_message.Message):
     def __init__(self, pool_id: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., copysets_without_leader: _Optional[int] = ...) -> None: ...
 
 class Chunkserver(_message.Message):
-    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings", "io_path", "features", "disk_class", "maintenance_until_ms", "reverted_at_ms", "contradicted_count", "endangered_count")
+    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings", "io_path", "features", "disk_class", "maintenance_until_ms", "reverted_at_ms", "contradicted_count", "endangered_count", "memory", "scrub_delay")
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ADMIN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -369,6 +369,8 @@ class Chunkserver(_message.Message):
     REVERTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     CONTRADICTED_COUNT_FIELD_NUMBER: _ClassVar[int]
     ENDANGERED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    MEMORY_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_DELAY_FIELD_NUMBER: _ClassVar[int]
     store_id: bytes
     data_address: str
     admin_address: str
@@ -398,7 +400,9 @@ class Chunkserver(_message.Message):
     reverted_at_ms: int
     contradicted_count: int
     endangered_count: int
-    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ..., reverted_at_ms: _Optional[int] = ..., contradicted_count: _Optional[int] = ..., endangered_count: _Optional[int] = ...) -> None: ...
+    memory: _common_pb2.StoreMemory
+    scrub_delay: _common_pb2.ScrubDelay
+    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ..., reverted_at_ms: _Optional[int] = ..., contradicted_count: _Optional[int] = ..., endangered_count: _Optional[int] = ..., memory: _Optional[_Union[_common_pb2.StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[_common_pb2.ScrubDelay, _Mapping]] = ...) -> None: ...
 
 class SetMaintenanceRequest(_message.Message):
     __slots__ = ("header", "store_ids", "off", "seconds")

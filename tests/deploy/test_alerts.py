@@ -138,6 +138,18 @@ CASES = {
     "CurvePoolNearlyFull": of_pool("fill_ratio", 5, bad=0.86, good=0.84),
     "CurvePoolFull": of_pool("copysets_full", 2),
     "CurveFenceSpaceLow": (15, HERE, fences(86), fences(84)),
+    "CurveMemoryLow": (
+        5,
+        {},
+        [held("curve_cluster_chunkservers_memory_low", 2)],
+        [held("curve_cluster_chunkservers_memory_low", 0)],
+    ),
+    "CurveScrubOverdue": (
+        60,
+        HERE,
+        [held("curve_chunkserver_scrub_overdue_seconds", 700)],
+        [held("curve_chunkserver_scrub_overdue_seconds", 0)],
+    ),
     "CurveCorruptionFound": (
         2,
         {"kind": "chunks_differ"},

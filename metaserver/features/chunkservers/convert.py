@@ -69,6 +69,10 @@ def chunkserver_message(
         message.damaged_count = sum(replica.damaged for replica in replicas)
         message.contradicted_count = sum(replica.contradicted for replica in replicas)
         message.reverted_at_ms = heartbeat.report.reverted_at_ms
+        if heartbeat.report.HasField("memory"):
+            message.memory.CopyFrom(heartbeat.report.memory)
+        if heartbeat.report.HasField("scrub_delay"):
+            message.scrub_delay.CopyFrom(heartbeat.report.scrub_delay)
         if heartbeat.scrub_findings is not None:
             message.scrub_findings.CopyFrom(heartbeat.scrub_findings)
     return message

@@ -17,6 +17,7 @@ from dataclasses import asdict
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from curve_py.memory_budget import tightest_budgets
 from curve_py.proto.meta_pb2 import ScrubFindings
 from curve_py.service.metric_spec import MetricSpec, declare
 from metaserver.domain.health_view import StoreState
@@ -40,6 +41,11 @@ _CHUNKSERVERS = MetricSpec(
 )
 _DRAINING = MetricSpec(
     "curve_cluster_chunkservers_draining", "gauge", "Chunkservers that are being drained."
+)
+_MEMORY_LOW = MetricSpec(
+    "curve_cluster_chunkservers_memory_low",
+    "gauge",
+    "Chunkservers that will soon need more memory than they can get: the finding `memory_low`.",
 )
 _FINDINGS = MetricSpec(
     "curve_cluster_scrub_findings",
@@ -80,7 +86,7 @@ _RECOVERY = declare(
     left_bytes="Bytes that running and queued moves still have to copy.",
     bytes_per_second="Rate at which moves have copied data in the last 30 seconds.",
 )
-METRICS = (_CHUNKSERVERS, _DRAINING, _FINDINGS, *_POOL.values(), *_RECOVERY.values())
+METRICS = (_CHUNKSERVERS, _DRAINING, _MEMORY_LOW, _FINDINGS, *_POOL.values(), *_RECOVERY.values())
 
 
 class ClusterMetrics(Collector):
@@ -147,6 +153,13 @@ def measure(
         ([state.value], states[state]) for state in StoreState if state is not StoreState.UNKNOWN
     )
     yield _DRAINING.single(sum(server.life is ChunkserverLife.DRAINING for server in servers))
+    memories = {
+        server.store_id: (server.capacity_bytes, heartbeat.report.memory)
+        for server in servers
+        if (heartbeat := heard.heartbeats.get(server.store_id))
+        and heard.state_of(server.store_id) is StoreState.UP
+    }
+    yield _MEMORY_LOW.single(sum(budget.is_low for budget in tightest_budgets(memories).values()))
     findings = [
         heartbeat.scrub_findings
         for server in servers

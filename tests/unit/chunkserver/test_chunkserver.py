@@ -97,6 +97,7 @@ async def test_it_serves_without_any_metaserver(shell: Shell) -> None:
         assert (await http.get(f"http://{shell.http}/healthz")).status_code == 200
         text = (await http.get(f"http://{shell.http}/metrics")).text
     assert "curve_chunkserver_capacity_bytes" in text
+    assert "curve_chunkserver_memory_available_bytes" in text
     assert 'curve_rpc_calls_total{method="GetStoreStatus",outcome="ok"} 1.0' in text
 
 

@@ -156,6 +156,16 @@ groups:
         annotations:
           summary: The store of {{ $labels.instance }} is close to its limit of volumes.
           remedy: Delete volumes, or add chunkservers so that each store has fewer copysets.
+      - alert: CurveMemoryLow
+        expr: |-
+          max by (job) (last_over_time(curve_cluster_chunkservers_memory_low{job=~"curve.*"}[90s])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Chunkservers that will soon need more memory than they can get: {{ $value }}."
+          remedy: >-
+            `curve health` names them. Add memory or raise their limit, or add chunkservers on other
+            hosts. See "Memory" in docs/guides/sizing.md.
 
   - name: curve-integrity
     rules:
@@ -181,6 +191,15 @@ groups:
           remedy: >-
             Bring all chunkservers up, and run `curve scrub start`. See "Corruption" in
             docs/guides/recovery.md.
+      - alert: CurveScrubOverdue
+        expr: curve_chunkserver_scrub_overdue_seconds{job=~"curve.*"} > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The scrub of {{ $labels.instance }} has missed its interval.
+          remedy: >-
+            `curve scrub status` shows its progress. Check the disk, add chunkservers, or raise the
+            store option `scrub_interval_s`.
 
   - name: curve-volumes
     rules:

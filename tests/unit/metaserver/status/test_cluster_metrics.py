@@ -41,10 +41,10 @@ class Reports:
         self.health = Health(lambda: self.seconds)
         self.send(0, 1, 2)
 
-    def send(self, *numbers, failure="", findings=None, **usage):
+    def send(self, *numbers, failure="", findings=None, memory=None, **usage):
         for number in numbers:
             usage = {"capacity_bytes": 100 * GIB, "used_bytes": 8 * GIB} | usage
-            report = pb.StoreReport(usage=pb.StoreUsage(**usage), failure=failure)
+            report = pb.StoreReport(usage=pb.StoreUsage(**usage), failure=failure, memory=memory)
             role = pb.REPLICA_ROLE_FOLLOWER if number else pb.REPLICA_ROLE_LEADER
             for copyset_id in self.model.state.copysets:
                 report.replicas.add(copyset_id=copyset_id, role=role, term=1, used_bytes=GIB)
@@ -103,6 +103,16 @@ def test_overcommitment_counts_every_pool_on_the_same_stores(reports):
     )
     spaces = space_by_pool(tables, reports.health.heard(), {1: 150 * GIB, 2: 30 * GIB})
     assert [spaces[pool_id].overcommit_ratio for pool_id in (1, 2)] == [1.6, 1.8]
+
+
+def test_running_chunkservers_that_share_too_little_memory_are_counted(reports):
+    name, host = "cluster_chunkservers_memory_low", pb.MemoryLimit(id=1, free_bytes=GIB)
+    assert reports.values(name) == [0]
+    reports.send(0, 1, memory=pb.StoreMemory(used_bytes=5 * GIB, limits=[host]))
+    assert reports.values(name) == [2]
+    reports.seconds += 6
+    reports.send(0, memory=pb.StoreMemory(used_bytes=5 * GIB, limits=[host]))
+    assert reports.values(name) == [0]
 
 
 def test_findings_recovery_and_shared_servers(reports):

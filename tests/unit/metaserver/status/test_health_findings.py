@@ -72,6 +72,8 @@ def test_copysets_are_classified(wanted, healthy_count, has_leader, counts):
         ({"scrub_findings": {"damaged_pages": 1}}, ["corruption_found"]),
         ({"scrub_findings": {"repairs_failed": 1}}, ["corruption_not_repaired"]),
         ({"scrub_findings": {"chunks_differ": 1}}, ["replicas_differ"]),
+        ({"scrub_delay": {"overdue_seconds": 700, "running": True}}, ["scrub_overdue"]),
+        ({"scrub_delay": {"overdue_seconds": 700}}, ["scrub_overdue"]),
         ({"version": "0.3.0"}, ["mixed_versions"]),
     ],
 )
@@ -79,6 +81,57 @@ def test_one_chunkserver(fields, expected):
     status = healthy()
     status.chunkservers[0].MergeFrom(pb.Chunkserver(**fields))
     assert codes(status) == expected
+
+
+def with_memory(*stores, capacity_gib=4096):
+    """A store is (used, needed, needed when full, {limit: free}) in MiB. Limit 0 is a host."""
+    status = healthy()
+    for server, (used, needed, full, limits) in zip(status.chunkservers, stores, strict=False):
+        server.capacity_bytes, memory = capacity_gib << 30, server.memory
+        memory.used_bytes, memory.needed_bytes = used << 20, needed << 20
+        memory.needed_full_bytes = full << 20
+        for limit, free in limits.items():
+            memory.limits.add(id=limit, is_cgroup=bool(limit), free_bytes=free << 20)
+    return status
+
+
+def memory_codes(status):
+    report = diagnose(survey_of(status))
+    return [each.code for each in (*report.findings, *report.notices) if "memory" in each.code]
+
+
+@pytest.mark.parametrize(
+    ("stores", "expected"),
+    [
+        ([(5000, 6000, 6000, {0: 1000})], []),
+        ([(1000, 2999, 6000, {0: 3000})], ["memory_too_small"]),
+        ([(1000, 3000, 6000, {0: 3000})], ["memory_low"]),
+        ([(8999, 8999, 8999, {0: 1001})], []),
+        ([(9000, 9000, 9000, {0: 1000})], ["memory_low"]),
+        ([(1000, 3000, 6000, {0: 90_000, 1: 3000})], ["memory_low"]),
+        ([(1000, 3000, 6000, {0: 5000})] * 2, ["memory_low"] * 2),
+        ([(1000, 3000, 6000, {1: 5000}), (1000, 3000, 6000, {2: 5000})], []),
+        ([(1000, 3000, 6000, {})], []),
+    ],
+)
+def test_memory_is_judged_for_each_host_and_cgroup(stores, expected):
+    assert memory_codes(with_memory(*stores)) == expected
+
+
+def test_small_stores_are_judged_only_by_the_memory_that_they_use():
+    assert memory_codes(with_memory(*[(50, 204, 217, {0: 60})] * 3, capacity_gib=10)) == []
+    assert memory_codes(with_memory((95, 204, 217, {1: 5}), capacity_gib=10)) == ["memory_low"]
+
+
+def test_a_memory_finding_names_the_limit_and_its_remedy():
+    status = with_memory(*[(1024, 3072, 6144, {0: 90_000, 1: 5120})] * 2)
+    found = diagnose(survey_of(status)).findings[0]
+    assert found.message.endswith(
+        "can get 7 GiB of memory within the limit of its cgroup, together with 1 other "
+        "chunkserver. Of that, 2 GiB is in use. Under load, the present data needs 6 GiB, and the "
+        "full capacity 12 GiB."
+    )
+    assert found.remedy.startswith("Raise the limit")
 
 
 def test_a_pool_is_full_when_a_copyset_has_no_majority_with_space():
