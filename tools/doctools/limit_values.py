@@ -7,19 +7,21 @@ imported all the same, because a copy could go stale.
 
 from __future__ import annotations
 
+from chunkserver.scrub_deadline import GRACE_SECONDS as SCRUB_GRACE_SECONDS
 from chunkserver.store import _DATA_BYTES_MAX, _DATA_BYTES_MIN, _WAL_BYTES_MIN
 from csi_driver import capacity, mkfs_options
 from csi_driver.mounter import xfs
 from csi_driver.share_server import floating, ganesha_config, share
 from csi_driver.share_server.helper import directories, ganesha
 from csi_driver.snapshots.metadata import RANGES_MAX
-from curve_py import kernel_ublk, types, user_files
+from curve_py import kernel_ublk, memory_budget, store_memory, types, user_files
 from curve_py.access import certificates
 from curve_py.cli.cluster.dashboard import _VALID_SECONDS_MAX as TOKEN_SECONDS_MAX
 from curve_py.cli.metadata.restore import _BACKUP_BYTES_MAX as COMPRESSED_BYTES_MAX
 from curve_py.client.findings import NEARLY_FULL_PERCENT
 from curve_py.host.disks import _DEVICE_BYTES_MIN
 from curve_py.host.layout import DISKS_MAX
+from curve_py.host.memory_check import RESERVED_BYTES
 from curve_py.luks import header, passphrase
 from curve_py.service.auth import WINDOW_MS
 from curve_py.sizes import format_size
@@ -53,7 +55,8 @@ from doctools.quantities import count, duration
 
 
 def values() -> dict[str, str]:
-    return _stores() | _metaservers() | _access() | _backups() | _exports() | _nodes() | _shares()
+    servers = _stores() | _memory() | _metaservers()
+    return servers | _access() | _backups() | _exports() | _nodes() | _shares()
 
 
 def _stores() -> dict[str, str]:
@@ -69,6 +72,7 @@ def _stores() -> dict[str, str]:
         "nearly_full": f"{NEARLY_FULL_PERCENT} %",
         "region": format_size(types.REGION_CHUNKS * types.CHUNK_BYTES),
         "repair_attempts": count(constant(reconciler, "kReconcileAttemptsMax")),
+        "scrub_grace": duration(SCRUB_GRACE_SECONDS),
         "settings_file": format_size(user_files.TOML_BYTES_MAX),
         "store_bytes_max": format_size(_DATA_BYTES_MAX),
         "store_bytes_min": format_size(_DATA_BYTES_MIN),
@@ -76,6 +80,33 @@ def _stores() -> dict[str, str]:
         "wal_default_max": format_size(types.LOG_BYTES_MAX),
         "wal_default_min": format_size(types.log_bytes(0)),
     }
+
+
+def _memory() -> dict[str, str]:
+    return {
+        "memory_base": format_size(store_memory.BASE_BYTES),
+        "memory_forecast_from": format_size(memory_budget.FORECAST_CAPACITY_BYTES_MIN),
+        "memory_host_reserve": format_size(RESERVED_BYTES),
+        "memory_journal": format_size(store_memory.JOURNAL_BYTES_PER_CAPACITY_TIB),
+        "memory_journal_min": format_size(store_memory.JOURNAL_BYTES_MIN),
+        "memory_map": format_size(store_memory.MAP_BYTES_PER_DATA_TIB),
+        "memory_needed_share": f"{memory_budget.NEEDED_PERCENT_MAX} %",
+        "memory_overlay": format_size(store_memory.OVERLAY_BYTES_PER_WAL_GIB),
+        "memory_tables": format_size(store_memory.OVERLAY_TABLE_BYTES_PER_DATA_TIB),
+        "memory_tables_max": format_size(store_memory.OVERLAY_TABLE_BYTES_PER_WAL_GIB_MAX),
+        "memory_used_share": f"{memory_budget.USED_PERCENT_MAX} %",
+        "memory_small_store": _full_store_memory(80 * 1024**3),
+        "memory_one_tib": _full_store_memory(1024**4),
+        "memory_four_tib": _full_store_memory(4 * 1024**4),
+        "memory_sixteen_tib": _full_store_memory(16 * 1024**4),
+    }
+
+
+def _full_store_memory(size_bytes: int) -> str:
+    needed_bytes = store_memory.memory_needed_bytes(
+        capacity_bytes=size_bytes, wal_bytes=types.log_bytes(size_bytes), data_bytes=size_bytes
+    )
+    return f"{needed_bytes / 1024**3:.1f} GiB"
 
 
 def _metaservers() -> dict[str, str]:
