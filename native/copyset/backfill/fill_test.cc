@@ -521,7 +521,7 @@ TEST_F(FillOfLearner, ByALeaderWithAnEmptyPageThatIsOlderThanADiscard) {
   change_all();
   outrun_with_parts();
   open_server(behind);
-  servers[behind]->set_limits({kBlockBytes, 0});  // a block a second
+  servers[behind]->set_limits({kSectorBytes, 0});  // a changed sector a second
   introduce(behind);
   run_until([] {}, [&] { return status_of(behind).sync_bytes_done > 0; });
 

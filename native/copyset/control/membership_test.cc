@@ -255,9 +255,10 @@ TEST_F(ShortLogs, WritersToTheSameBlocksAreNotSlowed) {
   change(copyset, MemberChange::kAddLearner, store(3));
   // All changes in the first pass, so that the second one is as long and sets a pace.
   run_until([] {}, [&] { return counters(3).sync_bytes > 0; });
+  auto block = pattern(kBlockBytes, 5);
   for (uint64_t offset = 0; counters(3).sync_bytes <= bytes;
        offset = (offset + kBlockBytes) % bytes)
-    ASSERT_EQ(io(client::IoType::kWrite, offset, sector), Code::kOk);
+    ASSERT_EQ(io(client::IoType::kWrite, offset, block), Code::kOk);
   servers[3]->set_limits({256u << 10, 0});
   const uint64_t filled = counters(3).syncs_finished;
   for (int i = 0; i < 3000; ++i)
