@@ -44,6 +44,8 @@ struct Fill : SimulatedSpine {
     for (int i = 0; i < 3; ++i)
       if (i != behind) checkpoint(i);
   }
+  // Before the servers open: a first pass then compares the indexes of pages.
+  void without_journal() { options.journal_bytes = 1; }
   void come_back() {
     open_server(behind);
     introduce(behind);
@@ -123,7 +125,7 @@ TEST_F(Fill, ABadSpotThatNobodyCanMendDoesNotStopIt) {
 // What its leader read for an earlier life of the store comes when the next one has asked for the
 // same blocks, which have changed meanwhile.
 TEST_F(Fill, AnAnswerToAnEarlierLifeIsNone) {
-  options.sync_bytes_inflight_max = 4 * kBlockBytes;
+  data.resize(2 * kBlockBytes);  // the old answers are enough to end the backfill
   leave_one_behind();
   // A device that usually takes its time is no reason to hand over (DeviceWatchdog).
   std::vector<std::byte> sector(kSectorBytes);
@@ -228,7 +230,7 @@ TEST_F(FillOfChanges, FetchesWholePagesFromALeaderThatRestartedSince) {
 }
 
 struct FillOfForgottenChanges : FillOfChanges {
-  FillOfForgottenChanges() { options.journal_bytes = 256; }
+  FillOfForgottenChanges() { without_journal(); }
 };
 
 TEST_F(FillOfForgottenChanges, FetchesWholePages) {
@@ -398,9 +400,13 @@ struct FillByTwo : Fill {
   bool has_first_sector(int i) { return contents(i).contains({copyset, {5, chunk}, 0}); }
 };
 
+struct FillByTwoByPages : FillByTwo {
+  FillByTwoByPages() { without_journal(); }
+};
+
 // The second leader has not applied yet what the first one has given, and takes it away. Then the
 // first one leads again.
-TEST_F(FillByTwo, WhatTheSecondLeaderHadNotYetComesAgain) {
+TEST_F(FillByTwoByPages, WhatTheSecondLeaderHadNotYetComesAgain) {
   leave_one_behind();
   ASSERT_EQ(behind, 2);
   outrun_with_parts();
@@ -437,7 +443,7 @@ TEST_F(FillByTwo, WhatTheSecondLeaderHadNotYetComesAgain) {
 }
 
 // As if a leader had filled it whose log was further on, and was written off.
-TEST_F(FillByTwo, APageThatIsAheadOfTheLeaderGetsLaterWrites) {
+TEST_F(FillByTwoByPages, APageThatIsAheadOfTheLeaderGetsLaterWrites) {
   leave_one_behind();
   come_back();
   run_until([] {}, [&] { return in_step(); });

@@ -455,8 +455,7 @@ void BackfillSource::flushing(Copyset& copyset, std::span<const Overlay::FrozenB
         return copyset.overlay.changed_since(block.chunk, block.block, index);
       };
       pass.moved.add(block.chunk, block.block, since(pass.start));
-      if (!pass.listed && !CURVE_MUTANT("r10_listing_misses_a_flush"))
-        pass.changed.add(block.chunk, block.block, since(pass.since));
+      if (!pass.listed) pass.changed.add(block.chunk, block.block, since(pass.since));
     }
     ++at;
   }

@@ -216,12 +216,12 @@ TEST_F(ShortLogs, WritersAreSlowedToWhatAFillingCanFollow) {
       test->client->submit(this);
     }
   } writer;
-  auto sector = pattern(kSectorBytes, 4);
+  auto block = pattern(kBlockBytes, 4);
   writer.test = this;
-  writer.part = {sector.data(), sector.size()};
+  writer.part = {block.data(), block.size()};
   writer.iov = {&writer.part, 1};
   writer.type = client::IoType::kWrite;
-  writer.bytes = sector.size();
+  writer.bytes = block.size();
   writer.bytes_max = bytes;
   writer.done = [](client::IoRequest* request) {
     auto* each = static_cast<Writer*>(request);
