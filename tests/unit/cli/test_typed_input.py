@@ -189,8 +189,8 @@ def test_a_key_after_the_members_is_not_ignored(line, sentence):
 
 
 def test_the_native_store_takes_what_the_settings_accept(home):
-    options = StoreOptions().model_dump() | {"scrub_bytes_per_second": '"9MiB"'}
-    table = "".join(f"{key} = {value}\n" for key, value in options.items())
+    options = StoreOptions().model_dump() | {"scrub_bytes_per_second": "9MiB"}
+    table = "".join(f"{key} = {json.dumps(value)}\n" for key, value in options.items())
     settings = load(ChunkserverSettings, tables=f"[options]\n{table}")
     assert settings.options["scrub_bytes_per_second"] == 9 << 20
     store_id = format_store(settings)
