@@ -108,9 +108,14 @@ TEST_F(Spine, AReplicaThatWasAwayTooLongIsFilled) {
   EXPECT_TRUE(contents(0) == contents(1));
 }
 
+// A backfill then compares the indexes of pages.
+struct SpineWithoutJournal : Spine {
+  SpineWithoutJournal() { options.journal_bytes = 1; }
+};
+
 // R10: the leader has unmapped all of a page, and lists it only for what came into its overlay
 // since.
-TEST_F(Spine, WhatItsLeaderHasUnmappedIsUnmappedWhereItIsFilled) {
+TEST_F(SpineWithoutJournal, WhatItsLeaderHasUnmappedIsUnmappedWhereItIsFilled) {
   form();
   fence(5, 1);
   open_client(5, 1);
