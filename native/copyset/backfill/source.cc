@@ -193,7 +193,7 @@ uint32_t BackfillSource::list_overlay(Listing& listing, const Copyset& copyset, 
   uint32_t blocks = 0;
   for (uint32_t block = 0; block < kBlocksPerChunk; ++block) {
     if (!copyset.overlay.has_block(chunk, block)) continue;
-    const auto number = static_cast<uint8_t>(block / chunkstore::kBlocksPerPage);
+    const uint8_t number = page_of(block);
     SyncPage& page = listing.newer[{copyset.id, chunk, number}];
     page.volume = chunk.volume;
     page.chunk = chunk.chunk;

@@ -7,6 +7,7 @@
 
 #include "native/base/log.h"
 #include "native/base/prefetch.h"
+#include "native/copyset/sectors/lookup.h"
 
 namespace curve::copyset {
 
@@ -210,7 +211,7 @@ void Flusher::gather_chunk(const ChunkKey& chunk) {
       continue;
     }
     backpressure_.blocks_planned(plan_.add(copyset, block));
-    pages.set(block.block / chunkstore::kBlocksPerPage);
+    pages.set(page_of(block.block));
   }
   backpressure_.pages_planned(pages.count());
   if (has_discards) unmapper_.add_discards(copyset, chunk);
