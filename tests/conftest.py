@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import os
+import shutil
 import subprocess
 
 import pytest
@@ -44,10 +45,24 @@ def _remove_tmp_path_last(request):
 
 
 @pytest.fixture(scope="module")
-def minio_server(tmp_path_factory):
+def module_directory(tmp_path_factory):
+    """Makes directories that are removed after the module's tests and its other fixtures."""
+    made = []
+
+    def make(name):
+        made.append(tmp_path_factory.mktemp(name))
+        return made[-1]
+
+    yield make
+    for directory in made:
+        shutil.rmtree(directory, ignore_errors=True)
+
+
+@pytest.fixture(scope="module")
+def minio_server(module_directory):
     from harness.minio_server import Minio
 
-    server = Minio(tmp_path_factory.mktemp("minio"))
+    server = Minio(module_directory("minio"))
     yield server
     server.kill()
 

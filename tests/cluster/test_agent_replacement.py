@@ -120,9 +120,9 @@ def workload(cluster: RunningCluster, node: PodNode, ending: contextlib.ExitStac
 
 
 @pytest.fixture(scope="module")
-def released(tmp_path_factory: pytest.TempPathFactory) -> list[str]:
+def released(module_directory: pytest.TempPathFactory) -> list[str]:
     """The prefix of a command that runs the Python code of the last release."""
-    tree, repository = tmp_path_factory.mktemp("released"), Path(__file__).parents[2]
+    tree, repository = module_directory("released"), Path(__file__).parents[2]
     shell(f"git -C {repository} archive {RELEASED} curve_py node_agent | tar -x -C {tree}")
     for library in Path(extension.__file__).parent.glob("*.so"):
         shutil.copy(library, tree / "curve_py" / "_native")

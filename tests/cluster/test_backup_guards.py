@@ -24,8 +24,8 @@ class Site(RunningCluster):
 
 
 @pytest.fixture
-def site(tmp_path_factory):
-    site = Site(tmp_path_factory.mktemp("site") / "a")
+def site(module_directory):
+    site = Site(module_directory("site") / "a")
     site.repository = site.directory.with_name("backups")
     site.url = f"file://{site.repository}"
     try:

@@ -38,9 +38,9 @@ NOT_ZERO = re.compile("^[1-9]")
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
+def cluster(module_directory):
     """Has a fourth chunkserver, on which lost replicas can be rebuilt."""
-    running = RunningCluster(tmp_path_factory.mktemp("dashboard"))
+    running = RunningCluster(module_directory("dashboard"))
     try:
         running.up("--metaservers", "1", "--chunkservers", "4")
         yield running

@@ -54,8 +54,8 @@ def disk(export):
 
 
 @pytest.fixture(scope="module")
-def guarded(export, tmp_path_factory):
-    folder = tmp_path_factory.mktemp("keys")
+def guarded(export, module_directory):
+    folder = module_directory("keys")
     (folder / "host").write_text(KEYS["key"] + "\n")
     (folder / "own").write_text(KEYS["controller_key"])
     keys = (f"--host-key={folder}/host", f"--controller-key={folder}/own")

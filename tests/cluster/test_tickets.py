@@ -29,8 +29,8 @@ DATA = b"ticketed" * 512
 
 
 @pytest.fixture(scope="module")
-def strict(tmp_path_factory):
-    running = RunningCluster(tmp_path_factory.mktemp("strict"))
+def strict(module_directory):
+    running = RunningCluster(module_directory("strict"))
     try:
         running.up("--strict", "--metaservers=1", "--chunkservers=1")
         yield running

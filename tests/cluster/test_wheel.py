@@ -88,9 +88,9 @@ class Installation:
 
 
 @pytest.fixture(scope="module")
-def installed(tmp_path_factory):
+def installed(module_directory):
     """With a running cluster."""
-    home = tmp_path_factory.mktemp("wheel")
+    home = module_directory("wheel")
     # The options are those of install_package in tools/lib.sh, whose objects are thus reused.
     settings = (f"build-dir={BUILD}-package", "cmake.define.CURVE_WERROR=ON")
     options = [f"--config-settings={setting}" for setting in settings]

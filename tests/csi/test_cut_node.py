@@ -19,8 +19,8 @@ EXT4 = mount_capability("ext4")
 
 
 @pytest.fixture
-def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Net]:
-    made = Net(tmp_path_factory.mktemp("cut"))
+def net(module_directory: pytest.TempPathFactory) -> Iterator[Net]:
+    made = Net(module_directory("cut"))
     try:
         made.servers.start()
         yield made

@@ -59,14 +59,14 @@ def export(cluster):
 
 
 @pytest.fixture(scope="module")
-def prometheus(cluster, export, tmp_path_factory):
+def prometheus(cluster, export, module_directory):
     """The address of a Prometheus that has seen the counters of reads and writes rise."""
     assert PROMETHEUS.exists(), f"{PROMETHEUS} is missing; tools/test --only csi installs it"
     described = ClusterDirectory(cluster.directory).load()
     targets = [each.http_address for each in (*described.metaservers, *described.chunkservers)]
     targets.append(export["http_address"])
     job = {"job_name": JOB, "scrape_interval": "1s", "static_configs": [{"targets": targets}]}
-    directory = tmp_path_factory.mktemp("prometheus")
+    directory = module_directory("prometheus")
     (directory / "config.yaml").write_text(yaml.safe_dump({"scrape_configs": [job]}))
     (address,) = free_addresses(1)
     command = [PROMETHEUS, f"--config.file={directory}/config.yaml", "--log.level=warn"]

@@ -100,8 +100,8 @@ class Bad:
 
 
 @pytest.fixture(scope="module")
-def made(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bad]:
-    folder = tmp_path_factory.mktemp("bad-disk")
+def made(module_directory: pytest.TempPathFactory) -> Iterator[Bad]:
+    folder = module_directory("bad-disk")
     servers = RunningCluster(folder / "cluster", "256MiB")
     disks: dict[str, BadDisk] = {}
     try:

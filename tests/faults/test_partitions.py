@@ -43,8 +43,8 @@ def made_net(path: Path, chunkservers: int) -> Iterator[Net]:
 
 
 @pytest.fixture(scope="module")
-def made(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Net]:
-    with made_net(tmp_path_factory.mktemp("partitions"), 3) as net:
+def made(module_directory: pytest.TempPathFactory) -> Iterator[Net]:
+    with made_net(module_directory("partitions"), 3) as net:
         net.servers.start()
         yield net
 

@@ -36,8 +36,8 @@ class Machines(RunningCluster):
 
 
 @pytest.fixture(scope="module")
-def machines(tmp_path_factory):
-    made = Machines(tmp_path_factory.mktemp("cluster"), "128MiB")
+def machines(module_directory):
+    made = Machines(module_directory("cluster"), "128MiB")
     try:
         made.start()
         yield made

@@ -21,8 +21,8 @@ SPACE_BACK_SECONDS = 60.0
 
 
 @pytest.fixture(scope="module")
-def small(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster]:
-    made = RunningCluster(tmp_path_factory.mktemp("small"), "96MiB")
+def small(module_directory: pytest.TempPathFactory) -> Iterator[RunningCluster]:
+    made = RunningCluster(module_directory("small"), "96MiB")
     try:
         made.start()
         yield made

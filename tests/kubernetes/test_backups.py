@@ -23,9 +23,9 @@ IS_READY = ("--for=jsonpath={.status.readyToUse}=true", "--timeout=10m")
 
 
 @pytest.fixture(scope="module")
-def bed(session_bed, tmp_path_factory):
+def bed(session_bed, module_directory):
     """A bed of its own, because the tests destroy the installation."""
-    bed, directory = session_bed, tmp_path_factory.mktemp("minio")
+    bed, directory = session_bed, module_directory("minio")
     bed.down()
     bed.up()
     settings = [f"HOME={directory}", "MINIO_UPDATE=off", "MINIO_BROWSER=off"]

@@ -81,8 +81,8 @@ class Machine:
 
 
 @pytest.fixture(scope="module")
-def first(tmp_path_factory):
-    base = tmp_path_factory.mktemp("first")
+def first(module_directory):
+    base = module_directory("first")
     machine = Machine(base / "one")
     try:
         (disk := base / "größe 100%").mkdir()

@@ -92,9 +92,9 @@ def next_event(node, kind):
 
 
 @pytest.fixture(scope="module")
-def metaserver_store(tmp_path_factory) -> Path:
+def metaserver_store(module_directory) -> Path:
     """Of a lone metaserver whose snapshot has replaced the beginning of its log."""
-    store = tmp_path_factory.mktemp("metaserver")
+    store = module_directory("metaserver")
     node = open_native(
         data_dir=store,
         node_id=NODE.bytes,
