@@ -11,7 +11,7 @@ _MIB, _GIB, _TIB = 1024**2, 1024**3, 1024**4
 
 # The interpreter, the buffers and the connections, measured under load.
 BASE_BYTES = 160 * _MIB
-# The map of blocks, measured with one fully written TiB. Scattered blocks need up to three times as
+# The map of blocks, measured with one fully written TiB. Scattered blocks need up to four times as
 # much, which the formula leaves out.
 MAP_BYTES_PER_DATA_TIB = 1229 * _MIB
 # The limit of the journal of changed sectors, from which a replica catches up.

@@ -131,8 +131,9 @@ class MetaserverSettings(ServiceSettings):
         "runs.",
     )
     sync_bytes_per_second: BytesPerSecond = Field(
-        64 * 1024 * 1024,
-        description="Backfill rate that each chunkserver may receive. 0: no limit.",
+        0,
+        description="Highest backfill rate that each chunkserver may receive. Below it, the rate "
+        "follows the latency of clients. 0: no limit.",
     )
     syncs_per_store: int = Field(
         4, ge=1, le=64, description="Concurrent backfills to, and from, one chunkserver."

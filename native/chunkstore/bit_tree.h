@@ -41,12 +41,12 @@ class BitTree {
       bits = level.size();
     }
   }
-  void reset(uint64_t bit) {
+  void reset(uint64_t bit) { reset_in_word(bit / 64, uint64_t{1} << (bit % 64)); }
+  void reset_in_word(uint64_t index, uint64_t bits) {
     for (auto& level : levels_) {
-      uint64_t& word = level[bit / 64];
-      word &= ~(uint64_t{1} << (bit % 64));
-      if (word != 0) return;
-      bit /= 64;
+      if ((level[index] &= ~bits) != 0) return;
+      bits = uint64_t{1} << (index % 64);
+      index /= 64;
     }
   }
   // The first member >= from, or kNone.

@@ -39,33 +39,52 @@ void ChunkStore::read(ReadOp* op) {
   state_->start_read(op);
 }
 
-// One operation from the first to the last written sector: what lies between belongs to the block
-// anyway.
 void State::start_read(ReadOp* op) {
   op->seen = store->block_state(op->copyset, op->chunk, op->block);
-  op->physical = op->seen.physical;
   const uint16_t wanted = op->seen.written & sector_mask(op->first_sector, op->sectors);
-  if (op->physical == 0 || wanted == 0) {
+  if (wanted == 0) {
     std::memset(op->into.data(), 0, op->into.size());
     if (op->crcs) std::fill_n(op->crcs, op->sectors, base::crc32c_zero_sector());
     return complete_later(op, 0);
   }
-  const auto first = static_cast<uint32_t>(std::countr_zero(wanted));
-  const auto end = static_cast<uint32_t>(std::bit_width(wanted));
+  op->left = wanted;
+  pin(op->seen);
+  read_run(op);
+}
+
+// A whole block takes one operation, from the first to the last written sector: what lies between
+// belongs to the block anyway. Cells that lie apart are read one after the other.
+void State::read_run(ReadOp* op) {
+  const auto first = static_cast<uint32_t>(std::countr_zero(op->left));
+  const uint32_t count = op->seen.packed ? op->seen.run_length(op->left)
+                                         : static_cast<uint32_t>(std::bit_width(op->left)) - first;
+  op->left &= ~sector_mask(first, count);
   op->iov = {op->into.data() + (first - op->first_sector) * kSectorBytes,
-             size_t{end - first} * kSectorBytes};
+             size_t{count} * kSectorBytes};
   op->file_op.done = on_read;
   op->file_op.owner = op;
-  op->file_op.offset_bytes = geometry.block_offset(op->physical) + uint64_t{first} * kSectorBytes;
+  op->file_op.offset_bytes = geometry.cell_offset(op->seen.of(first));
   op->file_op.iov = {&op->iov, 1};
-  space.pin(op->physical);
   file.read(&op->file_op);
+}
+
+void State::pin(const Places& places) {
+  if (places.packed == 0) return space.pin(places.physical);
+  for (int rank = 0; rank < std::popcount(places.packed); ++rank)
+    space.pin(places.cells[rank].block);
+}
+
+void State::unpin(const Places& places) {
+  if (places.packed == 0) return space.unpin(places.physical);
+  for (int rank = 0; rank < std::popcount(places.packed); ++rank)
+    space.unpin(places.cells[rank].block);
 }
 
 void State::on_read(io::Op* file_op) {
   auto* op = static_cast<ReadOp*>(file_op->owner);
   State& self = *op->store->state_;
-  self.space.unpin(op->physical);
+  if (file_op->result >= 0 && op->left != 0) return self.read_run(op);
+  self.unpin(op->seen);
   if (file_op->result < 0) {
     ++self.read_errors;
     return self.finish_read(op, file_op->result);
@@ -107,17 +126,17 @@ bool State::check_read(ReadOp* op) {
 bool State::retry_read(ReadOp* op) {
   if (++op->attempts >= kReadAttemptsMax) return false;
   for (WriteOp* write = writes.front(); write; write = writes.next(write)) {
-    if (write->physical != op->physical) continue;
+    if (block_of(*write) != block_of(*op)) continue;
     waiting_reads.push_back(op);  // finish_write starts it again
     return true;
   }
-  if (repairing(op->physical)) {
+  if (repairing(block_of(*op))) {
     waiting_reads.push_back(op);  // finish_repair starts it again
     return true;
   }
   const BlockState now = store->block_state(op->copyset, op->chunk, op->block);
-  if (now.physical == op->seen.physical && now.written == op->seen.written &&
-      now.crc == op->seen.crc)
+  if (now.physical == op->seen.physical && now.cells == op->seen.cells &&
+      now.written == op->seen.written && now.crc == op->seen.crc)
     return false;
   start_read(op);
   return true;
@@ -128,7 +147,8 @@ bool State::retry_read(ReadOp* op) {
 // Beside the nearest mapped block of the page, at the distance that the two have in the chunk.
 uint32_t State::choose_block(const Page& page, uint16_t block) {
   const uint32_t slot = block % kBlocksPerPage;
-  const uint64_t below = page.present & ((uint64_t{1} << slot) - 1), above = page.present >> slot;
+  const uint64_t whole = page.present & ~page.packed;
+  const uint64_t below = whole & ((uint64_t{1} << slot) - 1), above = whole >> slot;
   int64_t hint = 0;
   if (below) {
     const auto neighbour = static_cast<uint32_t>(std::bit_width(below)) - 1;
@@ -158,43 +178,32 @@ void State::start_write(WriteOp* op) {
   const uint32_t slot = op->block % kBlocksPerPage;
   const Entry* entry = page.find(slot);
   assert(!(page.busy >> slot & 1));
-  op->physical = entry ? entry->physical : 0;
-  if (entry && (op->fresh || s.space.references(entry->physical) > 1)) {
+  const Places before = entry ? places_of(page, slot, *entry) : Places{};
+  op->in_place = entry && before.packed == 0;
+  if (op->in_place && (op->fresh || s.space.references(entry->physical) > 1)) {
     assert((entry->written & ~op->mask) == 0);  // else sectors would be lost
-    op->physical = 0;
+    op->in_place = false;
   }
-  op->in_place = op->physical != 0;
-  if (op->in_place && s.repairing(op->physical)) {  // R11: the newer content is written last
+  if (entry && s.repairing(block_of(*op))) {  // R11: the newer content is written last
     ++s.writes_running;
     s.waiting_writes.push_back(op);
     return;
   }
-  if (!op->in_place) op->physical = s.choose_block(page, op->block);
-  if (op->physical == 0) return s.complete_later(op, -ENOSPC);
+  op->new_cells = op->carried = op->bad = 0;
+  const bool packs = entry ? before.packed != 0 : op->may_pack && s.packs_more();
+  if (op->in_place) {
+    op->to = before;
+  } else if (!packs || !choose_cells(op, before)) {
+    op->to = {.physical = s.choose_block(page, op->block)};
+    if (op->to.physical == 0) return s.complete_later(op, -ENOSPC);
+    op->carried = before.packed & ~op->mask;
+  }
   page.busy |= uint64_t{1} << slot;
   op->page_life = page.life;
   s.writes.push_back(op);
   ++s.writes_running;
-  op->running = 1;  // of this function: no completion before all are started
-  const uint64_t block_offset = s.geometry.block_offset(op->physical);
-  uint8_t run = 0;
-  for (uint32_t left = op->mask, sector = 0; left != 0;) {
-    sector = static_cast<uint32_t>(std::countr_zero(left));
-    const auto count = static_cast<uint32_t>(std::countr_one(left >> sector));
-    left &= ~static_cast<uint32_t>(sector_mask(sector, count));
-    op->iov[run] = {const_cast<std::byte*>(op->from.data()) + sector * kSectorBytes,
-                    size_t{count} * kSectorBytes};
-    io::FileOp& file_op = op->file_ops[run];
-    file_op.done = State::on_write;
-    file_op.owner = op;
-    file_op.offset_bytes = block_offset + uint64_t{sector} * kSectorBytes;
-    file_op.iov = {&op->iov[run], 1};
-    file_op.durable = false;
-    ++run;
-    ++op->running;
-    s.file.write(&file_op);
-  }
-  --op->running;
+  if (op->carried != 0) return read_carried(op, before, *entry);
+  write_runs(op, op->mask, op->from.data(), on_write, false);
 }
 
 void State::on_write(io::Op* file_op) {
@@ -210,39 +219,52 @@ void State::finish_write(WriteOp* op) {
   const uint32_t slot = op->block % kBlocksPerPage;
   const bool alive = page.live && page.life == op->page_life;
   if (alive) page.busy &= ~(uint64_t{1} << slot);
+  op->moving = {};
+  const bool refused = (op->bad & ~op->unverified) != 0;
   if (op->error) {
     failed = true;  // the block stays taken: nothing is known about it
-  } else if (!alive) {
-    // Dropped meanwhile. In place: the block waits among the freed ones. New: it is in no map.
-    if (!op->in_place) space.give_back(op->physical);
+  } else if (!alive || refused) {
+    // A dropped block that was written in place waits among the freed ones. A new one is in no map.
+    release_cells(op->to, op->new_cells);
+    if (!op->in_place && op->to.packed == 0) space.give_back(op->to.physical);
+    if (alive) op->error = -EILSEQ;
   } else {
-    Entry* entry = page.find(slot);
-    if (entry == nullptr) entry = &map.insert(page, slot);
-    if (entry->physical != op->physical) {
-      space.reference(op->physical);
-      if (entry->physical != 0) space.unreference(entry->physical);
-      entry->physical = op->physical;
-      entry->written = 0;
-      entry->crc = {};
-    }
-    entry->written |= op->mask;
-    map.set_holes(page, slot, page.holes_of(slot) & ~op->mask);
-    for (uint32_t sector = 0; sector < kSectorsPerBlock; ++sector)
-      if (op->mask >> sector & 1) entry->crc[sector] = op->crc[sector];
-    set_index(page, op->index);
-    mark_dirty(op->page);
+    map_written(*op);
   }
-  restart_reads(op->physical);
-  if (checkpoint.phase == Checkpoint::Phase::kDrain && writes_running == 0) start_stream();
+  restart_reads(block_of(*op));
+  if (checkpoint.phase == Checkpoint::Phase::kDrain && writes_running == 0) start_plan();
   op->result = op->error;
   op->done(op);
 }
 
+void State::map_written(const WriteOp& op) {
+  Page& page = map.page(op.page);
+  const uint32_t slot = op.block % kBlocksPerPage;
+  const uint16_t mask = op.mask | op.carried;
+  Entry* entry = page.find(slot);
+  if (op.to.packed == 0 && !op.in_place) {
+    entry = &remap(page, slot, op.to.physical);
+  } else if (entry == nullptr) {
+    entry = &map.insert(page, slot);
+  }
+  for (uint16_t left = mask; left != 0; left &= left - 1)
+    entry->crc[std::countr_zero(left)] = op.crc[std::countr_zero(left)];
+  if (op.to.packed != 0) {
+    map.count_cells(page, slot, std::popcount(entry->written), std::popcount(op.to.packed));
+    put_cells(*entry, op.to);
+  }
+  entry->written |= mask;
+  entry->changed |= mask;
+  map.set_holes(page, slot, page.holes_of(slot) & ~mask);
+  set_index(page, op.index);
+  mark_changed(op.page, slot);
+}
+
 // What was read while the block was written is read again.
-void State::restart_reads(uint32_t physical) {
+void State::restart_reads(const BlockId& block) {
   for (ReadOp *read = waiting_reads.front(), *next; read; read = next) {
     next = waiting_reads.next(read);
-    if (read->physical != physical) continue;
+    if (block_of(*read) != block) continue;
     read->unlink();
     start_read(read);
   }

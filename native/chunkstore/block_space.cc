@@ -63,6 +63,21 @@ bool BlockSpace::retake(uint32_t block) {
   return true;
 }
 
+void BlockSpace::end_loading() {
+  for (uint64_t first = 0; first < total_; first += kRunBlocks) {
+    uint64_t named = 0;
+    for (uint64_t bit = 0; bit < std::min(kRunBlocks, total_ - first); ++bit)
+      named |= uint64_t{uses_[first + bit + 1].references} << bit;
+    if (named == 0) continue;
+    const uint64_t run = first / kRunBlocks;
+    free_.reset_in_word(run, named);
+    untrimmed_.reset_in_word(run, named);
+    if (run < whole_.size()) whole_.reset(run);
+    mapped_ += static_cast<uint64_t>(std::popcount(named));
+  }
+  free_count_ -= mapped_;
+}
+
 void BlockSpace::make_free(uint32_t block) {
   const uint64_t bit = block - 1;
   assert(!free_.test(bit) && uses_[block].references == 0);

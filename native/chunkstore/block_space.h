@@ -36,6 +36,15 @@ class BlockSpace {
   bool retake(uint32_t block);     // false: not free
   void give_back(uint32_t block);  // taken -> free at once (or with its last pin)
 
+  // At start-up: the checkpoint names the block. False: it does not exist or is named twice. Until
+  // end_loading(), nothing else may be called.
+  bool load(uint32_t block) {
+    if (block == 0 || block > total_ || uses_[block].references != 0) return false;
+    uses_[block].references = 1;
+    return true;
+  }
+  void end_loading();
+
   void reference(uint32_t block);    // one more map entry names it
   void unreference(uint32_t block);  // one less; the last one frees it (R5)
   uint32_t references(uint32_t block) const { return uses_[block].references; }
@@ -48,6 +57,7 @@ class BlockSpace {
     uses_[block].pins < kPinsMax ? void(++uses_[block].pins) : void(++more_pins_[block]);
   }
   void unpin(uint32_t block);
+  bool is_pinned(uint32_t block) const { return uses_[block].pins != 0; }
 
   void begin_checkpoint();  // what was freed so far waits for this one
   // So many of those are free now, where nothing pins them. False: there are more.

@@ -2,9 +2,10 @@
 // docs/formats/store.md.
 //
 // kDrain   writes in flight end (nothing new is applied while a checkpoint runs);
-// kStream  dirty pages go to the slots that the durable root does NOT name, then the body of the
-// new root to the root slot
-//          that is not in use; at most kWritersMax writes in flight;
+// kPlan    small changes become deltas, and the sweep adds pages to be written (delta_log.h);
+// kStream  the deltas go to the log, dirty pages to the slots that the durable root does NOT name,
+//          and the body of the new root to the root slot that is not in use; at most kWritersMax
+//          writes in flight;
 // kFlush   one sync makes data, pages and body durable;
 // kRoot    the header, durable by itself: from here on the new root is the one;
 // kFree    what was freed before is free, some blocks and pages in each turn of the loop.
@@ -30,6 +31,8 @@ using Phase = Checkpoint::Phase;
 namespace {
 
 constexpr size_t kFreedAtOnce = 16'384;  // a fifth of a millisecond
+constexpr size_t kPlannedAtOnce = 1024;
+constexpr size_t kFixedPieces = 3;  // of a root's body, before its blobs
 
 }  // namespace
 
@@ -37,6 +40,13 @@ void ChunkStore::checkpoint(io::Op* op, std::vector<GroupBlob> blobs) {
   state_->begin_checkpoint(op, std::move(blobs));
 }
 bool ChunkStore::checkpoint_running() const { return state_->checkpoint.phase != Phase::kIdle; }
+double ChunkStore::checkpoint_progress() const {
+  const Checkpoint& c = state_->checkpoint;
+  if (c.phase == Phase::kDrain || c.phase == Phase::kPlan) return 0;
+  if (c.phase != Phase::kStream || c.pages_to_write == 0) return 1;
+  return 1 - static_cast<double>(state_->dirty_count) / static_cast<double>(c.pages_to_write);
+}
+double ChunkStore::sectors_per_dirty_page() const { return state_->sectors_per_dirty_page; }
 uint64_t ChunkStore::dirty_pages() const { return state_->dirty_count; }
 std::span<const GroupBlob> ChunkStore::group_blobs() const { return state_->blobs; }
 
@@ -56,37 +66,102 @@ void State::begin_checkpoint(io::Op* op, std::vector<GroupBlob> blobs_in) {
   checkpoint.blob_bytes = bytes;
   checkpoint.error = 0;
   checkpoint.phase = Phase::kDrain;
-  if (writes_running == 0) start_stream();
+  if (writes_running == 0) start_plan();
 }
 
-void State::start_stream() {
+void State::start_plan() {
   Checkpoint& c = checkpoint;
   if (failed) {  // a write that was waited for
     c.error = -EIO;
     return finish_checkpoint();
   }
-  c.phase = Phase::kStream;
-  space.begin_checkpoint();
-  map.begin_checkpoint();
+  c.phase = Phase::kPlan;
   c.pages = map.numbers_end();
   c.extents = extents.table();
+  c.body_bytes = uint64_t{c.pages} * sizeof(PageName) + c.extents.size_bytes() + c.blob_bytes;
+  c.pages_changed = dirty_count;
+  c.next_page = 0;
+  const uint64_t spare_bytes = geometry.root_bytes - kRootHeaderBytes - c.body_bytes;
+  log.begin(version + 1, dirty_count, spare_bytes / sizeof(LogSegment)) ? plan() : start_stream();
+}
+
+// The pages that are still dirty afterwards are written whole.
+void State::plan() {
+  Checkpoint& c = checkpoint;
+  for (size_t left = kPlannedAtOnce; left != 0; --left) {
+    if (const uint32_t swept = c.next_page == 0 ? log.next_swept() : PageMap::kNone;
+        swept != PageMap::kNone) {
+      mark_whole(swept);
+      continue;
+    }
+    const uint64_t next = dirty.next(c.next_page);
+    if (next == BitTree::kNone) {
+      log.end();
+      return start_stream();
+    }
+    c.next_page = next + 1;
+    const auto number = static_cast<uint32_t>(next);
+    log.append(number) ? mark_clean(number) : log.forget(number);
+  }
+  c.step_timer.owner = this;
+  c.step_timer.fire = [](io::Timer* timer) { static_cast<State*>(timer->owner)->plan(); };
+  loop.arm(&c.step_timer, loop.now_ns() + 1);
+}
+
+void State::start_stream() {
+  Checkpoint& c = checkpoint;
+  c.phase = Phase::kStream;
+  cells.begin_checkpoint();
+  space.begin_checkpoint();
+  map.begin_checkpoint();
+  c.pages_to_write = dirty_count;
+  uint64_t sectors = dirty_count;
+  for (const DeltaLog::Piece& piece : log.pieces()) sectors += piece.sectors * piece.places.size();
+  sectors_per_dirty_page = sectors >= c.pages_changed ? 1
+                                                      : static_cast<double>(sectors) /
+                                                            static_cast<double>(c.pages_changed);
   c.heads.clear();
   for (const GroupBlob& blob : c.blobs)
     c.heads.push_back({blob.copyset, static_cast<uint32_t>(blob.bytes.size()),
                        static_cast<uint32_t>(map.copyset_use(blob.copyset).pages + 1)});
-  c.body_bytes = uint64_t{c.pages} * sizeof(PageName) + c.extents.size_bytes() + c.blob_bytes;
+  c.body_bytes += log.table().size_bytes();
   c.body_at = 0;
   c.body_crc = 0;
   c.pass = 0;
   c.next_page = 0;
-  c.piece = c.piece_at = 0;
+  c.log_writes = c.piece = c.piece_at = 0;
   c.running = 1;  // of this function
   for (Checkpoint::Writer& writer : c.writers) {
     writer.op.done = on_checkpoint_write;
     writer.op.owner = this;
-    if (!fill_page_writer(writer) && !fill_body_writer(writer)) break;
+    if (!fill_writer(writer)) break;
   }
   if (--c.running == 0) flush();  // there was nothing to write
+}
+
+bool State::fill_writer(Checkpoint::Writer& writer) {
+  return fill_log_writer(writer) || fill_page_writer(writer) || fill_body_writer(writer);
+}
+
+void State::submit(Checkpoint::Writer& writer, size_t bytes, uint64_t offset_bytes) {
+  writer.iov = {writer.buffer.data(), bytes};
+  writer.op.offset_bytes = offset_bytes;
+  writer.op.iov = {&writer.iov, 1};
+  writer.op.durable = false;
+  map_written_bytes += bytes;
+  ++checkpoint.running;
+  file.write(&writer.op);
+}
+
+bool State::fill_log_writer(Checkpoint::Writer& writer) {
+  Checkpoint& c = checkpoint;
+  if (c.log_writes == 2 * log.pieces().size()) return false;
+  const DeltaLog::Piece& piece = log.pieces()[c.log_writes / 2];
+  const size_t copy = c.log_writes++ % 2;
+  writer.buffer = piece.buffer;
+  submit(writer, size_t{piece.sectors} * kSectorBytes,
+         geometry.cell_offset(piece.places[CURVE_MUTANT("r5_delta_log_has_one_copy") ? 0 : copy]));
+  return true;
 }
 
 void State::flush() {
@@ -118,11 +193,10 @@ void State::serialize_page(uint32_t number, uint32_t slot, PageSlot& out) {
     out.crcs[at] = entry->crc;
   }
   if (page.holes) std::copy_n(page.holes, kBlocksPerPage, out.holes.begin());
+  out.packed = page.packed;
   out.crc = seal_of(out);
   names[number] = PageName::of(base::crc32c(std::as_bytes(std::span(&out, 1))), slot, version + 1);
-  page.dirty = false;
-  dirty.reset(number);
-  --dirty_count;
+  mark_clean(number);
 }
 
 // The next run of dirty pages that lie side by side. False: no dirty page is left.
@@ -155,25 +229,21 @@ bool State::fill_page_writer(Checkpoint::Writer& writer) {
            target(number) == c.pass)
       serialize_page(static_cast<uint32_t>(number++), c.pass, out[count++]);
     c.next_page = number;
-    writer.iov = {writer.buffer.data(), size_t{count} * kStructBytes};
-    writer.op.offset_bytes = extents.page_offset(static_cast<uint32_t>(first), c.pass);
-    writer.op.iov = {&writer.iov, 1};
-    writer.op.durable = false;
-    ++c.running;
-    file.write(&writer.op);
+    submit(writer, size_t{count} * kStructBytes,
+           extents.page_offset(static_cast<uint32_t>(first), c.pass));
     return true;
   }
   return false;
 }
 
-// The next part of the body: page names, extents, then head and bytes of each blob. False: it is
-// all written or on its way.
+// The next part of the body: page names, extents, segments, then head and bytes of each blob.
+// False: it is all written or on its way.
 bool State::fill_body_writer(Checkpoint::Writer& writer) {
   Checkpoint& c = checkpoint;
   if (c.body_at == c.body_bytes) return false;
   writer.buffer = pool.take(Checkpoint::kWriterBytes);
   std::span<std::byte> room = writer.buffer.span();
-  while (!room.empty() && c.piece < 2 + 2 * c.blobs.size()) {
+  while (!room.empty() && c.piece < kFixedPieces + 2 * c.blobs.size()) {
     std::span<const std::byte> piece;
     if (c.piece == 0) {  // a part at a time: there are very many pages
       const size_t from = c.piece_at / sizeof(PageName);
@@ -183,10 +253,12 @@ bool State::fill_body_writer(Checkpoint::Writer& writer) {
       piece = std::as_bytes(names.first(c.pages));
     } else if (c.piece == 1) {
       piece = std::as_bytes(c.extents);
-    } else if (c.piece % 2 == 0) {
-      piece = std::as_bytes(std::span(&c.heads[c.piece / 2 - 1], 1));
+    } else if (c.piece == 2) {
+      piece = std::as_bytes(log.table());
+    } else if (const size_t of_blobs = c.piece - kFixedPieces; of_blobs % 2 == 0) {
+      piece = std::as_bytes(std::span(&c.heads[of_blobs / 2], 1));
     } else {
-      piece = c.blobs[c.piece / 2 - 1].bytes;
+      piece = c.blobs[of_blobs / 2].bytes;
     }
     const auto part = piece.subspan(c.piece_at, std::min(piece.size() - c.piece_at, room.size()));
     if (!part.empty()) std::memcpy(room.data(), part.data(), part.size());
@@ -201,13 +273,8 @@ bool State::fill_body_writer(Checkpoint::Writer& writer) {
   c.body_crc = base::crc32c(writer.buffer.span().first(bytes), c.body_crc);
   const size_t aligned = (bytes + kStructBytes - 1) / kStructBytes * kStructBytes;
   std::memset(writer.buffer.data() + bytes, 0, aligned - bytes);
-  writer.iov = {writer.buffer.data(), aligned};
-  writer.op.offset_bytes = geometry.root_offset(1 - root_slot) + kRootHeaderBytes + c.body_at;
-  writer.op.iov = {&writer.iov, 1};
-  writer.op.durable = false;
+  submit(writer, aligned, geometry.root_offset(1 - root_slot) + kRootHeaderBytes + c.body_at);
   c.body_at += bytes;
-  ++c.running;
-  file.write(&writer.op);
   return true;
 }
 
@@ -219,7 +286,7 @@ void State::on_checkpoint_write(io::Op* file_op) {
   writer->buffer = {};
   if (file_op->result < 0) c.error = file_op->result;
   --c.running;
-  if (c.error == 0 && (self.fill_page_writer(*writer) || self.fill_body_writer(*writer))) return;
+  if (c.error == 0 && self.fill_writer(*writer)) return;
   if (c.running > 0) return;
   if (c.error) return self.finish_checkpoint();
   if (CURVE_MUTANT("r5_root_without_sync")) return self.write_root();
@@ -244,10 +311,11 @@ void State::write_root() {
   c.header = pool.take(kRootHeaderBytes);
   std::memset(c.header.data(), 0, kRootHeaderBytes);
   auto* copies = reinterpret_cast<RootHeader*>(c.header.data());
+  const bool is_compact = !log.table().empty() || cells.blocks() != 0;
   for (uint32_t copy = 0; copy < 2; ++copy) {
     RootHeader& header = copies[copy];
     header.magic = kRootMagic;
-    header.format_version = kFormatVersion;
+    header.format_version = is_compact ? kRootVersionCompact : kFormatVersion;
     header.store = superblock.store;
     header.version = version + 1;
     header.incarnation = superblock.incarnation;
@@ -255,12 +323,15 @@ void State::write_root() {
     header.blob_bytes = c.blob_bytes;
     header.pages = c.pages;
     header.extents = static_cast<uint32_t>(c.extents.size());
+    header.log_segments = static_cast<uint32_t>(log.table().size());
+    header.sweep_page = log.table().empty() ? 0 : log.sweep_page();
     header.blobs = static_cast<uint32_t>(c.blobs.size());
     header.body_crc = c.body_crc;
     header.copy = copy;
     header.crc = seal_of(header);
   }
   c.iov = {c.header.data(), kRootHeaderBytes};
+  map_written_bytes += kRootHeaderBytes;
   c.file_op.done = on_checkpoint_step;
   c.file_op.owner = this;
   c.file_op.offset_bytes = geometry.root_offset(1 - root_slot);
@@ -272,6 +343,7 @@ void State::write_root() {
 void State::finish_checkpoint() {
   Checkpoint& c = checkpoint;
   c.header = {};
+  log.pieces_written();
   if (c.error) {  // never tried again: what the device holds now is not known
     failed = true;
     base::log(base::LogLevel::kError, "store_checkpoint_failed",
@@ -282,17 +354,18 @@ void State::finish_checkpoint() {
     blobs = std::move(c.blobs);
     blob_bytes = c.blob_bytes;
     c.phase = Phase::kFree;
-    c.free_timer.owner = this;
-    c.free_timer.fire = [](io::Timer* timer) { static_cast<State*>(timer->owner)->free_blocks(); };
+    c.step_timer.owner = this;
+    c.step_timer.fire = [](io::Timer* timer) { static_cast<State*>(timer->owner)->free_blocks(); };
     return free_blocks();
   }
   end_checkpoint();
 }
 
 void State::free_blocks() {
-  if (!space.checkpoint_durable(kFreedAtOnce) || !map.checkpoint_durable(kFreedAtOnce) ||
+  if (!cells.checkpoint_durable(kFreedAtOnce / 8) || !space.checkpoint_durable(kFreedAtOnce) ||
+      !map.checkpoint_durable(kFreedAtOnce) ||
       !extents.shrink(pages_reserved, names.first(names.size()), kFreedAtOnce / kPagesPerExtent))
-    return loop.arm(&checkpoint.free_timer, loop.now_ns() + 1);
+    return loop.arm(&checkpoint.step_timer, loop.now_ns() + 1);
   trimmer.checkpoint_ended();
   end_checkpoint();
 }

@@ -25,7 +25,7 @@ ChunkStore::ChunkStore(std::unique_ptr<State> state) : state_(std::move(state)) 
 ChunkStore::~ChunkStore() = default;
 ChunkStore::State::~State() {
   if (ready_timer.armed()) loop.disarm(&ready_timer);
-  if (checkpoint.free_timer.armed()) loop.disarm(&checkpoint.free_timer);
+  if (checkpoint.step_timer.armed()) loop.disarm(&checkpoint.step_timer);
 }
 
 const StoreId& ChunkStore::store_id() const { return state_->superblock.store; }
@@ -36,6 +36,12 @@ Incarnation ChunkStore::incarnation() const { return state_->superblock.incarnat
 uint32_t ChunkStore::pages_lost() const { return state_->pages_lost; }
 uint64_t ChunkStore::checkpoint_version() const { return state_->version; }
 bool ChunkStore::failed() const { return state_->failed; }
+
+void ChunkStore::use_compact_formats(const DeltaLogOptions& options) {
+  state_->compact = true;
+  state_->log.enable(options);
+}
+bool ChunkStore::packs() const { return state_->compact; }
 
 // --- operations that need no I/O: done at the loop's next timers, never inside the call
 
@@ -62,12 +68,23 @@ BlockState ChunkStore::block_state(CopysetId copyset, const ChunkKey& chunk, uin
   BlockState state;
   const uint32_t number = state_->map.find(page_id(copyset, chunk, block));
   if (number == PageMap::kNone) return state;
-  const Entry* entry = std::as_const(state_->map).page(number).find(block % kBlocksPerPage);
+  const Page& page = state_->map.page(number);
+  const Entry* entry = page.find(block % kBlocksPerPage);
   if (entry == nullptr) return state;
-  state.physical = entry->physical;
-  state.written = entry->written;
-  state.crc = entry->crc;
+  state = {places_of(page, block % kBlocksPerPage, *entry), entry->written, entry->crc};
+  for (uint16_t left = state.packed ? cell_fields(state.packed) : 0; left != 0; left &= left - 1)
+    state.crc[std::countr_zero(left)] = 0;
   return state;
+}
+
+uint16_t ChunkStore::packed_sectors(CopysetId copyset, const ChunkKey& chunk,
+                                    uint16_t block) const {
+  if (state_->cells.blocks() == 0) return 0;
+  const uint32_t number = state_->map.find(page_id(copyset, chunk, block));
+  if (number == PageMap::kNone) return 0;
+  const Page& page = state_->map.page(number);
+  const uint32_t slot = block % kBlocksPerPage;
+  return page.packed >> slot & 1 ? page.find(slot)->written : 0;
 }
 
 bool ChunkStore::is_mapped(CopysetId copyset, const ChunkKey& chunk, uint16_t block) const {
@@ -112,13 +129,34 @@ void State::mark_dirty(uint32_t number) {
   ++dirty_count;
 }
 
+void State::mark_changed(uint32_t number, uint32_t slot) {
+  map.page(number).changed |= uint64_t{1} << slot;
+  mark_dirty(number);
+}
+
+// A delta will not do, because the page has no slot yet, or one that has to be replaced.
+void State::mark_whole(uint32_t number) {
+  map.page(number).whole = true;
+  mark_dirty(number);
+}
+
+void State::mark_clean(uint32_t number) {
+  Page& page = map.page(number);
+  for (uint64_t left = page.changed & page.present; left != 0; left &= left - 1)
+    page.find(static_cast<uint32_t>(std::countr_zero(left)))->changed = 0;
+  page.changed = 0;
+  page.whole = false;
+  dirty_count -= std::exchange(page.dirty, false);
+  dirty.reset(number);
+}
+
 // Creates it if it is absent; PageMap::kNone when there is no space for it.
 uint32_t State::page_for(const PageId& id) {
   uint32_t number = map.find(id);
   if (number != PageMap::kNone) return number;
   if (!extents.reserve(0, 1, true)) return PageMap::kNone;
   number = map.create(id);
-  mark_dirty(number);  // no root names it yet
+  mark_whole(number);
   return number;
 }
 
@@ -130,10 +168,26 @@ void State::set_index(Page& page, Index index) {
   page.index = index;
 }
 
-void State::unmap(uint32_t number, uint32_t slot) {
-  Page& page = map.page(number);
-  space.unreference(page.find(slot)->physical);
-  map.erase(page, slot);
+// Frees the block or the cells of an entry, which the caller then erases or gives a whole block.
+void State::release_places(Page& page, uint32_t slot) {
+  const Places places = places_of(page, slot, *page.find(slot));
+  if (places.packed == 0) return space.unreference(places.physical);
+  release_cells(places, places.packed);
+  map.count_cells(page, slot, std::popcount(places.packed), 0);
+}
+
+// Returns the block's entry, which has nothing written yet.
+Entry& State::remap(Page& page, uint32_t slot, uint32_t physical) {
+  space.reference(physical);
+  Entry* entry = page.find(slot);
+  if (entry) {
+    release_places(page, slot);
+  } else {
+    entry = &map.insert(page, slot);
+  }
+  *entry = {};
+  entry->physical = physical;
+  return *entry;
 }
 
 bool ChunkStore::map_block(CopysetId copyset, const ChunkKey& chunk, uint16_t block,
@@ -146,19 +200,12 @@ bool ChunkStore::map_block(CopysetId copyset, const ChunkKey& chunk, uint16_t bl
   Page& page = state_->map.page(number);
   const uint32_t slot = block % kBlocksPerPage;
   assert(!(page.busy >> slot & 1));
-  Entry* entry = page.find(slot);
-  state_->space.reference(physical);
-  if (entry) {
-    state_->space.unreference(entry->physical);
-  } else {
-    entry = &state_->map.insert(page, slot);
-  }
-  entry->physical = physical;
-  entry->written = 0xffff;
+  Entry& entry = state_->remap(page, slot, physical);
+  entry.written = entry.changed = 0xffff;
   state_->map.set_holes(page, slot, 0);
-  std::memcpy(entry->crc.data(), crcs.data(), crcs.size_bytes());
+  std::memcpy(entry.crc.data(), crcs.data(), crcs.size_bytes());
   State::set_index(page, index);
-  state_->mark_dirty(number);
+  state_->mark_changed(number, slot);
   return true;
 }
 
@@ -171,14 +218,27 @@ void ChunkStore::clear(CopysetId copyset, const ChunkKey& chunk, uint16_t block,
   const uint32_t slot = block % kBlocksPerPage;
   assert(!(page.busy >> slot & 1));
   State::set_index(page, index);
-  state_->mark_dirty(number);
+  state_->mark_changed(number, slot);
   state_->map.set_holes(page, slot, page.holes_of(slot) & ~mask);
   Entry* entry = page.find(slot);
   if (entry == nullptr) return;
-  entry->written &= static_cast<uint16_t>(~mask);
+  const auto kept = static_cast<uint16_t>(entry->written & ~mask);
+  if (kept == 0) {
+    state_->release_places(page, slot);
+    return state_->map.erase(page, slot);
+  }
+  if (const Places before = places_of(page, slot, *entry); before.packed != 0) {
+    Places after{.packed = kept};
+    Cell* cell = after.cells.data();
+    for (uint16_t left = kept; left != 0; left &= left - 1)
+      *cell++ = before.of(static_cast<uint32_t>(std::countr_zero(left)));
+    state_->release_cells(before, before.packed & mask);
+    state_->map.count_cells(page, slot, std::popcount(before.packed), std::popcount(kept));
+    return put_cells(*entry, after);
+  }
+  entry->written = kept;
   for (uint32_t sector = 0; sector < kSectorsPerBlock; ++sector)
     if (mask >> sector & 1) entry->crc[sector] = 0;
-  if (entry->written == 0) state_->unmap(number, slot);
 }
 
 bool ChunkStore::punch(CopysetId copyset, const ChunkKey& chunk, uint16_t block, uint16_t mask,
@@ -197,14 +257,14 @@ bool ChunkStore::punch(CopysetId copyset, const ChunkKey& chunk, uint16_t block,
 
 void State::drop_page(uint32_t number) {
   Page& page = map.page(number);
-  const auto entries = static_cast<size_t>(std::popcount(page.present));
-  for (const Entry& entry : std::span(page.entries, entries)) space.unreference(entry.physical);
-  map.clear(page);
-  if (page.dirty) {
-    page.dirty = false;
-    dirty.reset(number);
-    --dirty_count;
+  const Entry* entry = page.entries;
+  for (uint64_t left = page.present; left != 0; left &= left - 1, ++entry) {
+    const auto slot = static_cast<uint32_t>(std::countr_zero(left));
+    page.packed >> slot & 1 ? release_places(page, slot) : space.unreference(entry->physical);
   }
+  map.clear(page);
+  mark_clean(number);
+  log.forget(number);
   map.remove(number);
 }
 
@@ -262,7 +322,7 @@ uint64_t ChunkStore::mapped_blocks(CopysetId copyset, VolumeId volume) const {
 }
 
 uint64_t ChunkStore::mapped_blocks(CopysetId copyset) const {
-  return state_->map.copyset_use(copyset).blocks;
+  return state_->map.copyset_use(copyset).space_blocks();
 }
 
 uint64_t ChunkStore::pages_of(CopysetId copyset) const {
@@ -272,6 +332,11 @@ uint64_t ChunkStore::pages_of(CopysetId copyset) const {
 uint64_t ChunkStore::mapped_in_page(const PageId& id) const {
   const uint32_t number = state_->map.find(id);
   return number == PageMap::kNone ? 0 : state_->map.page(number).present;
+}
+
+uint64_t ChunkStore::packed_in_page(const PageId& id) const {
+  const uint32_t number = state_->map.find(id);
+  return number == PageMap::kNone ? 0 : state_->map.page(number).packed;
 }
 
 uint64_t ChunkStore::covered_in_page(const PageId& id) const {
@@ -305,6 +370,8 @@ uint64_t ChunkStore::block_offset_bytes(uint32_t physical) const {
   return state_->geometry.block_offset(physical);
 }
 
+uint64_t ChunkStore::offset_bytes(Cell cell) const { return state_->geometry.cell_offset(cell); }
+
 bool ChunkStore::reserve(uint32_t blocks, uint32_t pages, bool into_reserve) {
   State& s = *state_;
   const uint64_t free_pages =
@@ -329,15 +396,18 @@ uint32_t ChunkStore::blocks_available() const {
 
 uint64_t ChunkStore::blocks_total() const { return state_->space.total(); }
 uint64_t ChunkStore::blocks_mapped() const {
-  return state_->space.mapped() - state_->extents.placed();
+  return state_->space.mapped() - state_->extents.placed() - state_->log.blocks();
 }
+uint64_t ChunkStore::blocks_with_data() const { return state_->map.blocks(); }
 uint64_t ChunkStore::blocks_loose() const { return state_->space.available(); }
 
 uint32_t ChunkStore::blocks_kept() const {
   return static_cast<uint32_t>(state_->extents.mappable(state_->space.kept(), state_->pages_kept));
 }
 
-void ChunkStore::start_trimming() { state_->trimmer.enable(); }
+void ChunkStore::start_trimming(std::function<bool()> is_busy) {
+  state_->trimmer.enable(std::move(is_busy));
+}
 void ChunkStore::stop_trimming() { state_->trimmer.disable(); }
 bool ChunkStore::discard_running() const { return !state_->trimmer.idle(); }
 
@@ -352,7 +422,7 @@ Usage ChunkStore::usage() const {
   usage.blocks_reserved = s.space.reserved() - s.extents.promised();
   usage.blocks_pending_free = s.space.pending();
   usage.blocks_mapped = blocks_mapped();
-  usage.blocks_of_map = s.extents.promised() + s.extents.placed();
+  usage.blocks_of_map = s.extents.promised() + s.extents.placed() + s.log.blocks();
   usage.fixed_map = s.geometry.extents_max == 0;
   usage.blocks_taken = s.space.taken();
   usage.pages_total = s.map.capacity();
@@ -364,25 +434,61 @@ Usage ChunkStore::usage() const {
   usage.crc_errors = s.crc_errors;
   usage.blob_bytes = s.blob_bytes;
   usage.blob_bytes_max = s.geometry.blob_bytes;
-  usage.memory_bytes = s.map.memory_bytes();
+  usage.memory_bytes = s.map.memory_bytes() + s.cells.memory_bytes();
+  usage.map_written_bytes = s.map_written_bytes;
+  usage.log_bytes = s.log.bytes();
   return usage;
 }
 
 // --- checks
 
+// Counts one reference for each block that holds cells.
+Outcome State::check_cells(std::vector<uint32_t>& counted) const {
+  std::vector<uint16_t> named(space.total() + 1);
+  for (uint32_t number = 0; number < map.numbers_end(); ++number) {
+    const Page& page = map.page(number);
+    for (uint64_t left = page.packed; left != 0; left &= left - 1) {
+      const auto slot = static_cast<uint32_t>(std::countr_zero(left));
+      const Places places = places_of(page, slot, *page.find(slot));
+      for (const Cell& cell : std::span(places.cells).first(std::popcount(places.packed))) {
+        if (named[cell.block] >> cell.sector & 1)
+          return Error{Code::kCorrupt,
+                       "a cell of block " + std::to_string(cell.block) + " is mapped twice"};
+        named[cell.block] |= 1u << cell.sector;
+      }
+    }
+  }
+  for (uint32_t block = 1; block <= space.total(); ++block) {
+    const uint16_t held = cells.held(block);
+    if ((named[block] & ~held) != 0 || (named[block] != held && writes_running == 0))
+      return Error{Code::kCorrupt, "block " + std::to_string(block) + " has the cells " +
+                                       hex(named[block]) + " mapped and " + hex(held) + " in use"};
+    counted[block] += held != 0;
+  }
+  return {};
+}
+
 Outcome ChunkStore::check() const {
   const State& s = *state_;
   std::vector<uint32_t> counted(s.space.total() + 1);
-  uint64_t mapped = 0;
+  if (Outcome cells = s.check_cells(counted); !cells) return cells;
+  uint64_t mapped = s.cells.blocks();
   for (uint32_t number = 0; number < s.map.numbers_end(); ++number) {
     const Page& page = s.map.page(number);
     if (!page.live) continue;
     for (uint32_t slot = 0; slot < kBlocksPerPage; ++slot)
-      if (const Entry* entry = page.find(slot)) mapped += counted[entry->physical]++ == 0;
+      if (const Entry* entry = page.find(slot); entry && !(page.packed >> slot & 1))
+        mapped += counted[entry->physical]++ == 0;
   }
   for (const uint32_t block : s.extents.table())
     if (block != 0 && counted[block]++ != 0)
       return Error{Code::kCorrupt, "block " + std::to_string(block) + " is an extent and in use"};
+  for (const LogSegment& segment : s.log.table()) {
+    for (const uint32_t block : segment.blocks)
+      if (block != 0 && counted[block]++ != 0)
+        return Error{Code::kCorrupt,
+                     "block " + std::to_string(block) + " is in the delta log and in use"};
+  }
   for (uint32_t block = 1; block <= s.space.total(); ++block) {
     if (counted[block] != s.space.references(block))
       return Error{Code::kCorrupt, "block " + std::to_string(block) + " is in " +

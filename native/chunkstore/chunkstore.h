@@ -3,7 +3,8 @@
 //
 // A page holds the metadata of 52 consecutive blocks of one chunk of one copyset: physical block or
 // none (thin), written-bit and CRC32C per sector, and the log index applied to it. Pages live in
-// memory (the map) and are written once per checkpoint.
+// memory (the map). A checkpoint writes each changed page, or only its changes (delta_log.h). A
+// block with few sectors may be packed (cells.h).
 //
 // Invariants:
 //  - R5: the checkpoint root names the version of every page; on open an older slot with a good CRC
@@ -17,6 +18,7 @@
 #pragma once
 
 #include <array>
+#include <bit>
 #include <compare>
 #include <cstdint>
 #include <functional>
@@ -49,9 +51,31 @@ struct FormatOptions {
                            // file-system metadata later
 };
 
+inline constexpr int kCellsMax = 4;  // of a packed block
+
+// The place of one sector on the device.
+struct Cell {
+  uint32_t block = 0;  // 0: none
+  uint32_t sector = 0;
+  bool operator==(const Cell&) const = default;
+};
+
+// Where the sectors of one block are: all in the block `physical`, or each in a cell of its own.
+struct Places {
+  uint32_t physical = 0;                // of a packed block: that of its first cell
+  uint16_t packed = 0;                  // bit per sector that has a cell; 0: the block is whole
+  std::array<Cell, kCellsMax> cells{};  // in the order of those bits
+
+  Cell of(uint32_t sector) const {
+    if (packed == 0) return {physical, sector};
+    return cells[static_cast<size_t>(std::popcount(packed & ((1u << sector) - 1)))];
+  }
+  // How many sectors of `mask`, from its lowest on, lie side by side on the device.
+  uint32_t run_length(uint16_t mask) const;
+};
+
 // The state of one block as the map says. physical == 0: not mapped, everything reads as zeros.
-struct BlockState {
-  uint32_t physical = 0;
+struct BlockState : Places {
   uint16_t written = 0;  // bit per sector; an unwritten sector reads as zeros
   std::array<uint32_t, kSectorsPerBlock> crc{};
 };
@@ -88,8 +112,8 @@ struct ReadOp : io::Op {  // result 0, -EILSEQ (a CRC does not match: `bad_secto
   // of the store:
   io::FileOp file_op;
   iovec iov{};
-  uint32_t physical = 0;
   BlockState seen;
+  uint16_t left = 0;  // sectors that are still to be read
   uint8_t attempts = 0;
   class ChunkStore* store = nullptr;
 };
@@ -100,6 +124,11 @@ struct ReadOp : io::Op {  // result 0, -EILSEQ (a CRC does not match: `bad_secto
 // map_block() of a block while it is being written (R6). -ENOSPC: nothing was changed, the caller
 // had not reserved. Any other error: the store is failed(). A chunk may be dropped while a write to
 // it runs: the write then ends without effect.
+//
+// A packed block that outgrows its cells moves to a whole block, and the store carries its other
+// sectors along. -EILSEQ: nothing was changed, because the store could not read the sectors in
+// `bad`, whose checksums it has put into `crc`. The caller adds them to the write, or to
+// `unverified`, and tries again (R11).
 struct WriteOp : io::Op {  // result 0 or -errno; the map changes when done
   CopysetId copyset = 0;
   ChunkKey chunk;
@@ -108,12 +137,17 @@ struct WriteOp : io::Op {  // result 0 or -errno; the map changes when done
                       // filled by the caller
   std::span<const std::byte> from;  // kBlockBytes, 4 KiB-aligned: sector i at i * kSectorBytes
   std::array<uint32_t, kSectorsPerBlock> crc{};
-  Index index = 0;  // what the page is complete through from then on; 0: as before
+  Index index = 0;          // what the page is complete through from then on; 0: as before
+  bool may_pack = false;    // if the block is not mapped yet
+  uint16_t unverified = 0;  // sectors that are carried along with their checksums, even if corrupt
+  uint16_t bad = 0;         // out: carried sectors that were corrupt or unreadable
   // of the store:
   std::array<io::FileOp, 8> file_ops;
   std::array<iovec, 8> iov{};
   uint8_t running = 0;
-  uint32_t physical = 0;
+  Places to;
+  uint16_t new_cells = 0, carried = 0;  // masks of sectors
+  base::Buffer moving;                  // the whole content, while sectors are carried
   bool fresh = false;  // into a new block, as if the present one were shared: reserved before
   uint32_t page = 0, page_life = 0;
   bool in_place = false;
@@ -137,7 +171,7 @@ struct RepairOp : io::Op {  // result: 0 (see `mask`), -EAGAIN (the block is bei
   std::array<io::FileOp, 8> file_ops;
   std::array<iovec, 8> iov{};
   uint8_t running = 0;
-  uint32_t physical = 0;
+  Places to;
   int32_t error = 0;
   class ChunkStore* store = nullptr;
 };
@@ -166,6 +200,23 @@ struct CheckRootsOp : io::Op {  // result: 0, -EILSEQ (the durable root is damag
   class ChunkStore* store = nullptr;
 };
 
+// Reads both copies of one segment of the delta log. The result is 0, -EILSEQ (the next checkpoint
+// replaces the segment), or -ENOENT (no segment is left).
+struct CheckLogOp : io::Op {
+  uint64_t next = 0, end = 0;  // serials of segments; the caller sets both to 0 to begin a pass
+  // of the store:
+  io::FileOp file_op;
+  iovec iov{};
+  base::Buffer buffer;
+  uint32_t copy = 0, crc = 0;
+  class ChunkStore* store = nullptr;
+};
+
+struct DeltaLogOptions {
+  uint32_t pages_min = 32;         // a checkpoint with fewer changed pages writes them whole
+  uint64_t bytes_min = 256 << 10;  // the log may reach this size, however small the map is
+};
+
 struct GroupBlob {  // owner's state of one copyset in the checkpoint root
   CopysetId copyset = 0;
   std::vector<std::byte> bytes;
@@ -186,6 +237,8 @@ struct Usage {
   uint64_t blocks_pending_free = 0;  // wait for a checkpoint, a reader or a discard
   uint64_t pages_pending_free = 0;   // wait for a checkpoint
   uint64_t read_errors = 0, crc_errors = 0;
+  uint64_t map_written_bytes = 0;  // by all checkpoints since the start: pages, deltas and roots
+  uint64_t log_bytes = 0;          // in one copy of the delta log
 };
 
 class ChunkStore {
@@ -217,10 +270,17 @@ class ChunkStore {
   std::span<const GroupBlob> group_blobs() const;  // of the last checkpoint; empty at first
   uint64_t checkpoint_version() const;
   uint32_t pages_lost() const;  // named by the root, damaged at open()
+  // From now on the store may keep a delta log and pack blocks. Programs before 0.3.0 cannot open
+  // it then. Every start begins without.
+  void use_compact_formats(const DeltaLogOptions& options);
+  bool packs() const;
 
   BlockState block_state(CopysetId copyset, const ChunkKey& chunk,
                          uint16_t block) const;  // of the map
   bool is_mapped(CopysetId copyset, const ChunkKey& chunk, uint16_t block) const;
+  // The sectors of the block that are in cells. A write to any other needs a reservation (R8),
+  // unless the result is 0.
+  uint16_t packed_sectors(CopysetId copyset, const ChunkKey& chunk, uint16_t block) const;
   // Prefetches the block's entry of the map.
   void prefetch(CopysetId copyset, const ChunkKey& chunk, uint16_t block) const;
   Coverage coverage(CopysetId copyset, const ChunkKey& chunk, uint16_t block) const;
@@ -242,6 +302,7 @@ class ChunkStore {
   // The same for reading: of a block that is taken or pinned, unchecked.
   void read_block(io::FileOp* op, uint32_t physical);
   uint64_t block_offset_bytes(uint32_t physical) const;
+  uint64_t offset_bytes(Cell cell) const;
   // Start-up; may block. 0 or -errno.
   int read_block_sync(uint32_t physical, std::span<std::byte> into);
   int sync_sync();
@@ -282,7 +343,8 @@ class ChunkStore {
   bool reserve(uint32_t blocks, uint32_t pages, bool into_reserve = false);
   void unreserve(uint32_t blocks, uint32_t pages);
   uint64_t blocks_total() const;
-  uint64_t blocks_mapped() const;
+  uint64_t blocks_mapped() const;     // of the device, with those that hold cells
+  uint64_t blocks_with_data() const;  // of chunks; more than the former if some are packed
   uint32_t blocks_available() const;  // so many more may be reserved, each with a page of its own
   uint32_t blocks_kept() const;       // the reserve, likewise
   uint64_t blocks_loose() const;  // free, neither set aside nor kept; whatever there is of pages
@@ -294,16 +356,19 @@ class ChunkStore {
   // Scrub: reads both superblocks, which are written anew where they are damaged, and the durable
   // root, for which another checkpoint is needed then.
   void check_roots(CheckRootsOp* op);
+  void check_log(CheckLogOp* op);
 
   // Iteration in order (copyset, volume, chunk, page), for sync, scrub, block status. Stable
   // against changes between calls.
   std::optional<PageId> next_page(CopysetId copyset, const PageId& after)
       const;  // after {copyset, {}, 0} with page 255 of volume 0: first
+  // Both count 16 cells as one block.
   uint64_t mapped_blocks(CopysetId copyset, VolumeId volume) const;
   uint64_t mapped_blocks(CopysetId copyset) const;
   uint64_t pages_of(CopysetId copyset) const;
   // Of one page: bit k is set when its block k is mapped.
   uint64_t mapped_in_page(const PageId& id) const;
+  uint64_t packed_in_page(const PageId& id) const;
   uint64_t covered_in_page(const PageId& id) const;  // likewise: mapped, or with a hole
   // A page whose last block was unmapped by clear() stays, because its index tells replay and sync
   // (R10) that something was unmapped. This forgets those that `goes` names by their index; whoever
@@ -320,10 +385,14 @@ class ChunkStore {
   // valid one until `done`.
   void checkpoint(io::Op* op, std::vector<GroupBlob> blobs);
   bool checkpoint_running() const;
+  double checkpoint_progress() const;  // the share of its pages that it has begun to write
+  // Sectors that the last checkpoint wrote for each changed page, at most 1.
+  double sectors_per_dirty_page() const;
   uint64_t dirty_pages() const;
   // Free blocks are discarded on the device from the next checkpoint on (trimmer.h). The store may
   // be destroyed only while no discard runs.
-  void start_trimming();
+  // It pauses between discards while `is_busy` says that clients use the store.
+  void start_trimming(std::function<bool()> is_busy);
   void stop_trimming();
   bool discard_running() const;
   Usage usage() const;

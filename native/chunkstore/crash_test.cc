@@ -96,8 +96,10 @@ class CrashRun {
  public:
   // `lossy`: the disk loses writes that it reported as done. The store may refuse, it must not give
   // a wrong answer.
-  explicit CrashRun(uint64_t seed, bool lossy = false)
+  // `compact`: the store keeps a delta log, and packs the blocks that have few sectors.
+  explicit CrashRun(uint64_t seed, bool lossy = false, bool compact = false)
       : lossy_(lossy),
+        compact_(compact),
         crowded_(seed % 2 == 0),
         random_(seed),
         world_(seed),
@@ -165,6 +167,9 @@ class CrashRun {
         return nullptr;
       }
       store.store = std::move(*opened);
+      if (compact_) store->use_compact_formats({.pages_min = 1, .bytes_min = 128 << 10});
+      store.may_pack = compact_;
+      store.unverified = lossy_ ? UINT16_MAX : 0;
       return process;
     };
     while (true) {
@@ -247,9 +252,12 @@ class CrashRun {
           if (op.mask >> (read->read->op.first_sector + i) & 1) read->allowed[i].insert(op.value);
   }
 
+  uint16_t few_sectors() { return 1u << random_.below(6) | 1u << random_.below(6); }
+
   void start_write() {
     Logged op{Kind::kWrite, any_place(), static_cast<uint16_t>(1 + random_.below(0xffff)),
               ++next_value_};
+    if (compact_ && random_.chance(0.9)) op.mask = few_sectors();
     if (store().checkpoint_running() || busy(op.place) || process().writes.size() > 8 ||
         !may_allocate())
       return;
@@ -422,14 +430,17 @@ class CrashRun {
     return false;
   }
 
+  bool maps_as_many(const Model& model) {
+    return (compact_ ? store().blocks_with_data() : store().blocks_mapped()) == model.mapped.size();
+  }
+
   void verify_and_replay() {
     const uint64_t position = found_position();
     if (!failure_.empty() || refused_) return;
     check();
     const Model expected = model_at(position);
     const Usage usage = store().usage();
-    if (usage.blocks_mapped != expected.mapped.size() || usage.blocks_pending_free != 0 ||
-        usage.blocks_taken != 0)
+    if (!maps_as_many(expected) || usage.blocks_pending_free != 0 || usage.blocks_taken != 0)
       return fail("after a crash " + std::to_string(usage.blocks_mapped) +
                   " blocks are mapped, not " + std::to_string(expected.mapped.size()));
     for (const auto& [place, sectors] : expected.mapped)
@@ -476,8 +487,11 @@ class CrashRun {
       const Logged& op = log_[i];
       const Place& at = op.place;
       if (op.kind == Kind::kWrite) {
+        // A sector that is torn is overwritten later in the replay.
+        process().store.unverified = UINT16_MAX;
         if (process().store.write(at.copyset, at.chunk, at.block, op.mask, op.value, i + 1) != 0)
           fail("replay: write");
+        process().store.unverified = lossy_ ? UINT16_MAX : 0;
       } else if (op.kind == Kind::kMap) {
         map_large(op, i + 1);
       } else if (op.kind == Kind::kClear) {
@@ -493,13 +507,12 @@ class CrashRun {
       if (!std::equal(content.begin(), content.end(), sectors.begin(), sectors.end()))
         return fail("after the replay a block has other content");
     }
-    if (store().usage().blocks_mapped != live_.mapped.size())
-      fail("after the replay other blocks are mapped");
+    if (!maps_as_many(live_)) fail("after the replay other blocks are mapped");
     check();
     squeeze();
   }
   static constexpr uint64_t kFreeBlocks = 16;
-  bool lossy_, crowded_, refused_ = false;
+  bool lossy_, compact_, crowded_, refused_ = false;
   sim::Random random_;
   sim::World world_;
   sim::Node& node_;
@@ -527,6 +540,14 @@ TEST(StoreCrash, NothingIsLostLeakedOrMappedTwice) {
   QuietLog quiet;
   for (uint64_t seed = 1; seed <= kSeeds; ++seed)
     ASSERT_EQ(CrashRun(seed).go(), "") << "seed " << seed;
+}
+
+TEST(StoreCrash, DeltasAndCellsLoseNothingEither) {
+  QuietLog quiet;
+  for (uint64_t seed = 1; seed <= kSeeds; ++seed) {
+    ASSERT_EQ(CrashRun(seed, false, true).go(), "") << "seed " << seed;
+    ASSERT_EQ(CrashRun(seed, true, true).go(), "") << "seed " << seed << " on a lossy disk";
+  }
 }
 
 TEST(StoreCrash, AWriteThatTheDiskLostIsNeverAnAnswer) {

@@ -21,6 +21,8 @@
 namespace curve::chunkstore {
 
 inline constexpr uint32_t kFormatVersion = 1;
+// A root has this version while the store has a delta log or packed blocks.
+inline constexpr uint32_t kRootVersionCompact = 2;
 inline constexpr uint64_t kSuperblockMagic = 0x3145524f54535643;  // "CVSTORE1"
 inline constexpr uint64_t kRootMagic = 0x3130544f4f525643;        // "CVROOT01"
 inline constexpr uint32_t kPageMagic = 0x31475043;                // "CPG1"
@@ -58,7 +60,7 @@ static_assert(sizeof(Superblock) == kStructBytes);
 static_assert(std::is_trivially_copyable_v<Superblock>);
 
 // A root: header (two copies), then `pages` names, then the block of each of `extents` extents,
-// then the blobs: a head and its bytes each.
+// then `log_segments` segments of the delta log, then the blobs: a head and its bytes each.
 struct RootHeader {
   uint64_t magic;
   uint32_t crc;
@@ -73,7 +75,9 @@ struct RootHeader {
   uint32_t body_crc;
   uint32_t copy;  // 0, 1
   uint32_t extents;
-  std::array<std::byte, 4012> spare;
+  uint32_t log_segments;
+  uint32_t sweep_page;  // where the sweep of the delta log goes on
+  std::array<std::byte, 4004> spare;
 };
 static_assert(sizeof(RootHeader) == kStructBytes);
 
@@ -119,10 +123,41 @@ struct PageSlot {
   std::array<uint16_t, kBlocksPerPage> written;
   std::array<std::array<uint32_t, kSectorsPerBlock>, kBlocksPerPage> crcs;
   std::array<uint16_t, kBlocksPerPage> holes;
-  std::array<std::byte, 288> spare;
+  uint64_t packed;  // bit per block: its sectors are in cells (cells.h)
+  std::array<std::byte, 280> spare;
 };
 static_assert(sizeof(PageSlot) == kStructBytes);
 static_assert(std::is_trivially_copyable_v<PageSlot>);
+
+// Up to one block of the delta log, which is stored twice. All zeros: the segment was given up.
+struct LogSegment {
+  std::array<uint32_t, 2> blocks{};
+  uint32_t sectors = 0;
+  uint32_t crc = 0;                        // of those sectors
+  uint32_t first_page = 0, last_page = 0;  // the range of page numbers that it has deltas for
+  uint64_t version = 0;                    // of the last checkpoint that appended to it
+};
+static_assert(sizeof(LogSegment) == 32);
+inline constexpr uint32_t kLogSegmentsMax = 1 << 18;  // 16 GiB
+
+// A sector of the log has this head, and then whole PageDeltas.
+struct LogSectorHead {
+  uint64_t version;  // of the checkpoint that wrote the sector
+  uint32_t end;      // of the deltas, as an offset in the sector
+  uint32_t zero;
+};
+struct PageDelta {  // `blocks` BlockDeltas follow
+  uint32_t number;
+  uint32_t blocks;
+  uint64_t index;
+};
+struct BlockDelta {  // one word follows for each bit of `fields`
+  uint32_t physical;
+  uint16_t written, holes;
+  uint16_t fields;  // of the block's `crcs`
+  uint8_t slot, packed;
+};
+static_assert(sizeof(LogSectorHead) == 16 && sizeof(PageDelta) == 16 && sizeof(BlockDelta) == 12);
 
 // CRC32C of all bytes behind the `crc` field.
 template <class T>
@@ -154,6 +189,9 @@ struct Geometry {
   }
   uint64_t block_offset(uint32_t physical) const {
     return blocks_offset + static_cast<uint64_t>(physical - 1) * kBlockBytes;
+  }
+  uint64_t cell_offset(Cell cell) const {
+    return block_offset(cell.block) + uint64_t{cell.sector} * kSectorBytes;
   }
 };
 

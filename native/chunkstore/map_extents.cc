@@ -93,8 +93,7 @@ bool MapExtents::shrink(uint64_t pages_reserved, std::span<PageName> names, size
 }
 
 bool MapExtents::load(uint32_t extent, uint32_t block) {
-  if (!space_->retake(block)) return false;
-  space_->reference(block);
+  if (!space_->load(block)) return false;
   add(extent);
   blocks_[extent] = block;
   ++placed_;

@@ -1,9 +1,9 @@
-// What scrub reads of a store's own metadata: pages, and what a start cannot do without: both
-// superblocks and the durable root. See CheckPageOp and CheckRootsOp in chunkstore.h.
+// What scrub reads of a store's own metadata: pages, the delta log, and what a start cannot do
+// without: both superblocks and the durable root. See CheckPageOp and CheckRootsOp in chunkstore.h.
 //
-// Invariants: a superblock that is damaged is written again from memory, one at a time; pages and
-// roots are never written here: the next checkpoint makes others in other places (R5). Thread: the
-// loop's.
+// Invariants: a superblock that is damaged is written again from memory, one at a time; pages,
+// deltas and roots are never written here: the next checkpoint makes others in other places (R5).
+// Thread: the loop's.
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
@@ -51,7 +51,51 @@ void State::on_check_page(io::Op* file_op) {
       file_op->result < 0 || base::crc32c(op->buffer.bytes().first(kStructBytes)) != op->crc;
   op->buffer = {};
   op->result = !same ? -ENOENT : bad ? -EILSEQ : 0;
-  if (same && bad) s.mark_dirty(op->number);
+  if (same && bad) s.mark_whole(op->number);
+  op->done(op);
+}
+
+// A pass ends with the segment that was the last when it began. It leaves out one that the running
+// checkpoint appends to.
+void ChunkStore::check_log(CheckLogOp* op) {
+  State& s = *state_;
+  op->store = this;
+  if (op->end == 0) op->end = s.log.first_serial() + s.log.table().size();
+  for (op->next = std::max(op->next, s.log.first_serial()); op->next < op->end; ++op->next) {
+    const LogSegment* segment = s.log.find(op->next);
+    if (!segment || segment->version > s.version) continue;
+    op->buffer = s.pool.take(size_t{segment->sectors} * kSectorBytes);
+    op->crc = segment->crc;
+    op->copy = 0;
+    return s.read_log_copy(op);
+  }
+  s.complete_later(op, -ENOENT);
+}
+
+void State::read_log_copy(CheckLogOp* op) {
+  op->iov = {op->buffer.data(), op->buffer.size()};
+  op->file_op.offset_bytes = geometry.block_offset(log.find(op->next)->blocks[op->copy]);
+  op->file_op.iov = {&op->iov, 1};
+  op->file_op.owner = op;
+  op->file_op.done = on_check_log;
+  file.read(&op->file_op);
+}
+
+// The blocks of a segment that has gone meanwhile may hold anything.
+void State::on_check_log(io::Op* file_op) {
+  auto* op = static_cast<CheckLogOp*>(file_op->owner);
+  State& s = *op->store->state_;
+  const bool stands = s.log.find(op->next) != nullptr;
+  const bool bad = file_op->result < 0 || base::crc32c(op->buffer.bytes()) != op->crc;
+  if (stands && !bad && ++op->copy < 2) return s.read_log_copy(op);
+  op->result = stands && bad ? -EILSEQ : 0;
+  if (op->result != 0) {
+    base::log(base::LogLevel::kError, "store_delta_log_damaged",
+              {{"path", s.path}, {"offset", op->file_op.offset_bytes}});
+    s.log.mark_damaged(op->next);
+  }
+  op->buffer = {};
+  ++op->next;
   op->done(op);
 }
 

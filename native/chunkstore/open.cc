@@ -200,8 +200,8 @@ Result<std::unique_ptr<ChunkStore>> ChunkStore::open(io::Loop& loop, base::Buffe
   auto file = io::File::open(loop, path, {.read_only = read_only});
   if (!file) return file.error();
   state->file = std::move(*file);
-  for (auto step :
-       {&State::read_superblock, &State::read_root, &State::read_pages, &State::start_incarnation})
+  for (auto step : {&State::read_superblock, &State::read_root, &State::read_log,
+                    &State::read_pages, &State::start_incarnation})
     if (auto outcome = (state.get()->*step)(); !outcome) return outcome.error();
   return std::unique_ptr<ChunkStore>(new ChunkStore(std::move(state)));
 }
@@ -283,7 +283,9 @@ Outcome State::check_superblock(uint64_t offset) {
   };
   space = BlockSpace(geometry.blocks, kept(geometry.blocks));
   map = PageMap(geometry.pages, geometry.pages_max());
+  cells = CellSpace(space);
   extents = MapExtents(geometry, map, space);
+  log = DeltaLog(geometry, map, space, pool);
   // A map that can grow takes the pages of its reserve from the reserve of blocks.
   pages_kept = geometry.extents_max == 0 ? kept(geometry.pages) : 0;
   names = ZeroedArray<PageName>(geometry.pages_max());
@@ -335,11 +337,11 @@ Outcome State::read_root() {
   const RootHeader& header = roots[root_slot].header;
   const FoundRoot& other = roots[1 - root_slot];
   const uint64_t offset = geometry.root_offset(root_slot);
-  if (header.format_version != kFormatVersion)
+  if (header.format_version != kFormatVersion && header.format_version != kRootVersionCompact)
     return Error{Code::kVersion, path + ": checkpoint root at offset " + std::to_string(offset) +
                                      ": format version " + std::to_string(header.format_version) +
-                                     ", this program knows version " +
-                                     std::to_string(kFormatVersion) +
+                                     ", this program knows versions up to " +
+                                     std::to_string(kRootVersionCompact) +
                                      "; use the program that made it"};
   if (other.valid && header.version != other.header.version + 1)
     return damage(path, "checkpoint root", geometry.root_offset(1 - root_slot),
@@ -347,8 +349,10 @@ Outcome State::read_root() {
                   "version " + std::to_string(other.header.version));
   if (header.version == 0 || header.pages > geometry.pages_max() ||
       header.extents > geometry.extents_max || header.blob_bytes > geometry.blob_bytes ||
-      header.body_bytes !=
-          header.pages * sizeof(PageName) + header.extents * sizeof(uint32_t) + header.blob_bytes ||
+      header.log_segments > kLogSegmentsMax ||
+      header.body_bytes != header.pages * sizeof(PageName) + header.extents * sizeof(uint32_t) +
+                               header.log_segments * sizeof(LogSegment) + header.blob_bytes ||
+      header.body_bytes > geometry.root_bytes - kRootHeaderBytes ||
       header.blobs > header.blob_bytes / sizeof(BlobHead))
     return damage(path, "checkpoint root", offset, "sizes that fit together",
                   std::to_string(header.pages) + " pages, " + std::to_string(header.blob_bytes) +
@@ -386,6 +390,15 @@ Outcome State::read_root_body(const RootHeader& header, uint64_t offset) {
     if (names[number].used() && !extents.is_placed(number))
       return damage(path, "body of checkpoint root " + std::to_string(version), offset,
                     "an extent for page " + std::to_string(number), "none");
+  for (uint32_t segment = 0; segment < header.log_segments; ++segment) {
+    if (!log.load(reader.get<LogSegment>()))
+      return damage(path, "body of checkpoint root " + std::to_string(version), offset,
+                    "segment " + std::to_string(segment) + " of the delta log in blocks of its own",
+                    "others");
+  }
+  log.load_sweep_page(header.sweep_page);
+  map.begin_loading(header.pages);
+  if (header.log_segments != 0) replay = std::make_unique<DeltaReplay>(log.table(), header.pages);
   for (uint32_t i = 0; i < header.blobs && reader.ok(); ++i) {
     const auto head = reader.get<BlobHead>();
     const auto blob = reader.raw(head.bytes);
@@ -419,6 +432,32 @@ Outcome State::heal_root(const FoundRoot& root, uint64_t offset) {
   return {};
 }
 
+// The second copy of a segment is read only if the first is bad. Scrub reads both.
+Outcome State::read_log() {
+  for (size_t serial = 0; serial < log.table().size(); ++serial) {
+    const LogSegment& segment = log.table()[serial];
+    const std::span<std::byte> content = replay->content(serial);
+    bool good = content.empty();
+    for (size_t copy = 0; copy < segment.blocks.size() && !good; ++copy) {
+      const uint64_t offset = geometry.block_offset(segment.blocks[copy]);
+      bool silent = false;
+      const int error =
+          io::read_unless_silent(file, offset, content, kSuperblockOffsets, kReadAttempts, &silent);
+      if (silent)
+        return io_error(path, "the device gives errors for all that is read", offset, error);
+      good = error == 0 && base::crc32c(content) == segment.crc;
+      if (good) break;
+      base::log(base::LogLevel::kError, "store_delta_log_damaged",
+                {{"path", path}, {"offset", offset}});
+      log.mark_damaged(serial);
+    }
+    if (!good) replay->lose(serial);
+  }
+  if (!replay || replay->sort_by_page()) return {};
+  return damage(path, "delta log of checkpoint root " + std::to_string(version),
+                geometry.root_offset(root_slot), "deltas that fit their sectors", "others");
+}
+
 Outcome State::read_pages() {
   uint32_t end = geometry.pages;
   while (end > 0 && !names[end - 1].used()) --end;
@@ -445,6 +484,9 @@ Outcome State::read_pages() {
     }
   }
   if (auto outcome = read_extents(); !outcome) return outcome;
+  replay.reset();
+  map.end_loading();
+  space.end_loading();
   for (size_t i = 0; pages_lost != 0 && i < blobs.size(); ++i) {
     const uint32_t pages = checkpoint.heads[i].pages;
     blobs[i].pages_lost = pages == 0 || CURVE_MUTANT("liveness_lost_page_is_of_all") ||
@@ -509,7 +551,7 @@ void State::lose_page(uint32_t number, const Error& error) {
 
 // Not what the root names: damage, and the page is lost. Named, and yet senseless: no damage of a
 // device does that, and the store is refused.
-Outcome State::load_page(uint32_t number, const PageSlot& found) {
+Outcome State::load_page(uint32_t number, PageSlot& found) {
   const PageName name = names[number];
   const auto bad = [&](const std::string& expected, const std::string& seen) {
     return damage(path, "metadata page " + std::to_string(number),
@@ -519,17 +561,21 @@ Outcome State::load_page(uint32_t number, const PageSlot& found) {
     lose_page(number, bad(expected, seen));
     return Outcome{};
   };
-  if (found.magic != kPageMagic)
-    return lost("magic " + hex(kPageMagic), "magic " + hex(found.magic));
-  if (const uint32_t crc = seal_of(found); crc != found.crc)
-    return lost("checksum " + hex(crc), "checksum " + hex(found.crc));
-  if (base::crc32c(std::as_bytes(std::span(&found, 1))) != name.crc &&
-      !CURVE_MUTANT("r5_accept_older_slot"))
-    return lost("version " + std::to_string(name.version_low()) + " (low 30 bits) that root " +
-                    std::to_string(version) + " names",
-                "another page, of version " + std::to_string(found.version));
-  if (found.format_version != kFormatVersion || found.number != number ||
-      found.slot != name.slot() || found.page >= kPagesPerChunk || found.volume == 0)
+  if (replay) replay->prefetch(number);
+  // The name's checksum covers the whole slot, so the slot's own only explains a mismatch.
+  if (base::crc32c(std::as_bytes(std::span(&found, 1))) != name.crc) {
+    if (const Flaw flaw = flaw_of(found, kPageMagic); !flaw.none())
+      return lost(flaw.expected, flaw.found);
+    if (!CURVE_MUTANT("r5_accept_older_slot"))
+      return lost("version " + std::to_string(name.version_low()) + " (low 30 bits) that root " +
+                      std::to_string(version) + " names",
+                  "another page, of version " + std::to_string(found.version));
+  }
+  if (replay && replay->is_lost(number, found))
+    return lost("its changes in the delta log", "both copies of a segment damaged");
+  if (found.magic != kPageMagic || found.format_version != kFormatVersion ||
+      found.number != number || found.slot != name.slot() || found.page >= kPagesPerChunk ||
+      found.volume == 0)
     return bad("page " + std::to_string(number) + " in slot " + std::to_string(name.slot()),
                "page " + std::to_string(found.number) + " in slot " + std::to_string(found.slot) +
                    ", part " + std::to_string(found.page) + " of a chunk of volume " +
@@ -540,34 +586,59 @@ Outcome State::load_page(uint32_t number, const PageSlot& found) {
                "part " + std::to_string(id.page) + " of chunk " + std::to_string(found.chunk) +
                    " of volume " + std::to_string(found.volume) + " a second time");
   Page& page = map.page(number);
+  if (const auto oldest = replay ? replay->apply(number, found) : std::nullopt)
+    log.mark_stale(number, *oldest);
   page.index = found.index;
-  map.reserve(page, kBlocksPerPage - static_cast<uint32_t>(std::ranges::count(found.physical, 0u)));
+  uint64_t present = 0;
+  for (uint32_t slot = 0; slot < kBlocksPerPage; ++slot)
+    present |= uint64_t{found.physical[slot] != 0} << slot;
+  map.load(page, present);
+  const uint64_t whole = present & ~found.packed & ((uint64_t{1} << blocks_in_page(id.page)) - 1);
+  Entry* entry = page.entries;
   for (uint32_t slot = 0; slot < kBlocksPerPage; ++slot) {
     const uint32_t physical = found.physical[slot];
     const uint16_t written = found.written[slot];
-    const uint16_t holes = found.holes[slot];
-    if (physical == 0 && written == 0 && holes == 0) continue;
-    const auto where = [slot] { return "block " + std::to_string(slot) + " of the page"; };
-    if (holes != 0 && ((holes & written) != 0 || slot >= blocks_in_page(id.page)))
-      return bad(where() + " with holes only where nothing is written",
-                 "holes " + hex(holes) + ", written " + hex(written));
-    map.set_holes(page, slot, holes);
-    if (physical == 0 && written == 0) continue;
-    if (physical == 0 || written == 0 || slot >= blocks_in_page(id.page))
-      return bad(where() + " mapped and written, or neither",
-                 "physical block " + std::to_string(physical) + ", written " + hex(written));
-    if (physical > geometry.blocks)
-      return bad(where() + " at a physical block of 1.." + std::to_string(geometry.blocks),
-                 std::to_string(physical));
-    if (space.references(physical) > 0)
-      return bad(where() + " at a physical block of its own",
-                 "block " + std::to_string(physical) + ", which is mapped twice");
-    space.retake(physical);
-    space.reference(physical);
-    Entry& entry = map.insert(page, slot);
-    entry.physical = physical;
-    entry.written = written;
-    entry.crc = found.crcs[slot];
+    if (physical != 0) *entry++ = {physical, written, 0, found.crcs[slot]};
+    // Nearly all blocks are whole and without holes, or have nothing.
+    if (found.holes[slot] == 0 &&
+        (whole >> slot & 1 ? written != 0 && space.load(physical) : physical == 0 && written == 0))
+      continue;
+    if (const Flaw flaw = load_block(page, slot, found); !flaw.none())
+      return bad("block " + std::to_string(slot) + " of the page " + flaw.expected, flaw.found);
+  }
+  return {};
+}
+
+Flaw State::load_block(Page& page, uint32_t slot, const PageSlot& found) {
+  const uint32_t physical = found.physical[slot];
+  const uint16_t written = found.written[slot];
+  const uint16_t holes = found.holes[slot];
+  const bool exists = slot < blocks_in_page(page.id.page);
+  if (holes != 0 && ((holes & written) != 0 || !exists))
+    return {"with holes only where nothing is written",
+            "holes " + hex(holes) + ", written " + hex(written)};
+  if (holes != 0) map.set_holes(page, slot, holes);
+  if (physical == 0 && written == 0) return {};
+  if (physical == 0 || written == 0 || !exists)
+    return {"mapped and written, or neither",
+            "physical block " + std::to_string(physical) + ", written " + hex(written)};
+  if (physical > geometry.blocks)
+    return {"at a physical block of 1.." + std::to_string(geometry.blocks),
+            std::to_string(physical)};
+  if (!(found.packed >> slot & 1)) {
+    if (space.load(physical)) return {};
+    return {"at a physical block of its own",
+            "block " + std::to_string(physical) + ", which is mapped twice"};
+  }
+  const int count = std::popcount(written);
+  if (count > kCellsMax)
+    return {"in at most " + std::to_string(kCellsMax) + " cells", "written " + hex(written)};
+  map.count_cells(page, slot, 0, count);
+  const Places places = places_of(page, slot, *page.find(slot));
+  for (const Cell& cell : std::span(places.cells).first(count)) {
+    if (!cells.load(cell, page.id))
+      return {"in cells of its own",
+              "cell " + std::to_string(cell.sector) + " of block " + std::to_string(cell.block)};
   }
   return {};
 }

@@ -130,9 +130,15 @@ bool PageMap::checkpoint_durable(size_t pages_max) {
   return covered_.empty();
 }
 
-void PageMap::reserve(Page& page, uint32_t entries) {
+void PageMap::load(Page& page, uint64_t present) {
   assert(page.present == 0);
-  if (entries != 0) resize(page, capacity_for(entries));
+  if (present == 0) return;
+  const auto count = static_cast<uint32_t>(std::popcount(present));
+  resize(page, capacity_for(count));
+  set_empty(page, false);
+  page.present = present;
+  page.use->add_blocks(count);
+  blocks_ += count;
 }
 
 Entry& PageMap::insert(Page& page, uint32_t slot) {
@@ -145,6 +151,7 @@ Entry& PageMap::insert(Page& page, uint32_t slot) {
   if (count == 0) set_empty(page, false);
   page.present |= bit;
   page.use->add_blocks(1);
+  ++blocks_;
   return page.entries[rank] = Entry{};
 }
 
@@ -157,14 +164,25 @@ void PageMap::erase(Page& page, uint32_t slot) {
   std::memmove(page.entries + rank, page.entries + rank + 1, (count - rank - 1) * sizeof(Entry));
   page.present &= ~bit;
   page.use->add_blocks(-uint64_t{1});
+  --blocks_;
 }
 
 void PageMap::clear(Page& page) {
   if (page.present == 0) return;
   page.use->add_blocks(-static_cast<uint64_t>(std::popcount(page.present)));
+  blocks_ -= static_cast<uint64_t>(std::popcount(page.present));
   page.present = 0;
   set_empty(page, page.holes == nullptr || CURVE_MUTANT("r15_page_with_holes_is_empty"));
   resize(page, 0);
+}
+
+void PageMap::count_cells(Page& page, uint32_t slot, int before, int after) {
+  const auto saved = [](int cells) {
+    return cells == 0 ? 0 : kSectorsPerBlock - static_cast<uint64_t>(cells);
+  };
+  page.use->saved_sectors += saved(after) - saved(before);
+  page.use->copyset->saved_sectors += saved(after) - saved(before);
+  page.packed = (page.packed & ~(uint64_t{1} << slot)) | uint64_t{after != 0} << slot;
 }
 
 void PageMap::set_holes(Page& page, uint32_t slot, uint16_t holes) {
@@ -205,7 +223,8 @@ uint32_t PageMap::first_after(const PageId& id) const {
 
 uint64_t PageMap::volume_blocks(CopysetId copyset, VolumeId volume) const {
   const auto it = volumes_.find({copyset, volume});
-  return it == volumes_.end() ? 0 : it->second.blocks;
+  if (it == volumes_.end()) return 0;
+  return it->second.blocks - it->second.saved_sectors / kSectorsPerBlock;
 }
 
 CopysetUse PageMap::copyset_use(CopysetId copyset) const {
@@ -214,16 +233,24 @@ CopysetUse PageMap::copyset_use(CopysetId copyset) const {
 }
 
 void PageMap::resize(Page& page, uint8_t capacity) {
+  auto* slot = capacity >= blocks_in_page(kPagesPerChunk - 1) ? pages_->slots.take() : nullptr;
+  if (slot) capacity = kBlocksPerPage;
   entries_ = entries_ - page.capacity + capacity;
-  page.capacity = capacity;
-  if (capacity == 0) return std::free(std::exchange(page.entries, nullptr));
+  const uint8_t before = std::exchange(page.capacity, capacity);
+  if (slot) std::copy_n(page.entries, before, slot->data());
+  if (slot || capacity == 0)
+    return pages_->free(std::exchange(page.entries, slot ? slot->data() : nullptr));
   page.entries = static_cast<Entry*>(std::realloc(page.entries, capacity * sizeof(Entry)));
   if (page.entries == nullptr) std::abort();
 }
 
+void PageMap::Pages::free(Entry* entries) {
+  slots.has(entries) ? slots.give_back(entries) : std::free(entries);
+}
+
 PageMap::Pages::~Pages() {
   for (const Page& page : all.first(used)) {
-    std::free(page.entries);
+    if (!slots.has(page.entries)) std::free(page.entries);
     std::free(page.holes);
   }
 }

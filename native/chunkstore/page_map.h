@@ -4,15 +4,16 @@
 // A page holds entries only for the blocks that are mapped (72 bytes each), in arrays of nine
 // sizes that grow with it, so that memory follows what is stored and not how it is spread: at
 // most 1.25 GiB per TiB of mapped blocks, everything of this directory included (1.13 GiB of
-// entries, 64 MiB of counts, about 160 bytes per page). The heap's holes come on top:
+// entries, 64 MiB of counts, about 180 bytes per page). The heap's holes come on top:
 // docs/formats/store.md.
 //
 // Invariants: entry number popcount(present below the bit) belongs to the bit; a page is in the
 // table and in the order if and only if it is live; numbers are places on the disk, in the page
 // pool or in an extent; that of a removed page is free behind the next checkpoint that begins, for
 // until then a restart brings the page back (R5), and what was promised since needs a place beside
-// it (R8). Thread: the loop's. No allocation per call in steady state. The arrays are the heap's,
-// which joins free ones: where pages grow side by side, nobody wants the sizes that they leave.
+// it (R8). Thread: the loop's. No allocation per call in steady state. Unless a start has loaded
+// them, the arrays are the heap's, which joins free ones: where pages grow side by side, nobody
+// wants the sizes that they leave.
 #pragma once
 
 #include <bit>
@@ -27,6 +28,7 @@
 #include <vector>
 
 #include "native/chunkstore/bit_tree.h"
+#include "native/chunkstore/entry_slots.h"
 #include "native/chunkstore/layout.h"
 #include "native/chunkstore/zeroed_array.h"
 
@@ -35,16 +37,18 @@ namespace curve::chunkstore {
 struct Entry {
   uint32_t physical;
   uint16_t written;
-  uint16_t zero;
-  std::array<uint32_t, kSectorsPerBlock> crc;
+  uint16_t changed;  // sectors that were written since the last checkpoint
+  std::array<uint32_t, kSectorsPerBlock> crc;  // of a packed block also its cells (cells.h)
 };
 static_assert(sizeof(Entry) == 72);
 
 struct CopysetUse {
   uint64_t blocks = 0, volumes = 0, pages = 0;
+  uint64_t saved_sectors = 0;  // that its packed blocks take less than whole ones
+  uint64_t space_blocks() const { return blocks - saved_sectors / kSectorsPerBlock; }
 };
 struct VolumeUse {  // of a volume in a copyset
-  uint64_t blocks = 0, pages = 0;
+  uint64_t blocks = 0, pages = 0, saved_sectors = 0;
   CopysetUse* copyset = nullptr;
 
   void add_blocks(uint64_t change) {  // modulo 2^64
@@ -58,15 +62,19 @@ struct Page {  // valid when all bytes are zero: not live
   Index index;       // applied through
   uint64_t present;  // bit: the block has an entry
   uint64_t busy;     // bit: a write is in flight
+  uint64_t packed;   // bit: the block's sectors are in cells
+  uint64_t changed;  // bit: the block has changed since the last checkpoint
   Entry* entries;
   uint16_t* holes;  // a mask for each block; null if the page has no hole
   VolumeUse* use;
   uint32_t life;  // counts the lives of this number, so that a write in flight sees that its page
                   // is gone
   uint32_t next_plus_1;  // in its bucket of the table; 0: it is the last
+  uint32_t logged_in;    // the oldest segment of the delta log that the page needs, if any
   uint8_t capacity;      // of entries
   bool live;
   bool dirty;
+  bool whole;  // the next checkpoint must write the page, and not a delta
 
   uint16_t holes_of(uint32_t slot) const { return holes ? holes[slot] : 0; }
   const Entry* find(uint32_t slot) const {
@@ -97,10 +105,15 @@ class PageMap {
   uint32_t create(const PageId& id);
   bool create_at(uint32_t number, const PageId& id);  // false: the number or the id is in use
   void remove(uint32_t number);                       // its entries are gone already; its holes go
-  void reserve(Page& page, uint32_t entries);  // for so many calls of insert() on an empty page
-  Entry& insert(Page& page, uint32_t slot);    // zeroed; absent before
+  // At start-up, around the calls of load() for up to so many pages.
+  void begin_loading(uint32_t pages) { pages_->slots.begin_loading(pages); }
+  void end_loading() { pages_->slots.end_loading(); }
+  void load(Page& page, uint64_t present);   // the page was empty; the caller fills its entries
+  Entry& insert(Page& page, uint32_t slot);  // zeroed; absent before
   void erase(Page& page, uint32_t slot);
   void clear(Page& page);  // erases all entries
+  // Counts the cells of a block that had `before` and now has `after`. 0 stands for a whole block.
+  void count_cells(Page& page, uint32_t slot, int before, int after);
   void set_holes(Page& page, uint32_t slot, uint16_t holes);
 
   void begin_checkpoint();  // what was removed so far waits for this one
@@ -113,6 +126,7 @@ class PageMap {
   uint64_t volume_blocks(CopysetId copyset, VolumeId volume) const;
   CopysetUse copyset_use(CopysetId copyset) const;
 
+  uint64_t blocks() const { return blocks_; }      // that have an entry
   uint32_t capacity() const { return capacity_; }  // numbers that can be used
   uint32_t live() const { return static_cast<uint32_t>(order_->size()); }
   uint32_t pending() const { return static_cast<uint32_t>(removed_.size() + covered_.size()); }
@@ -134,7 +148,9 @@ class PageMap {
   struct Pages {
     explicit Pages(uint32_t count) : all(count) {}
     ~Pages();  // frees their entries
+    void free(Entry* entries);
     ZeroedArray<Page> all;
+    EntrySlots<std::array<Entry, kBlocksPerPage>> slots;
     uint32_t used = 0;  // numbers, ever
   };
   static uint64_t hash_of(const PageId& id);
@@ -159,6 +175,7 @@ class PageMap {
   std::unique_ptr<Order> order_;
   std::map<std::pair<CopysetId, VolumeId>, VolumeUse> volumes_;
   std::map<CopysetId, CopysetUse> copysets_;
+  uint64_t blocks_ = 0;
   uint64_t entries_ = 0;  // capacity of all pages
   uint64_t pages_with_holes_ = 0;
 };

@@ -3,7 +3,6 @@
 // Invariants: nothing is written but what has the checksum that the map names at that moment; while
 // a repair runs its block is pinned (nobody else gets it) and no write to it is in flight. Thread:
 // the loop's.
-#include <bit>
 #include <cassert>
 #include <cerrno>
 
@@ -16,9 +15,9 @@ namespace curve::chunkstore {
 
 using State = ChunkStore::State;
 
-bool State::repairing(uint32_t physical) {
+bool State::repairing(const BlockId& block) {
   for (RepairOp* repair = repairs.front(); repair; repair = repairs.next(repair))
-    if (repair->physical == physical) return true;
+    if (block_of(*repair) == block) return true;
   return false;
 }
 
@@ -35,8 +34,7 @@ void ChunkStore::repair(RepairOp* op) {
   const uint16_t asked = op->mask;
   op->mask = 0;
   if (!entry) return s.complete_later(op, 0);
-  if ((page->busy >> slot & 1) || s.repairing(entry->physical))
-    return s.complete_later(op, -EAGAIN);
+  if ((page->busy >> slot & 1) || s.repairing(block_of(*op))) return s.complete_later(op, -EAGAIN);
   for (uint32_t sector = 0; sector < kSectorsPerBlock; ++sector) {
     if (!((asked & entry->written) >> sector & 1)) continue;
     // R11: dropped if the sector changed meanwhile.
@@ -45,32 +43,14 @@ void ChunkStore::repair(RepairOp* op) {
     } else if (CURVE_MUTANT("r11_repair_over_newer_write")) {
       op->mask |= 1u << sector;
       entry->crc[sector] = op->crc[sector];
-      s.mark_dirty(number);
+      s.mark_whole(number);
     }
   }
   if (op->mask == 0) return s.complete_later(op, 0);
-  op->physical = entry->physical;
-  s.space.pin(op->physical);
+  op->to = places_of(*page, slot, *entry);
+  s.pin(op->to);
   s.repairs.push_back(op);
-  op->running = 1;  // of this function
-  uint8_t run = 0;
-  for (uint32_t left = op->mask; left != 0;) {
-    const auto sector = static_cast<uint32_t>(std::countr_zero(left));
-    const auto count = static_cast<uint32_t>(std::countr_one(left >> sector));
-    left &= ~(((1u << count) - 1) << sector);
-    op->iov[run] = {const_cast<std::byte*>(op->from.data()) + sector * kSectorBytes,
-                    size_t{count} * kSectorBytes};
-    io::FileOp& file_op = op->file_ops[run];
-    file_op.done = State::on_repair;
-    file_op.owner = op;
-    file_op.offset_bytes = s.geometry.block_offset(op->physical) + uint64_t{sector} * kSectorBytes;
-    file_op.iov = {&op->iov[run], 1};
-    file_op.durable = true;
-    ++run;
-    ++op->running;
-    s.file.write(&file_op);
-  }
-  --op->running;
+  s.write_runs(op, op->mask, op->from.data(), State::on_repair, true);
 }
 
 void State::on_repair(io::Op* file_op) {
@@ -81,21 +61,21 @@ void State::on_repair(io::Op* file_op) {
 
 void State::finish_repair(RepairOp* op) {
   op->unlink();
-  space.unpin(op->physical);
+  unpin(op->to);
   if (op->error) {
     failed = true;
     base::log(base::LogLevel::kError, "store_repair_failed",
               {{"path", path}, {"errno", int64_t{-op->error}}});
   }
-  restart_reads(op->physical);
+  restart_reads(block_of(*op));
   for (WriteOp *write = waiting_writes.front(), *next; write; write = next) {
     next = waiting_writes.next(write);
-    if (write->physical != op->physical) continue;
+    if (block_of(*write) != block_of(*op)) continue;
     write->unlink();
     --writes_running;
     start_write(write);
   }
-  if (checkpoint.phase == Checkpoint::Phase::kDrain && writes_running == 0) start_stream();
+  if (checkpoint.phase == Checkpoint::Phase::kDrain && writes_running == 0) start_plan();
   op->result = op->error;
   op->done(op);
 }

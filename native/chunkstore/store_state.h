@@ -9,7 +9,10 @@
 
 #include "native/base/list.h"
 #include "native/chunkstore/block_space.h"
+#include "native/chunkstore/cells.h"
 #include "native/chunkstore/chunkstore.h"
+#include "native/chunkstore/delta_log.h"
+#include "native/chunkstore/delta_replay.h"
 #include "native/chunkstore/layout.h"
 #include "native/chunkstore/map_extents.h"
 #include "native/chunkstore/page_map.h"
@@ -17,9 +20,21 @@
 
 namespace curve::chunkstore {
 
+// The block of a chunk that an operation is about.
+struct BlockId {
+  CopysetId copyset = 0;
+  ChunkKey chunk;
+  uint16_t block = 0;
+  bool operator==(const BlockId&) const = default;
+};
+template <class Op>
+BlockId block_of(const Op& op) {
+  return {op.copyset, op.chunk, op.block};
+}
+
 // A checkpoint in progress. Phases in order; see checkpoint.cc.
 struct Checkpoint {
-  enum class Phase : uint8_t { kIdle, kDrain, kStream, kFlush, kRoot, kFree };
+  enum class Phase : uint8_t { kIdle, kDrain, kPlan, kStream, kFlush, kRoot, kFree };
   static constexpr uint32_t kWritersMax = 32;
   static constexpr uint32_t kWriterBytes = 64 * 1024;  // 16 adjacent page slots
   struct Writer {
@@ -39,7 +54,10 @@ struct Checkpoint {
   std::span<const uint32_t> extents;  // their blocks, as the body has them
   uint32_t pass = 0;                  // slot whose pages are being written; 2: pages are done
   uint64_t next_page = 0;
-  size_t piece = 0;  // of the body: 0 names, 1 extents, then head and bytes of each blob
+  uint64_t pages_changed = 0, pages_to_write = 0;
+  size_t log_writes = 0;  // that have begun; two for each piece of the delta log
+  size_t piece =
+      0;  // of the body: 0 names, 1 extents, 2 segments, then head and bytes of each blob
   size_t piece_at = 0;
   uint32_t running = 0;
   int32_t error = 0;
@@ -47,7 +65,7 @@ struct Checkpoint {
   io::FileOp file_op;  // sync, root header
   iovec iov{};
   base::Buffer header;
-  io::Timer free_timer;
+  io::Timer step_timer;
 };
 
 struct FoundRoot {
@@ -71,7 +89,13 @@ struct ChunkStore::State {
   Geometry geometry;
   PageMap map;
   BlockSpace space;
+  CellSpace cells;
   MapExtents extents;
+  DeltaLog log;
+  std::unique_ptr<DeltaReplay> replay;  // only while the store is opened
+  bool compact = false;                 // see use_compact_formats()
+  double sectors_per_dirty_page = 1;
+  uint64_t map_written_bytes = 0;
   Trimmer trimmer{loop, file, path, geometry, space};
   ZeroedArray<PageName>
       names;      // of the durable root; while a checkpoint runs: of the one in the making
@@ -99,7 +123,13 @@ struct ChunkStore::State {
   void complete_later(io::Op* op, int32_t result);
   static void on_ready(io::Timer* timer);
   void mark_dirty(uint32_t number);
+  void mark_changed(uint32_t number, uint32_t slot);
+  void mark_whole(uint32_t number);
+  void mark_clean(uint32_t number);
+  void pin(const Places& places);
+  void unpin(const Places& places);
   void start_read(ReadOp* op);
+  void read_run(ReadOp* op);
   static void on_read(io::Op* file_op);
   void finish_read(ReadOp* op, int32_t result);
   bool check_read(ReadOp* op);
@@ -108,15 +138,28 @@ struct ChunkStore::State {
   void start_write(WriteOp* op);
   static void on_write(io::Op* file_op);
   void finish_write(WriteOp* op);
-  void restart_reads(uint32_t physical);
+  template <class Op>
+  void write_runs(Op* op, uint16_t mask, const std::byte* from, void (*done)(io::Op*),
+                  bool durable);
+  void map_written(const WriteOp& op);
+  void restart_reads(const BlockId& block);
   uint32_t page_for(const PageId& id);
   static void set_index(Page& page, Index index);
-  void unmap(uint32_t number, uint32_t slot);
+  void release_places(Page& page, uint32_t slot);
+  Entry& remap(Page& page, uint32_t slot, uint32_t physical);
   void drop_page(uint32_t number);
   uint32_t drop_range(const PageId& from, const PageId& to, uint32_t pages_max);
+  Outcome check_cells(std::vector<uint32_t>& counted) const;
+
+  // packed_writes.cc
+  bool packs_more() const;
+  bool choose_cells(WriteOp* op, const Places& before);
+  void release_cells(const Places& places, uint16_t mask);
+  void read_carried(WriteOp* op, const Places& from, const Entry& entry);
+  static void on_carried_read(io::Op* file_op);
 
   // repair.cc
-  bool repairing(uint32_t physical);
+  bool repairing(const BlockId& block);
   static void on_repair(io::Op* file_op);
   void finish_repair(RepairOp* op);
 
@@ -132,10 +175,17 @@ struct ChunkStore::State {
   static void on_check_body(io::Op* file_op);
   void damaged_root(CheckRootsOp* op);
   void end_check(CheckRootsOp* op, int32_t result);
+  void read_log_copy(CheckLogOp* op);
+  static void on_check_log(io::Op* file_op);
 
   // checkpoint.cc
   void begin_checkpoint(io::Op* op, std::vector<GroupBlob> blobs_in);
+  void start_plan();
+  void plan();
   void start_stream();
+  bool fill_writer(Checkpoint::Writer& writer);
+  void submit(Checkpoint::Writer& writer, size_t bytes, uint64_t offset_bytes);
+  bool fill_log_writer(Checkpoint::Writer& writer);
   bool fill_page_writer(Checkpoint::Writer& writer);
   bool fill_body_writer(Checkpoint::Writer& writer);
   void serialize_page(uint32_t number, uint32_t slot, PageSlot& out);
@@ -154,13 +204,35 @@ struct ChunkStore::State {
   Outcome read_root_slot(uint32_t slot, FoundRoot& out);
   Outcome read_root_body(const RootHeader& header, uint64_t offset);
   Outcome heal_root(const FoundRoot& root, uint64_t offset);
+  Outcome read_log();
   Outcome read_pages();
   Outcome read_extents();
   Outcome read_pages_singly(uint32_t from, uint32_t to, uint32_t slot);
   void lose_page(uint32_t number, const Error& error);
-  Outcome load_page(uint32_t number, const PageSlot& found);
+  Outcome load_page(uint32_t number, PageSlot& found);
+  Flaw load_block(Page& page, uint32_t slot, const PageSlot& found);
   Outcome start_incarnation();
 };
+
+// Writes the sectors of `mask` to op->to, with one operation for each run.
+template <class Op>
+void ChunkStore::State::write_runs(Op* op, uint16_t mask, const std::byte* from,
+                                   void (*done)(io::Op*), bool durable) {
+  for (op->running = 0; mask != 0; ++op->running) {
+    const auto sector = static_cast<uint32_t>(std::countr_zero(mask));
+    const uint32_t count = op->to.run_length(mask);
+    mask &= ~(((1u << count) - 1) << sector);
+    op->iov[op->running] = {const_cast<std::byte*>(from) + size_t{sector} * kSectorBytes,
+                            size_t{count} * kSectorBytes};
+    io::FileOp& file_op = op->file_ops[op->running];
+    file_op.done = done;
+    file_op.owner = op;
+    file_op.offset_bytes = geometry.cell_offset(op->to.of(sector));
+    file_op.iov = {&op->iov[op->running], 1};
+    file_op.durable = durable;
+    file.write(&file_op);
+  }
+}
 
 inline PageId page_id(CopysetId copyset, const ChunkKey& chunk, uint16_t block) {
   return {copyset, chunk, static_cast<uint8_t>(block / kBlocksPerPage)};

@@ -11,7 +11,7 @@ namespace curve::chunkstore {
 namespace {
 
 constexpr uint32_t kTrimBlocksMax = (128u << 20) / kBlockBytes;
-// The pause after a discard is this many times as long as the discard took.
+// In a busy store, the pause after a discard is this many times as long as the discard took.
 constexpr uint64_t kTrimPauseFactor = 9;
 constexpr uint64_t kTrimPauseMinNs = 1'000'000;
 
@@ -56,7 +56,8 @@ void Trimmer::trimmed() {
               {{"path", path_}, {"errno", int64_t{-op_.result}}});
   } else if (enabled_) {
     const uint64_t now = loop_.now_ns();
-    loop_.arm(&timer_, now + std::max((now - begun_ns_) * kTrimPauseFactor, kTrimPauseMinNs));
+    const uint64_t pause_ns = is_busy_() ? (now - begun_ns_) * kTrimPauseFactor : 0;
+    loop_.arm(&timer_, now + std::max(pause_ns, kTrimPauseMinNs));
   }
 }
 

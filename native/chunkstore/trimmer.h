@@ -1,5 +1,6 @@
 // Trimmer tells the device which blocks are free, so that an SSD or a thin volume can reuse their
-// space. It sends one discard at a time, and keeps the device busy for at most a tenth of the time.
+// space. It sends one discard at a time. While clients use the store, it keeps the device busy for
+// at most a tenth of the time.
 //
 // Invariant (R5): a discard is a use of its blocks. It covers only free blocks, and none of them is
 // allocated until it has ended.
@@ -8,6 +9,7 @@
 // Thread: the loop's.
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "native/chunkstore/block_space.h"
@@ -24,7 +26,10 @@ class Trimmer {
 
   // Trimming begins after the next checkpoint. Until then, the durable root may name blocks that
   // look free because their page could not be read.
-  void enable() { enabled_ = true; }
+  void enable(std::function<bool()> is_busy) {
+    enabled_ = true;
+    is_busy_ = std::move(is_busy);
+  }
   void disable();  // a running discard goes on until idle()
   bool idle() const { return held_.count == 0; }
   void checkpoint_ended();
@@ -38,6 +43,7 @@ class Trimmer {
   const std::string& path_;
   const Geometry& geometry_;
   BlockSpace& space_;
+  std::function<bool()> is_busy_;
   bool enabled_ = false, failure_logged_ = false;
   BlockSpace::Run held_;
   uint64_t begun_ns_ = 0;

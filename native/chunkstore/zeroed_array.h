@@ -4,9 +4,11 @@
 #pragma once
 
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cassert>
+#include <cstddef>
 #include <cstdlib>
 #include <span>
 #include <type_traits>
@@ -35,6 +37,20 @@ class ZeroedArray {
   }
   ~ZeroedArray() {
     if (data_ != nullptr) ::munmap(data_, size_ * sizeof(T));
+  }
+
+  // For an array that will be filled: the kernel then takes far fewer faults to provide it.
+  void use_huge_pages(bool wanted = true) const {
+    if (data_ != nullptr)
+      ::madvise(data_, size_ * sizeof(T), wanted ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
+  }
+  // The content of these elements is undefined afterwards.
+  void release_memory(size_t first, size_t count) const {
+    const auto page = static_cast<size_t>(::getpagesize());
+    const size_t from = (first * sizeof(T) + page - 1) / page * page;
+    const size_t end = (first + count) * sizeof(T) / page * page;
+    if (from < end)
+      ::madvise(reinterpret_cast<std::byte*>(data_) + from, end - from, MADV_DONTNEED);
   }
 
   size_t size() const { return size_; }

@@ -231,10 +231,16 @@ std::optional<std::vector<LayerName>> StoreNode::layer_names(CopysetId copyset) 
 }
 
 std::optional<uint64_t> StoreNode::freed_blocks(CopysetId copyset, VolumeId snapshot) {
-  std::optional<uint64_t> out;
-  if (state_->stopped || !state_->thread->running()) return out;
-  state_->thread->call_and_wait([&] { out = state_->server->freed_blocks(copyset, snapshot); });
-  return out;
+  int64_t sectors = 0;
+  std::optional<FreedSpace> part = FreedSpace{};
+  do {  // one part in each turn of the loop
+    if (state_->stopped || !state_->thread->running()) return std::nullopt;
+    state_->thread->call_and_wait(
+        [&] { part = state_->server->freed_space(copyset, snapshot, part->next_chunk); });
+    if (!part) return std::nullopt;
+    sectors += part->sectors;
+  } while (part->next_chunk != 0);
+  return static_cast<uint64_t>(std::max<int64_t>(sectors, 0)) / kSectorsPerBlock;
 }
 
 std::optional<CopysetDescription> StoreNode::describe(CopysetId copyset, uint64_t from_id) {

@@ -67,7 +67,8 @@ class StoreServer {
   void change_layers(const LayerOrder& order, std::function<void(FenceResult)> done);
   // These return nothing unless this store leads the copyset and has its lease.
   std::optional<std::vector<LayerName>> layer_names(CopysetId copyset) const;
-  std::optional<uint64_t> freed_blocks(CopysetId copyset, VolumeId snapshot) const;  // if deleted
+  std::optional<FreedSpace> freed_space(CopysetId copyset, VolumeId snapshot,
+                                        uint32_t from_chunk = 0) const;  // if deleted
   std::optional<CopysetDescription> describe(CopysetId copyset, uint64_t from_id) const;
   // R17. `report` gets each miss at once, and twice a second while its request waits.
   void on_misses(std::function<void(std::vector<Miss>)> report);
@@ -118,7 +119,8 @@ class StoreServer {
     bool written = false;
     uint32_t crc = 0;
     uint64_t data_offset_bytes = 0;  // in the data file; 0: not there (yet)
-    bool dropped = false;            // its layer is gone, and the next flush cycle frees it
+    bool packed = false;
+    bool dropped = false;  // its layer is gone, and the next flush cycle frees it
   };
   void visit_sectors(
       CopysetId copyset,

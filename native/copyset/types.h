@@ -10,6 +10,7 @@
 #include "native/base/latency.h"
 #include "native/base/placement.h"
 #include "native/base/status.h"
+#include "native/chunkstore/chunkstore.h"
 #include "native/raft/host.h"
 #include "native/replica/replica.h"
 #include "native/wal/wal.h"
@@ -61,6 +62,7 @@ struct ServerOptions {
   uint32_t unauthenticated_max = 256;
   uint32_t headroom_percent = 0;  // space/headroom.h
   uint64_t sync_bytes_inflight_max = 4u << 20;
+  chunkstore::DeltaLogOptions delta_log;
   uint64_t journal_bytes = 0;  // backfill/journal.h; 0: by the size of the store
   // Free blocks of a device are discarded (chunkstore/trimmer.h). A file keeps its space, which the
   // store has promised to writes (R8), unless a test sets `trim_files`.
@@ -106,6 +108,7 @@ struct ServerCounters {
            repairs_dropped = 0, blocks_restored = 0;
   uint64_t layer_bytes_moved = 0, layer_jobs = 0;  // by merges and flattening; finished ones
   uint64_t load_misses = 0;
+  uint64_t status_requests = 0;  // for the allocated or the changed sectors of a chunk
 };
 
 // The reading of a whole store in the background (scrub/scrubber.h).
@@ -196,7 +199,9 @@ struct ServerStatus {
   uint64_t wal_start_position = 0, wal_head_position = 0, wal_sequence = 0;  // docs/formats/wal.md
   uint64_t features = 0;                                                     // enabled
   uint64_t layers = 0, layers_to_merge = 0;                                  // of all replicas
-  uint64_t load_waits = 0;                                                   // requests
+  uint64_t map_written_bytes = 0, delta_log_bytes = 0;
+  uint64_t longest_turn_ns = 0;  // of the loop since the start, in processor time
+  uint64_t load_waits = 0;       // requests
   bool direct_io = true;
   io::IoPath io_path = io::IoPath::kFile;  // of the data
   bool wal_torn_tail = false, wal_damaged = false;
@@ -266,6 +271,11 @@ struct DescribedLayer {
   uint64_t id = 0, parent_id = 0, owner_id = 0, name_id = 0, serial = 0;
   bool loading = false;
   uint32_t base_chunks = 0;
+};
+// A part of what the deletion of a snapshot frees.
+struct FreedSpace {
+  int64_t sectors = 0;      // negative where a merge makes whole blocks of packed ones
+  uint32_t next_chunk = 0;  // where the next part begins; 0: this was the last
 };
 struct LayerChunks {
   uint64_t layer_id = 0;

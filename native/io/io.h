@@ -193,6 +193,7 @@ class Loop {
 
   uint64_t now_ns() const;          // CLOCK_BOOTTIME at the start of this turn
   uint64_t precise_now_ns() const;  // now; for measurements
+  uint64_t thread_time_ns() const;  // processor time of the calling thread; 0 in the simulation
   uint64_t wall_ns() const;         // CLOCK_REALTIME, may jump: for logs and scrub's calendar
   uint64_t random_u64();            // seeded from the system, or from the simulation's seed
 

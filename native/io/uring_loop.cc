@@ -453,6 +453,7 @@ void LoopBackend::abandon() {
 Loop::~Loop() { delete backend_; }
 uint64_t Loop::now_ns() const { return backend_->now_ns(); }
 uint64_t Loop::precise_now_ns() const { return boot_time_ns(); }
+uint64_t Loop::thread_time_ns() const { return clock_ns(CLOCK_THREAD_CPUTIME_ID); }
 uint64_t Loop::wall_ns() const { return clock_ns(CLOCK_REALTIME); }
 uint64_t Loop::random_u64() { return backend_->random_u64(); }
 

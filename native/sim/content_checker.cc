@@ -186,17 +186,23 @@ void ContentChecker::check_space() {
                            "store " + std::to_string(number) + ": " + counted.error().message);
     const copyset::ServerStatus status = store->server().status(false);
     uint64_t blocks = 0;
+    std::set<uint64_t> with_cells;
     for (size_t index = 0; index < stores_.copysets().size(); ++index) {
       const auto& members = stores_.copysets()[index];
       if (std::find(members.begin(), members.end(), number) == members.end()) continue;
-      blocks += stores_.written_blocks(number, index).size();
+      std::set<std::pair<ChunkKey, uint32_t>> whole;
       store->server().visit_sectors(
           stores_.copyset_id(index),
-          [&](const ChunkKey&, uint32_t, copyset::StoreServer::SectorView view) {
+          [&](const ChunkKey& chunk, uint32_t sector, copyset::StoreServer::SectorView view) {
             if (view.dropped)
               verdict_.fail("space", "store " + std::to_string(number) + " keeps a dropped layer");
+            verdict_.counts["packed_sectors"] += view.packed;
+            if (view.packed) with_cells.insert(view.data_offset_bytes / kBlockBytes);
+            if (!view.packed) whole.emplace(chunk, sector / kSectorsPerBlock);
           });
+      blocks += whole.size();
     }
+    blocks += with_cells.size();
     const uint64_t used = status.blocks_total - status.blocks_free - status.blocks_pending_free -
                           status.blocks_of_map;
     if (used != blocks || status.blocks_reserved != 0) {

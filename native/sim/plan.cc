@@ -366,6 +366,15 @@ void add_snapshots(Plan& plan, Random random, const PlanChanges& changes) {
   }
 }
 
+// The maps are tiny, so the delta log is used for fewer pages and swept sooner than in production.
+// In some runs the stores enable the formats at different starts, as after an upgrade.
+void add_compact_formats(Plan& plan, Random random) {
+  if (random.chance(0.25)) return;
+  plan.compact_chance = random.chance(0.7) ? 1 : 0.4;
+  plan.server.delta_log = {.pages_min = static_cast<uint32_t>(random.between(1, 3)),
+                           .bytes_min = uint64_t{16 << 10} << random.below(5)};
+}
+
 // Of 5,000 operations one sees some dozen faults: more of both would be what further seeds are for.
 // Bytes are what a run costs.
 void make_longer(Plan& plan) {
@@ -463,6 +472,7 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
   theme.apply(plan, random);
   if (whole) choose_replicas(plan, random);
   if (whole) add_snapshots(plan, random.split("snapshots"), changes);
+  if (whole) add_compact_formats(plan, random.split("compact"));
   if (!whole) {  // a small log, too (a segment counts half, and 8 MiB are reserved)
     if (plan.wal_segment_bytes && plan.payload_bytes_max <= 64 * 1024) {
       plan.wal_segment_bytes = 1ull << 20;

@@ -19,6 +19,9 @@ void StoreChecker::recovered(const Node& at, copyset::StoreServer& server) {
     verdict_.fail("R3 recovery", at.name + " finds damage where there is none");
   if (status.layers != 0 && !(status.features & copyset::kFeatureLayers))
     verdict_.fail("R6 features", at.name + " has layers that older programs would not refuse");
+  verdict_.counts["delta_logs_replayed"] += status.delta_log_bytes != 0;
+  if (status.delta_log_bytes != 0 && !(status.features & copyset::kFeatureGuards))
+    verdict_.fail("R6 features", at.name + " has a delta log without its feature");
   if (Outcome consistent = server.check(); !consistent)
     verdict_.fail("map", at.name + " after its restart: " + consistent.error().message);
   for (const auto& [id, group] : server.replica().groups()) {

@@ -154,6 +154,8 @@ std::unique_ptr<Process> StoreNodes::boot(size_t number, io::Loop& loop) {
   if (!listening) return refuse(listening.error());
   store->server_->start();
   store_checker_.recovered(at, *store->server_);
+  if (at.random.split("features").chance(plan_.compact_chance))
+    store->server_->enable_features(copyset::kFeatureGuards, [](Code) {});
   form(number, *store->server_);
   return store;
 }

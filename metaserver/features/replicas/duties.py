@@ -82,7 +82,7 @@ def shortest_rest(took: float, *, waiting: bool) -> float:
 @dataclass(frozen=True, slots=True)
 class RecoverySettings:
     limits: Limits = field(default_factory=Limits)
-    sync_bytes_per_second: int = 64 * 1024 * 1024  # taken in by each chunkserver; 0: no limit
+    sync_bytes_per_second: int = 0  # taken in by each chunkserver; 0: no limit
 
 
 class Recovery:

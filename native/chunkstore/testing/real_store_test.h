@@ -14,6 +14,7 @@ struct RealStore {
   io::TemporaryDirectory directory;
   std::string path = directory.file("data");
   TestStore store;
+  uint64_t store_bytes = options().bytes;
 
   RealStore() {
     store.loop = &*loop;
@@ -29,7 +30,9 @@ struct RealStore {
     return options;
   }
   void format() {
-    const Outcome outcome = ChunkStore::format(*loop, path, options());
+    FormatOptions wanted = options();
+    wanted.bytes = store_bytes;
+    const Outcome outcome = ChunkStore::format(*loop, path, wanted);
     ASSERT_TRUE(outcome.ok()) << outcome.error().message;
   }
   void truncate(uint64_t bytes) {
@@ -50,6 +53,14 @@ struct RealStore {
     EXPECT_EQ(::pwrite(fd, bytes.data(), bytes.size(), static_cast<off_t>(offset)),
               static_cast<ssize_t>(bytes.size()));
     ::close(fd);
+  }
+  RootHeader newest_root() {
+    const Geometry geometry = *plan_geometry(store_bytes, 0);
+    RootHeader roots[2];
+    for (uint32_t slot = 0; slot < 2; ++slot)
+      std::memcpy(&roots[slot], peek(geometry.root_offset(slot), kStructBytes).data(),
+                  kStructBytes);
+    return roots[roots[1].version > roots[0].version];
   }
   void flip(uint64_t offset, uint8_t bits) {
     auto byte = peek(offset, 1);

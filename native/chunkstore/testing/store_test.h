@@ -62,12 +62,16 @@ struct TestStore {
   std::function<void(std::function<bool()>)> run;  // drives the loop until the condition holds
   base::BufferPool pool;
   std::unique_ptr<ChunkStore> store;
+  std::optional<DeltaLogOptions> compact;  // see ChunkStore::use_compact_formats()
+  bool may_pack = false;                   // for writes, like the next
+  uint16_t unverified = 0;
 
   ChunkStore* operator->() { return store.get(); }
   void open() {
     auto opened = ChunkStore::open(*loop, pool, path);
     ASSERT_TRUE(opened.ok()) << opened.error().message;
     store = std::move(*opened);
+    if (compact) store->use_compact_formats(*compact);
   }
   void close() { store.reset(); }
   void reopen() {
@@ -137,6 +141,8 @@ struct PendingWrite : Pending<WriteOp> {
     op.mask = mask;
     op.from = bytes.span();
     op.index = index;
+    op.may_pack = store.may_pack;
+    op.unverified = store.unverified;
     store->write(&op);
     EXPECT_EQ(runs, 0) << "done ran inside the call";
   }

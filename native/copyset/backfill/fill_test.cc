@@ -187,6 +187,7 @@ struct FillOfChanges : Fill {
   // The bytes that the replica fetched for the copyset of the data.
   uint64_t catch_up() {
     come_back();
+    slow_disk(behind, 60 * kSecond, 10, "data");  // so that a look falls into the last checkpoint
     uint64_t bytes = 0;
     bool filled = false;
     run_until([] {},

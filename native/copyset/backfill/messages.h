@@ -52,11 +52,16 @@ static_assert(sizeof(SyncRequestBody) == 48);
 //  - kBlock: 16 CRCs, and the whole block as payload. `term` is a mask of sectors that no replica
 //  can read now; the target stores them as corrupt, so one bad sector does not stop a backfill
 //  (R11). The upper half of `count` is the mask of the block's holes. A block with nothing but
-//  holes has no payload. If the reply is `packed`, it speaks only of the sectors in the lower half
-//  of `count`, and its payload has just the `written` ones, in order.
+//  holes has no payload. With kPackedPayload, the reply speaks only of the sectors in the lower
+//  half of `count`, and its payload has just the `written` ones, in order.
 struct SyncReplyBody {
+  // Only a reply to a request for kAll or kChanged has flags.
+  static constexpr uint8_t kPackedPayload = 1;
+  static constexpr uint8_t kPackedBlock = 2;    // the source keeps the block in cells
+  static constexpr uint8_t kClientsSlowed = 4;  // those of the source; see budget.h
+
   uint8_t kind = 0;
-  uint8_t packed = 0;
+  uint8_t flags = 0;
   uint16_t code = 0;  // curve::Code
   uint32_t count = 0;
   CopysetId copyset = 0;

@@ -32,8 +32,13 @@ uint32_t pack(SectorRead& read, uint16_t mask) {
 }  // namespace
 
 BackfillSource::BackfillSource(const Store& store, const Copysets& copysets, SectorReader& reader,
-                               Repair& repair)
-    : store_(store), copysets_(copysets), reader_(reader), repair_(repair), journal_(store) {
+                               Repair& repair, BackfillBudget& budget)
+    : store_(store),
+      copysets_(copysets),
+      reader_(reader),
+      repair_(repair),
+      budget_(budget),
+      journal_(store) {
   bind_timer<&BackfillSource::list_some>(timer_, this);
   pace_timer_.fire = [](io::Timer*) {};
 }
@@ -329,6 +334,7 @@ void BackfillSource::pages(const StoreId& peer, wire::Connection* connection, Co
 
 void BackfillSource::block(const StoreId& peer, Copyset& copyset, const SyncRequestBody& body,
                            uint64_t tag) {
+  budget_.note_served();
   BlockRead& block = reads_.emplace_back();
   block.packed = body.sectors != static_cast<uint8_t>(SyncSectors::kPadded);
   if (const auto pass = passes_.find({copyset.id, peer}); pass != passes_.end()) {
@@ -379,6 +385,13 @@ uint16_t BackfillSource::unreadable(BlockRead& block) const {
   return mask;
 }
 
+uint8_t BackfillSource::flags_of(const BlockRead& block) const {
+  const bool packed = is_packed(store_, *block.read.copyset, block.read.chunk, block.block) &&
+                      !CURVE_MUTANT("r8_backfill_does_not_pack");
+  return SyncReplyBody::kPackedPayload | (packed ? SyncReplyBody::kPackedBlock : 0) |
+         (budget_.clients_are_slowed() ? SyncReplyBody::kClientsSlowed : 0);
+}
+
 void BackfillSource::send_block(BlockRead& block) {
   SectorRead& read = block.read;
   wire::Connection* connection = store_.replica.peer_connection(block.peer);
@@ -399,7 +412,7 @@ void BackfillSource::send_block(BlockRead& block) {
     reply.block = block.block;
     reply.written = block.written;
     reply.index = read.copyset->applied;  // no sector is newer than this
-    reply.packed = block.packed;
+    if (block.packed) reply.flags = flags_of(block);
     reply.count = (block.packed ? block.sectors : kSectorsPerBlock) | uint32_t{block.holes} << 16;
     uint32_t sectors = block.written == 0 && block.holes != 0 ? 0 : kSectorsPerBlock;
     if (block.packed) sectors = pack(read, block.written);

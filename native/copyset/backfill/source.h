@@ -12,6 +12,7 @@
 #include <map>
 #include <vector>
 
+#include "native/copyset/backfill/budget.h"
 #include "native/copyset/backfill/journal.h"
 #include "native/copyset/backfill/messages.h"
 #include "native/copyset/backfill/write_pace.h"
@@ -22,8 +23,8 @@ namespace curve::copyset {
 
 class BackfillSource {
  public:
-  BackfillSource(const Store& store, const Copysets& copysets, SectorReader& reader,
-                 Repair& repair);
+  BackfillSource(const Store& store, const Copysets& copysets, SectorReader& reader, Repair& repair,
+                 BackfillBudget& budget);
   ~BackfillSource();
   void on_request(const StoreId& peer, wire::Connection* connection, wire::Frame& frame);
   // A flush cycle is about to move these blocks out of the overlay.
@@ -49,6 +50,7 @@ class BackfillSource {
     bool packed = false;
     SectorRead read;
   };
+  uint8_t flags_of(const BlockRead& block) const;
   void send_block(BlockRead& block);
   uint16_t unreadable(BlockRead& block) const;
   bool goes_on(CopysetId copyset) const;  // a target is active, and does not wait for space
@@ -119,6 +121,7 @@ class BackfillSource {
   const Copysets& copysets_;
   SectorReader& reader_;
   Repair& repair_;
+  BackfillBudget& budget_;
   ChangeJournal journal_;
   std::list<BlockRead> reads_;  // in flight
   PerCopyset<WritePace> paces_;

@@ -114,6 +114,7 @@ void BackfillTargets::write_done(Write* write) {
   const chunkstore::WriteOp& op = write->op;
   store_.chunks.unreserve(write->blocks, write->pages);
   if (op.result < 0) store_.service.fail(Code::kIo);
+  write->damaged |= op.bad;
   if (write->damaged != 0) {
     uses_.repair.want(
         {.copyset = op.copyset, .chunk = op.chunk, .block = op.block, .mask = write->damaged});
@@ -430,22 +431,23 @@ bool BackfillTarget::on_pages(const SyncReplyBody& reply, std::span<const std::b
 
 bool BackfillTarget::on_block(const SyncReplyBody& reply, std::span<const std::byte> rest,
                               base::Buffer payload) {
+  const bool packed = reply.flags & SyncReplyBody::kPackedPayload;
   const auto holes = static_cast<uint16_t>(reply.count >> 16);
-  const auto sectors = static_cast<uint16_t>(reply.packed ? reply.count : UINT16_MAX);
+  const auto sectors = static_cast<uint16_t>(packed ? reply.count : UINT16_MAX);
   const size_t padded_bytes = reply.written == 0 && holes != 0 ? 0 : kBlockBytes;
   const size_t payload_bytes =
-      reply.packed ? static_cast<size_t>(std::popcount(reply.written)) * kSectorBytes
-                   : padded_bytes;
+      packed ? static_cast<size_t>(std::popcount(reply.written)) * kSectorBytes : padded_bytes;
   const auto asked = asked_.find({{reply.volume, reply.chunk}, reply.block});
   if (rest.size() != kSectorsPerBlock * 4 || payload.size() != payload_bytes ||
       (holes & reply.written) != 0 || ((holes | reply.written) & ~sectors) != 0 ||
       asked == asked_.end() || (sectors != UINT16_MAX && !asked->second.only_changed))
     return false;
-  if (reply.packed) payload = unpack(store_.pool, std::move(payload), reply.written);
+  if (packed) payload = unpack(store_.pool, std::move(payload), reply.written);
   auto write = std::make_unique<Write>();
   write->want = asked_.extract(asked).mapped();
   write->bytes = static_cast<uint64_t>(std::popcount(sectors)) * kSectorBytes;
   uses_.budget.settle(cost_of(write->want), write->bytes);
+  if (reply.flags & SyncReplyBody::kClientsSlowed) uses_.budget.note_source_slowed();
   write->target = this;
   write->alive = alive_;
   write->op.owner = write.get();
@@ -453,6 +455,9 @@ bool BackfillTarget::on_block(const SyncReplyBody& reply, std::span<const std::b
   write->op.chunk = {reply.volume, reply.chunk};
   write->op.block = reply.block;
   write->op.mask = reply.written;
+  // Otherwise a replica might not fit where its source does (R8).
+  write->op.may_pack = reply.flags & SyncReplyBody::kPackedBlock;
+  write->op.unverified = UINT16_MAX;  // write_done() has them repaired
   std::memcpy(write->op.crc.data(), rest.data(), rest.size());
   const auto here = store_.chunks.block_state(copyset_.id, write->op.chunk, reply.block);
   for (uint32_t i = 0; i < kSectorsPerBlock; ++i) {
@@ -573,7 +578,9 @@ bool BackfillTarget::punch(const Write& write) {
 bool BackfillTarget::reserve(Write& write) {
   const chunkstore::WriteOp& op = write.op;
   const auto state = store_.chunks.block_state(copyset_.id, op.chunk, op.block);
-  if (op.mask == 0 || (state.written & ~write.clear) != 0) return true;  // in place, or nothing
+  const bool in_place =
+      state.packed != 0 ? (op.mask & ~state.packed) == 0 : (state.written & ~write.clear) != 0;
+  if (op.mask == 0 || in_place) return true;
   const uint32_t pages = pages_for({op.chunk, op.block});
   if (!store_.chunks.reserve(1, pages, true)) {
     wait_for_space();
@@ -592,7 +599,9 @@ uint32_t BackfillTarget::pages_for(const Want& want) const {
 
 // What would find no place is not fetched.
 bool BackfillTarget::has_place_for(const Want& want) const {
-  if (store_.chunks.is_mapped(copyset_.id, want.chunk, want.block)) return true;
+  if (store_.chunks.is_mapped(copyset_.id, want.chunk, want.block) &&
+      store_.chunks.packed_sectors(copyset_.id, want.chunk, want.block) == 0)
+    return true;
   const uint32_t pages = pages_for(want);
   if (!store_.chunks.reserve(1, pages, true)) return false;
   store_.chunks.unreserve(1, pages);

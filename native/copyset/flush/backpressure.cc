@@ -46,7 +46,8 @@ void Backpressure::cycle_begins() {
           .moved_bytes = store_.replica.moved_bytes()};
   running_ = true;
   planned_ = started_ = pages_ = 0;
-  dirty_pages_.reset();
+  sectors_per_page_ = store_.chunks.sectors_per_dirty_page();
+  checkpointing_ = false;
   led_bytes_ = store_.replica.led_bytes();
   opened_bytes_ = owed_bytes_ = 0;
 }
@@ -60,14 +61,15 @@ double Backpressure::bytes_since_cut() const {
 }
 
 // The share of the cycle's device writes that have begun. On a large store, scattered writes change
-// about as many pages of the map as blocks, so the checkpoint is half of the work.
+// about as many pages of the map as blocks. Without a delta log, the checkpoint is then half of the
+// work.
 double Backpressure::progress() const {
   if (planned_ == 0) return 1;
-  const size_t pages = CURVE_MUTANT("liveness_checkpoint_stops_writers") ? 0 : pages_;
-  size_t pages_left = dirty_pages_ ? 0 : pages;
-  if (dirty_pages_ > 0u && store_.chunks.checkpoint_running())
-    pages_left = pages * std::min(store_.chunks.dirty_pages(), *dirty_pages_) / *dirty_pages_;
-  return static_cast<double>(started_ + pages - pages_left) / static_cast<double>(planned_ + pages);
+  const double pages = CURVE_MUTANT("liveness_checkpoint_stops_writers")
+                           ? 0
+                           : static_cast<double>(pages_) * sectors_per_page_;
+  const double pages_done = checkpointing_ ? pages * store_.chunks.checkpoint_progress() : 0;
+  return (static_cast<double>(started_) + pages_done) / (static_cast<double>(planned_) + pages);
 }
 
 // Entries that the last cycle moved to the head of the WAL do not count. No cycle is due while most

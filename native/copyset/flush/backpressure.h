@@ -5,8 +5,6 @@
 // fills, because writes wait at the device behind every block that the flush has in flight.
 #pragma once
 
-#include <optional>
-
 #include "native/copyset/sectors/direct_writes.h"
 
 namespace curve::copyset {
@@ -23,7 +21,7 @@ class Backpressure {
   void blocks_planned(size_t count) { planned_ += count; }
   void pages_planned(size_t count) { pages_ += count; }
   void block_started() { ++started_; }
-  void checkpoint_begins() { dirty_pages_ = store_.chunks.dirty_pages(); }
+  void checkpoint_begins() { checkpointing_ = true; }
   void cycle_ends() { running_ = false; }
 
   // Whether enough was written since the last cut to begin a cycle.
@@ -57,9 +55,10 @@ class Backpressure {
     uint64_t head = 0, free_bytes = 0, placed_bytes = 0, overlay_blocks = 0, moved_bytes = 0;
   } cut_;
   bool running_ = false;
-  size_t planned_ = 0, started_ = 0;     // blocks of the running cycle
-  size_t pages_ = 0;                     // of the map, that those blocks are in
-  std::optional<uint64_t> dirty_pages_;  // when the cycle's checkpoint began
+  size_t planned_ = 0, started_ = 0;  // blocks of the running cycle
+  size_t pages_ = 0;                  // of the map, that those blocks are in
+  double sectors_per_page_ = 1;       // that the checkpoint is expected to write
+  bool checkpointing_ = false;
   uint64_t applied_ns_ = 0;
   uint64_t yielding_since_ns_ = 0;  // 0: not yielding
   // See admits_write().

@@ -82,7 +82,7 @@ BlockWriter::Job* BlockWriter::take_job() {
   };
   job->write.done = [](io::Op* op) {
     Job* ended = static_cast<Job*>(op->owner);
-    ended->writer->write_done(ended, op->result);
+    ended->writer->store_answered(ended, op->result);
   };
   return job;
 }
@@ -253,7 +253,39 @@ void BlockWriter::write_block(Job* job) {
   job->write.mask = data | job->carried;
   job->write.from = job->content.bytes();
   job->write.index = job->cut_index;
+  job->write.may_pack = block.layered;
+  // A later part overwrites or clears these. After a crash they may not match the map (R5).
+  job->write.unverified = block.present;
   store_.chunks.write(&job->write);
+}
+
+// A packed block has outgrown its cells, and the store cannot read some of them (R11).
+void BlockWriter::store_answered(Job* job, int32_t result) {
+  if (result != -EILSEQ) return write_done(job, result);
+  const FlushWork& work = job->work;
+  job->bad = job->write.bad & ~job->write.unverified;
+  job->repaired_crcs = {};
+  repair_.want({.copyset = work.copyset->id,
+                .chunk = work.block.chunk,
+                .block = work.block.block,
+                .mask = job->bad,
+                .into = job->content.data(),
+                .crcs = job->repaired_crcs.data(),
+                .patience_ns = repair_.flush_patience_ns(*work.copyset),
+                .done = [this, job](bool) { replace_carried(job); }});
+}
+
+// A sector that no peer had in time moves as it is, and the next read finds it corrupt.
+void BlockWriter::replace_carried(Job* job) {
+  chunkstore::WriteOp& write = job->write;
+  for (uint16_t left = job->bad; left; left &= left - 1) {
+    const auto sector = static_cast<uint32_t>(std::countr_zero(left));
+    const bool repaired = base::crc32c(job->sector(sector)) == write.crc[sector] &&
+                          job->repaired_crcs[sector] == write.crc[sector];
+    (repaired ? write.mask : write.unverified) |= 1u << sector;
+    failed_ |= stopping_ && !repaired;
+  }
+  failed_ ? write_done(job, 0) : store_.chunks.write(&write);
 }
 
 void BlockWriter::write_done(Job* job, int32_t result) {

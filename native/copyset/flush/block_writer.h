@@ -42,6 +42,8 @@ class BlockWriter {
   void release_new_block(Job* job);
   void read_done(Job* job);
   void write_block(Job* job);
+  void store_answered(Job* job, int32_t result);
+  void replace_carried(Job* job);
   void write_done(Job* job, int32_t result);
   void finish(const FlushWork& work, Index cut_index, int32_t result);
 

@@ -46,7 +46,8 @@ Flusher::Flusher(const Store& store, Copysets& copysets, DirectWrites& direct_wr
 // ---- when a cycle begins
 
 void Flusher::recovered(uint64_t features) {
-  features_ = features_wanted_ = features;
+  features_wanted_ = features;
+  use_features(features);
   recovered_ = true;
   flushed_head_ = store_.wal.start_position();
   backpressure_.recovered();
@@ -92,9 +93,14 @@ void Flusher::enable_features(uint64_t features, std::function<void(Code)> done)
   if ((features & ~features_) == 0) return done(Code::kOk);
   features_wanted_ |= features;
   flush_now([this, features, done = std::move(done)](Code code) {
-    if (code == Code::kOk) features_ |= features;
+    if (code == Code::kOk) use_features(features);
     done(code);
   });
+}
+
+void Flusher::use_features(uint64_t features) {
+  features_ |= features;
+  if (features & kFeatureGuards) store_.chunks.use_compact_formats(store_.options.delta_log);
 }
 
 bool Flusher::require_features(uint64_t features) {
@@ -176,31 +182,41 @@ void Flusher::begin() {
   next_turn(gather_timer_);
 }
 
+// Goes through the overlay's chunks of the last copyset that is left.
+std::optional<ChunkKey> Flusher::take_chunk() {
+  const auto chunk = copysets_left_.back()->overlay.chunk_after(last_chunk_);
+  if (chunk) last_chunk_ = chunk;
+  return chunk;
+}
+
+void Flusher::next_copyset() {
+  copysets_left_.pop_back();
+  last_chunk_.reset();
+}
+
 // Puts the frozen blocks into the plan, some in each turn.
 void Flusher::gather() {
   if (!records_.add_fences() || !unmapper_.drop_volumes_and_replicas(is_waited_for()))
     return next_turn(gather_timer_);
   for (size_t left = kBlocksPerTurn; left != 0;) {
-    if (!chunks_left_.empty()) {
-      gather_chunk(chunks_left_.back());
-      chunks_left_.pop_back();
-      left -= std::min(left, frozen_.size());
-    } else if (!copysets_left_.empty()) {
-      gathering_ = copysets_left_.back();
-      copysets_left_.pop_back();
-      gathering_->overlay.frozen_chunks(chunks_left_);
-      --left;
-    } else {
+    if (copysets_left_.empty())
       return store_.replica.flush_commits([this](Code code) { commits_durable(code); });
+    Copyset& copyset = *copysets_left_.back();
+    if (const auto chunk = copyset.overlay.has_frozen() ? take_chunk() : std::nullopt) {
+      gather_chunk(copyset, *chunk);
+      left -= std::min(left, std::max<size_t>(frozen_.size(), 1));
+    } else {
+      next_copyset();
+      --left;
     }
   }
   next_turn(gather_timer_);
 }
 
-void Flusher::gather_chunk(const ChunkKey& chunk) {
-  Copyset& copyset = *gathering_;
+void Flusher::gather_chunk(Copyset& copyset, const ChunkKey& chunk) {
   frozen_.clear();
   copyset.overlay.frozen_blocks(chunk, frozen_);
+  if (frozen_.empty()) return;
   for (const Overlay::FrozenBlock& block : frozen_) base::prefetch(copyset.overlay.block(block.id));
   if (copyset.group) hooks_.flushing(copyset, frozen_);
   bool has_discards = false;
@@ -268,17 +284,20 @@ void Flusher::checkpointed(int32_t result) {
   drop_frozen();
 }
 
-// A copyset drops its frozen sectors and its unused reservations in the same turn (R8). The WAL and
-// the payload blocks, to which frozen sectors point, are released only after all have done so.
+// A copyset releases its unused reservations only after it has dropped its frozen sectors (R8). The
+// WAL and the payload blocks, to which frozen sectors point, are released after all have done so.
 void Flusher::drop_frozen() {
   for (size_t left = store_.options.background_step_max; !copysets_left_.empty();) {
     if (left == 0) return next_turn(drop_timer_);
     Copyset& copyset = *copysets_left_.back();
-    copysets_left_.pop_back();
-    left -=
-        std::min(left, 1 + copyset.overlay.chunks() + space_.reservations.reserved_blocks(copyset));
-    copyset.overlay.drop_frozen();
-    if (copyset.group) space_.reservations.release_unused(copyset);
+    if (const auto chunk = take_chunk()) {
+      copyset.overlay.drop_frozen(*chunk);
+      --left;
+      continue;
+    }
+    if (copyset.group && !space_.reservations.release_some_unused(copyset, left)) continue;
+    next_copyset();
+    left -= left != 0;
   }
   frozen_dropped();
 }

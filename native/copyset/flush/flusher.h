@@ -14,6 +14,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -60,6 +61,7 @@ class Flusher {
   uint64_t unflushed_bytes() const;
 
  private:
+  void use_features(uint64_t features);
   bool failed() const { return failed_ || writer_.failed() || unmapper_.failed(); }
   bool may_begin() const { return !running_ && !stopping_ && !failed(); }
   bool is_waited_for() const;
@@ -68,10 +70,13 @@ class Flusher {
   void on_schedule();
   void next_turn(io::Timer& timer) { store_.loop.arm(&timer, store_.now_ns() + 1); }
 
+  std::optional<ChunkKey> take_chunk();
+  void next_copyset();
+
   // The steps of a cycle, in order.
   void begin();
   void gather();
-  void gather_chunk(const ChunkKey& chunk);
+  void gather_chunk(Copyset& copyset, const ChunkKey& chunk);
   void commits_durable(Code code);
   void write_blocks();
   void next_window();
@@ -107,9 +112,8 @@ class Flusher {
   // Of the running cycle.
   CutIndexes cut_;
   uint64_t replay_position_ = 0;
-  std::vector<Copyset*> copysets_left_;  // for gather(), and later for drop_frozen()
-  Copyset* gathering_ = nullptr;
-  std::vector<ChunkKey> chunks_left_;         // of `gathering_`
+  std::vector<Copyset*> copysets_left_;       // for gather(), and later for drop_frozen()
+  std::optional<ChunkKey> last_chunk_;        // that take_chunk() gave of the last of those
   std::vector<Overlay::FrozenBlock> frozen_;  // of one chunk
   std::vector<uint64_t> positions_;           // of one window
   bool loading_window_ = false;

@@ -22,7 +22,8 @@ class Admission {
             BackfillSource& backfill)
       : store_(store), reservations_(reservations), flusher_(flusher), backfill_(backfill) {}
 
-  Verdict ask(const Copyset& copyset, const RangeCommand& range) {
+  // `pays_back`: see Reservations::reserve_as_leader().
+  Verdict ask(const Copyset& copyset, const RangeCommand& range, bool pays_back = false) {
     Verdict verdict;
     if (CURVE_MUTANT("r8_set_aside_while_waiting"))
       (void)reservations_.reserve_as_leader(copyset, range, verdict.new_blocks);
@@ -34,7 +35,8 @@ class Admission {
         !store_.replica.has_room(bytes, sizeof range) || !flusher_.backpressure().admits_write();
     if (wal_full) flusher_.hurry();
     if (code == Code::kBusy || wal_full) return {.waits = true};
-    const SpaceVerdict space = reservations_.reserve_as_leader(copyset, range, verdict.new_blocks);
+    const SpaceVerdict space =
+        reservations_.reserve_as_leader(copyset, range, verdict.new_blocks, pays_back);
     verdict.waits = space == SpaceVerdict::kWait;
     // In the queue, it would block writes that need no new blocks.
     if (space == SpaceVerdict::kComing) verdict.code = Code::kBusy;

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <optional>
-#include <vector>
 
 #include "native/copyset/sectors/lookup.h"
 
@@ -11,28 +10,22 @@ namespace curve::copyset {
 
 class ChunkCursor {
  public:
-  ChunkCursor(const Store& store, const Copyset& copyset, LayerId layer)
-      : chunks_(&store.chunks),
-        after_{copyset.id, {layer - 1, UINT32_MAX}, UINT8_MAX},
-        layer_(layer),
-        in_overlay_(copyset.overlay.chunks_of(layer)) {}
+  ChunkCursor(const Store& store, const Copyset& copyset, LayerId layer, uint32_t from = 0)
+      : store_(&store), copyset_(&copyset), next_{layer, from} {}
 
   std::optional<uint32_t> next() {
-    std::optional<uint32_t> chunk;
-    const auto page = chunks_->next_page(after_.copyset, after_);
-    if (page && page->chunk.volume == layer_) chunk = page->chunk.chunk;
-    if (taken_ < in_overlay_.size() && (!chunk || in_overlay_[taken_] <= *chunk))
-      chunk = in_overlay_[taken_++];
-    if (chunk) after_.chunk = {layer_, *chunk};
-    return chunk;
+    const uint32_t empty = empty_chunks(*store_, *copyset_, next_);
+    if (ended_ || empty == kAllChunks) return std::nullopt;
+    next_.chunk += empty;
+    ended_ = next_.chunk == UINT32_MAX;
+    return next_.chunk++;
   }
 
  private:
-  const chunkstore::ChunkStore* chunks_;
-  chunkstore::PageId after_;
-  LayerId layer_;
-  std::vector<uint32_t> in_overlay_;
-  size_t taken_ = 0;
+  const Store* store_;
+  const Copyset* copyset_;
+  ChunkKey next_;
+  bool ended_ = false;
 };
 
 }  // namespace curve::copyset

@@ -61,9 +61,11 @@ TEST_F(Snapshots, DeletingOneGivesBackWhatItPromised) {
   for (uint64_t block = 0; block < 10; ++block) write(block * kBlockBytes + 4096, 4096);
   discard(kMiB, kMiB);
   write(5 * kMiB, kBlockBytes);
-  EXPECT_EQ(leader().freed_blocks(copyset(), kFirst), 10 + kBlocksPerMiB);
+  EXPECT_EQ(leader().freed_space(copyset(), kFirst)->sectors,
+            (10 + kBlocksPerMiB) * kSectorsPerBlock);
   settle();
-  EXPECT_EQ(leader().freed_blocks(copyset(), kFirst), 10 + kBlocksPerMiB);
+  EXPECT_EQ(leader().freed_space(copyset(), kFirst)->sectors,
+            (10 + kBlocksPerMiB) * kSectorsPerBlock);
   drop(kFirst);
   settle();
   expect_blocks(3 * kBlocksPerMiB + 1);

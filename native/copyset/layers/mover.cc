@@ -39,6 +39,7 @@ std::optional<uint32_t> BlockMover::start(Copyset& copyset, const LayerTask& tas
   move.zeros = zeros;
   move.unwanted = unwanted;
   move.changed = changed_in_log(copyset, {task.child, chunk}, block);
+  move.pays_back = pays_back(copyset, task, chunk, block);
   move.zero_type = parent.parent ? CommandType::kHole : CommandType::kZero;
   move.resume = [](WaitingWrite* write) {
     auto* woken = static_cast<Move*>(write);
@@ -64,6 +65,20 @@ std::optional<uint32_t> BlockMover::start(Copyset& copyset, const LayerTask& tas
   }
   if (reader_.submit(read)) read_done(move);
   return std::popcount(source.data);
+}
+
+// True if the move reserves a block only because of packing, and frees as much as it takes: a whole
+// block replaces a packed one, or cells move between packed blocks.
+bool BlockMover::pays_back(const Copyset& copyset, const LayerTask& task, uint32_t chunk,
+                           uint32_t block) const {
+  const bool down = task.kind == LayerTask::Kind::kDown;
+  if (!down && task.kind != LayerTask::Kind::kUp) return false;
+  const ChunkKey from{down ? task.child : task.parent, chunk};
+  const ChunkKey to{down ? task.parent : task.child, chunk};
+  if (!is_packed(store_, copyset, from, block)) return is_packed(store_, copyset, to, block);
+  const uint16_t merged =
+      coverage_of(store_, copyset, from, block).data | coverage_of(store_, copyset, to, block).data;
+  return std::popcount(merged) <= chunkstore::kCellsMax;
 }
 
 uint16_t BlockMover::changed_in_log(const Copyset& copyset, const ChunkKey& chunk,
@@ -124,7 +139,8 @@ bool BlockMover::append_runs(Move& move, uint16_t& mask, RangeCommand range) {
   return each_run(mask, [&](uint32_t first, uint32_t count) {
     range.first_sector = move.block * kSectorsPerBlock + first;
     range.sectors = count;
-    const Admission::Verdict verdict = admission_.ask(copyset, range);
+    const Admission::Verdict verdict =
+        admission_.ask(copyset, range, move.pays_back && range.type == CommandType::kWrite);
     if (verdict.waits) return false;
     if (verdict.admitted()) {
       admission_.append(copyset, range, verdict,

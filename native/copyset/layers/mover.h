@@ -53,10 +53,13 @@ class BlockMover {
     uint16_t unwanted = 0;  // kUp, kSweep: the parent has them, and no reader needs them there
     uint16_t changed = 0;   // by clients
     CommandType zero_type = CommandType::kHole;
+    bool pays_back = false;  // see Reservations::reserve_as_leader()
     bool appended = false, cancelled = false;
     SectorRead read;
   };
   uint16_t changed_in_log(const Copyset& copyset, const ChunkKey& chunk, uint32_t block) const;
+  bool pays_back(const Copyset& copyset, const LayerTask& task, uint32_t chunk,
+                 uint32_t block) const;
   void read_done(Move& move);
   void go_on(Move& move);
   bool append_runs(Move& move, uint16_t& mask, RangeCommand range);

@@ -19,6 +19,7 @@ uint64_t blocks_where(uint64_t blocks, uint8_t page, Test test) {
   return found;
 }
 
+constexpr uint32_t kChunksPerStep = 128;
 constexpr uint64_t kWholePage = (uint64_t{1} << chunkstore::kBlocksPerPage) - 1;
 
 uint64_t blocks_with_data(const Store& store, const Copyset& copyset,
@@ -29,17 +30,44 @@ uint64_t blocks_with_data(const Store& store, const Copyset& copyset,
   });
 }
 
-// Of the layer's `blocks`: those that have no place of their own after a merge with the child.
-uint64_t blocks_merged_away(const Store& store, const Copyset& copyset,
-                            const chunkstore::PageId& id, uint64_t blocks, LayerId child) {
-  const chunkstore::PageId above{id.copyset, {child, id.chunk.chunk}, id.page};
-  const uint64_t in_both = blocks & blocks_with_data(store, copyset, above);
-  const uint64_t with_holes =
-      copyset.overlay.has_chunk(above.chunk) ? kWholePage : store.chunks.covered_in_page(above);
-  return in_both | blocks_where(blocks & with_holes & ~in_both, id.page, [&](uint32_t block) {
-           const uint16_t holes = coverage_of(store, copyset, above.chunk, block).holes;
-           return (coverage_of(store, copyset, id.chunk, block).data & ~holes) == 0;
-         });
+int sectors_taken(uint16_t data, bool packed) {
+  const int count = std::popcount(data);
+  return count == 0 || (packed && count <= chunkstore::kCellsMax) ? count : kSectorsPerBlock;
+}
+
+// What one block of the layer frees. Without a child, the layer is dropped.
+int freed_in_block(const Store& store, const Copyset& copyset, const ChunkKey& chunk,
+                   uint32_t block, LayerId child) {
+  const uint16_t data = coverage_of(store, copyset, chunk, block).data;
+  const bool packed = is_packed(store, copyset, chunk, block);
+  if (child == 0) return sectors_taken(data, packed);
+  const chunkstore::Coverage above = coverage_of(store, copyset, {child, chunk.chunk}, block);
+  const bool above_packed =
+      above.data == 0 || is_packed(store, copyset, {child, chunk.chunk}, block);
+  return sectors_taken(data, packed) + sectors_taken(above.data, above_packed) -
+         sectors_taken((data & ~above.holes) | above.data, packed && above_packed);
+}
+
+// Whole blocks are counted by their masks, and only the others one by one. The result is negative
+// if the merge makes a whole block of two packed ones.
+int freed_in_page(const Store& store, const Copyset& copyset, const chunkstore::PageId& id,
+                  LayerId child) {
+  const auto whole_blocks = [&](const chunkstore::PageId& page) -> uint64_t {
+    if (copyset.overlay.has_chunk(page.chunk)) return 0;
+    return store.chunks.mapped_in_page(page) & ~store.chunks.packed_in_page(page);
+  };
+  uint64_t blocks = blocks_with_data(store, copyset, id), whole = whole_blocks(id);
+  if (child != 0) {
+    const chunkstore::PageId above{id.copyset, {child, id.chunk.chunk}, id.page};
+    if (!copyset.overlay.has_chunk(above.chunk)) blocks &= store.chunks.covered_in_page(above);
+    whole &= whole_blocks(above);
+  }
+  int freed = std::popcount(whole) * static_cast<int>(kSectorsPerBlock);
+  for (blocks &= ~whole; blocks != 0; blocks &= blocks - 1) {
+    const uint32_t block = id.page * chunkstore::kBlocksPerPage + std::countr_zero(blocks);
+    freed += freed_in_block(store, copyset, id.chunk, block, child);
+  }
+  return freed;
 }
 
 }  // namespace
@@ -54,19 +82,18 @@ uint64_t blocks_of(const Store& store, const Copyset& copyset, VolumeId name) {
   return blocks;
 }
 
-uint64_t blocks_freed_by_deleting(const Store& store, const Copyset& copyset, VolumeId snapshot) {
+FreedSpace freed_by_deleting(const Store& store, const Copyset& copyset, VolumeId snapshot,
+                             uint32_t from_chunk) {
   const Layer* layer = copyset.layers.named(snapshot);
-  if (!layer || layer->children.size() > 1) return 0;
-  uint64_t freed = 0;
-  ChunkCursor cursor(store, copyset, layer->id);
-  while (const auto chunk = cursor.next()) {
-    for (uint8_t page = 0; page < chunkstore::kPagesPerChunk; ++page) {
-      const chunkstore::PageId id{copyset.id, {layer->id, *chunk}, page};
-      uint64_t blocks = blocks_with_data(store, copyset, id);
-      if (blocks != 0 && !layer->children.empty())
-        blocks = blocks_merged_away(store, copyset, id, blocks, *layer->children.begin());
-      freed += static_cast<uint64_t>(std::popcount(blocks));
-    }
+  if (!layer || layer->children.size() > 1) return {};
+  const LayerId child = layer->children.empty() ? 0 : *layer->children.begin();
+  FreedSpace freed;
+  ChunkCursor cursor(store, copyset, layer->id, from_chunk);
+  for (uint32_t left = kChunksPerStep; const auto chunk = cursor.next(); --left) {
+    if (left == 0) return {freed.sectors, *chunk};
+    for (uint8_t page = 0; page < chunkstore::kPagesPerChunk; ++page)
+      freed.sectors +=
+          freed_in_page(store, copyset, {copyset.id, {layer->id, *chunk}, page}, child);
   }
   return freed;
 }

@@ -11,9 +11,10 @@ namespace curve::copyset {
 // blocks that were written since the snapshot before it.
 uint64_t blocks_of(const Store& store, const Copyset& copyset, VolumeId name);
 
-// The blocks that deleting a snapshot frees, once its layer is dropped or merged. It is a lower
-// bound: the deletion may also make layers below it mergeable.
-uint64_t blocks_freed_by_deleting(const Store& store, const Copyset& copyset, VolumeId snapshot);
+// The space that deleting a snapshot frees, once its layer is dropped or merged, in some chunks
+// from `from_chunk` on. It is a lower bound: the deletion may also make layers below it mergeable.
+FreedSpace freed_by_deleting(const Store& store, const Copyset& copyset, VolumeId snapshot,
+                             uint32_t from_chunk);
 
 LayerChunks chunks_with_data(const Store& store, const Copyset& copyset, LayerId layer);
 

@@ -329,13 +329,13 @@ void Repair::found_corruption(Job& job, Copyset& copyset, uint32_t s) {
   ++store_.counters.damaged_sectors;
   const OverlaySector in_log = copyset.overlay.find(job.chunk, sector);
   const bool in_wal = in_log.present && in_log.physical == 0;
-  const uint32_t physical =
-      in_log.present ? in_log.physical
-                     : store_.chunks.block_state(copyset.id, job.chunk, job.block).physical;
-  const uint64_t offset =
-      in_wal     ? store_.wal.file_offset(wal_position(store_.wal, in_log.wal_sector))
-      : physical ? store_.chunks.block_offset_bytes(physical) + s * uint64_t{kSectorBytes}
-                 : 0;
+  const chunkstore::Cell cell =
+      in_log.present ? chunkstore::Cell{in_log.physical, s}
+                     : store_.chunks.block_state(copyset.id, job.chunk, job.block).of(s);
+  const uint64_t offset = in_wal
+                              ? store_.wal.file_offset(wal_position(store_.wal, in_log.wal_sector))
+                          : cell.block ? store_.chunks.offset_bytes(cell)
+                                       : 0;
   base::log(base::LogLevel::kError, "sector_damaged",
             {{"store", store_.id.text()},
              {"copyset", copyset.id},

@@ -33,6 +33,7 @@ Scrubber::Scrubber(const Store& store, const Copysets& copysets, Repair& repair,
       volume_checks_(store, copysets, comparisons_) {
   bind_timer<&Scrubber::tick>(timer_, this);
   bind_completion<&Scrubber::roots_done>(roots_op_, this);
+  bind_completion<&Scrubber::log_done>(log_op_, this);
   bind_completion<&Scrubber::page_done>(page_op_, this);
   bind_completion<&Scrubber::block_done>(read_op_, this);
   status_.bytes_per_second = store.options.scrub_bytes_per_second;
@@ -60,7 +61,7 @@ uint64_t Scrubber::needed_bytes_per_second() const {
   const uint64_t interval_ns = store_.options.scrub_interval_ns, now = store_.loop.wall_ns();
   const uint64_t end_ns = std::min(status_.started_ns, now) + interval_ns / 10 * 9;
   const uint64_t left_ns = now < end_ns ? end_ns - now : interval_ns / 10;
-  const uint64_t blocks = std::max(status_.blocks_total, store_.chunks.blocks_mapped());
+  const uint64_t blocks = std::max(status_.blocks_total, store_.chunks.blocks_with_data());
   return (blocks - std::min(blocks, status_.blocks_done)) * kBlockBytes /
          std::max<uint64_t>(left_ns / kSecondNs, 1);
 }
@@ -89,7 +90,7 @@ void Scrubber::begin(uint64_t bytes_per_second) {
     status_.running = true;
     status_.started_ns = store_.loop.wall_ns();
     status_.blocks_done = 0;
-    status_.blocks_total = store_.chunks.usage().blocks_mapped;
+    status_.blocks_total = store_.chunks.blocks_with_data();
     at_ = {};
     block_ = chunkstore::kBlocksPerPage;
     roots_read_ = false;
@@ -152,6 +153,10 @@ void Scrubber::tick() {
     reading_ = roots_read_ = true;
     return store_.chunks.check_roots(&roots_op_);
   }
+  if (!log_read_ && !CURVE_MUTANT("r5_scrub_skips_the_delta_log")) {
+    reading_ = true;
+    return store_.chunks.check_log(&log_op_);
+  }
   if (read_next_block()) return;
   if (at_.copyset && block_ >= chunkstore::kBlocksPerPage) {
     const auto next = store_.chunks.next_page(at_.copyset, at_);
@@ -212,7 +217,20 @@ void Scrubber::roots_done(int32_t result) {
     ++status_.damaged_pages;
     flusher_.mark_dirty();  // the next checkpoint makes another
   }
+  log_op_.next = log_op_.end = 0;
+  log_read_ = store_.chunks.usage().log_bytes == 0;
   arm(0);
+}
+
+void Scrubber::log_done(int32_t result) {
+  reading_ = false;
+  if (stopped_) return;
+  log_read_ = result == -ENOENT;
+  if (result == -EILSEQ) {
+    ++status_.damaged_pages;
+    flusher_.mark_dirty();  // the next checkpoint gives the segment up
+  }
+  pace(2 * uint64_t{kBlockBytes});
 }
 
 void Scrubber::page_done(int32_t result) {

@@ -37,6 +37,7 @@ class Scrubber {
   bool next_page();
   bool read_next_block();
   void roots_done(int32_t result);
+  void log_done(int32_t result);
   void page_done(int32_t result);
   void block_done(int32_t result);
   void chunk_done();
@@ -56,8 +57,10 @@ class Scrubber {
   uint64_t since_saved_ = 0;
   bool reading_ = false, stopped_ = false;
   bool roots_read_ = true;  // in this pass; each start of the store reads them too
+  bool log_read_ = true;
   base::Buffer buffer_;
   chunkstore::CheckRootsOp roots_op_;
+  chunkstore::CheckLogOp log_op_;
   chunkstore::CheckPageOp page_op_;
   chunkstore::ReadOp read_op_;
   io::Timer timer_;

@@ -2,6 +2,7 @@
 // and the chunk store's map second, because the overlay has the newer value (R6).
 #pragma once
 
+#include <algorithm>
 #include <bit>
 
 #include "native/base/crc32c.h"
@@ -32,6 +33,15 @@ inline chunkstore::Coverage coverage_of(const Store& store, const Copyset& copys
       chunk, block, store.chunks.coverage(copyset.id, chunk, static_cast<uint16_t>(block)));
 }
 
+// Whether the block is packed here, or will be if the flush finds few enough sectors in it.
+inline bool is_packed(const Store& store, const Copyset& copyset, const ChunkKey& chunk,
+                      uint32_t block) {
+  const auto number = static_cast<uint16_t>(block);
+  if (store.chunks.is_mapped(copyset.id, chunk, number))
+    return store.chunks.packed_sectors(copyset.id, chunk, number) != 0;
+  return store.chunks.packs() && copyset.overlay.is_layered(chunk, block);
+}
+
 // Calls `visit` with each run of neighbouring sectors in a block's mask, until it returns false.
 template <class Visit>
 bool each_run(uint16_t mask, Visit visit) {
@@ -59,5 +69,18 @@ inline uint8_t page_of(uint32_t block) {
 
 // A cursor for ChunkStore::next_page() that stands before all pages of a copyset.
 inline chunkstore::PageId before_first_page(CopysetId copyset) { return {copyset, {0, 0}, 255}; }
+
+// How many chunks of a layer, from `from` on, have nothing in the map or the overlay.
+inline constexpr uint32_t kAllChunks = UINT32_MAX;
+inline uint32_t empty_chunks(const Store& store, const Copyset& copyset, const ChunkKey& from) {
+  const ChunkKey before = from.chunk != 0 ? ChunkKey{from.volume, from.chunk - 1}
+                                          : ChunkKey{from.volume - 1, UINT32_MAX};
+  uint32_t empty = kAllChunks;
+  const auto page = store.chunks.next_page(copyset.id, {copyset.id, before, UINT8_MAX});
+  if (page && page->chunk.volume == from.volume) empty = page->chunk.chunk - from.chunk;
+  const auto logged = copyset.overlay.chunk_after(before);
+  if (logged && logged->volume == from.volume) empty = std::min(empty, logged->chunk - from.chunk);
+  return empty;
+}
 
 }  // namespace curve::copyset

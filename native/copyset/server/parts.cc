@@ -52,7 +52,7 @@ StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
       flusher(store, copysets, direct_writes, space, repair,
               {[this](Copyset& copyset, auto blocks) { backfill_source.flushing(copyset, blocks); },
                [this](base::Writer& writer) { scrubber.encode(writer); }}),
-      backfill_source(store, copysets, reader, repair),
+      backfill_source(store, copysets, reader, repair, backfill_budget),
       backfill_targets(store, copysets,
                        {direct_writes, repair, space, flusher, backfill_source, backfill_budget}),
       admission(store, space.reservations, flusher, backfill_source),
@@ -89,7 +89,7 @@ void StoreServer::Parts::start() {
   flusher.start();
   scrubber.start();
   if (options.trim && (options.trim_files || chunks->io_path() != io::IoPath::kFile))
-    chunks->start_trimming();
+    chunks->start_trimming([this] { return backfill_budget.has_foreground(store.now_ns()); });
 }
 
 void StoreServer::Parts::turn() {
@@ -101,6 +101,9 @@ void StoreServer::Parts::turn() {
     flusher.hurry();
   }
   watchdog.poll();
+  turn_meter.turn_ended(store.loop);
+  backfill_budget.observe(store.now_ns(), frontend.latency().read, frontend.latency().write,
+                          replica.append_latency());
   frontend.unpark();
   if (!space.queue.empty()) space.queue.wake();
 }

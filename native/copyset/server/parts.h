@@ -11,6 +11,7 @@
 #include "native/copyset/scrub/scrubber.h"
 #include "native/copyset/server/device_watchdog.h"
 #include "native/copyset/server/listener.h"
+#include "native/copyset/server/turn_meter.h"
 #include "native/copyset/store_server.h"
 
 namespace curve::copyset {
@@ -58,6 +59,7 @@ struct StoreServer::Parts final : replica::StateMachine {
   Membership membership;
   DeviceWatchdog watchdog;
   Listener listener;
+  TurnMeter turn_meter;
 
   wal::RecoveryReport recovery;
   std::string failure;  // why the store is out of service

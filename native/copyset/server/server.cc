@@ -1,5 +1,7 @@
 // The calls of StoreServer. Formatting and opening happen here; the rest goes to the part that owns
 // it.
+#include <malloc.h>
+
 #include <utility>
 
 #include "native/copyset/server/parts.h"
@@ -63,6 +65,9 @@ Outcome StoreServer::format(io::Loop& loop, const StorePaths& paths, const Store
 }
 
 void StoreServer::prepare(io::Loop& loop, base::BufferPool& pool) {
+  // glibc would otherwise collect small freed pieces and join them all in one call, which takes
+  // tens of milliseconds after a flush or a deletion.
+  ::mallopt(M_MXFAST, 0);
   loop.pin({pool.prepare(4u << 10, 1024), pool.prepare(64u << 10, 128),
             pool.prepare(256u << 10, 32), pool.prepare(kIoBytesMax, 44)});
   // Database pages, and the largest request of a loop device. These get huge pages too, but do not

@@ -52,10 +52,11 @@ std::optional<std::vector<LayerName>> StoreServer::layer_names(CopysetId id) con
   return names;
 }
 
-std::optional<uint64_t> StoreServer::freed_blocks(CopysetId id, VolumeId snapshot) const {
+std::optional<FreedSpace> StoreServer::freed_space(CopysetId id, VolumeId snapshot,
+                                                   uint32_t from_chunk) const {
   const Copyset* copyset = parts_->layer_orders.find_current(id);
   if (!copyset) return std::nullopt;
-  return blocks_freed_by_deleting(parts_->store, *copyset, snapshot);
+  return freed_by_deleting(parts_->store, *copyset, snapshot, from_chunk);
 }
 
 std::optional<CopysetDescription> StoreServer::describe(CopysetId id, uint64_t from_id) const {
@@ -96,6 +97,9 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   out.overlay_blocks = parts.copysets.overlay_pool().used();
   out.fence_bytes = parts.space.fences.used_bytes();
   out.fence_bytes_max = parts.space.fences.bytes_max();
+  out.map_written_bytes = usage.map_written_bytes;
+  out.delta_log_bytes = usage.log_bytes;
+  out.longest_turn_ns = parts.turn_meter.longest_ns();
   out.features = parts.flusher.features();
   out.load_waits = parts_->frontend.load_waits().size();
   for (const auto& [id, copyset] : parts.copysets) {
@@ -188,9 +192,10 @@ void StoreServer::visit_sectors(
       } else {
         view.written = block.physical && (block.written >> (sector % kSectorsPerBlock) & 1);
         view.crc = view.written ? block.crc[sector % kSectorsPerBlock] : 0;
+        view.packed = block.packed != 0;
         if (view.written)
-          view.data_offset_bytes = parts_->chunks->block_offset_bytes(block.physical) +
-                                   sector % kSectorsPerBlock * uint64_t{kSectorBytes};
+          view.data_offset_bytes =
+              parts_->chunks->offset_bytes(block.of(sector % kSectorsPerBlock));
       }
       if (view.written) visit(chunk, sector, view);
     }

@@ -40,6 +40,8 @@ class LocalSpace {
     freed_since_flush_ = true;
     freed_ns_ = store_.now_ns();
   }
+  // A write has reserved a whole block, and the flush may find that it needs only cells.
+  void reservation_may_shrink() { freed_since_flush_ = true; }
   uint64_t last_freed_ns() const { return freed_ns_; }
   void flush_begins() { flush_frees_ |= std::exchange(freed_since_flush_, false); }
   void flush_frees_blocks() { flush_frees_ = true; }

@@ -6,14 +6,20 @@
 //  - A write that is appended or applied, and not yet flushed, has a reservation for each of its
 //    blocks that is unmapped, or that an earlier discard may still unmap. The exception is the log
 //    of a replica that is being backfilled (Copyset::log_is_unreserved).
+//  - A packed block counts as unmapped, except for the sectors that have a cell. The flush may find
+//    that the write needs a whole block, and a restart before the checkpoint has to allow for that
+//    again. The reservation of a block that was packed therefore stays until the cycle ends.
 //  - The map page of a reserved block exists or is reserved too.
 //  - Likewise, each page in which an entry punches holes is kept, or is reserved with a block.
-//  - A leader stops at the store's reserve. Followers and recovery may use the reserve.
+//  - A leader stops at the store's reserve. Followers and recovery may use the reserve, and a
+//    merge may borrow a little of it.
 //  - A write that waits has no reservation, since that could lock out the writes ahead of it.
 #pragma once
 
+#include <bitset>
+#include <map>
+#include <optional>
 #include <unordered_map>
-#include <unordered_set>
 #include <vector>
 
 #include "native/copyset/space/follower_space.h"
@@ -28,9 +34,9 @@ class Reservations {
       : store_(store), local_(local), followers_(followers), headroom_(headroom) {}
 
   // The leader, before it appends a range. `new_blocks` grows by the blocks that this call
-  // reserved.
+  // reserved. `pays_back`: the range belongs to a merge that frees as much space as it takes.
   SpaceVerdict reserve_as_leader(const Copyset& copyset, const RangeCommand& range,
-                                 uint32_t& new_blocks);
+                                 uint32_t& new_blocks, bool pays_back = false);
   // The leader appends a range for which it has reserved, and which the log takes now. Only a write
   // has a payload and checksums. `proposal` may be null.
   Index append(Copyset& copyset, const RangeCommand& range, uint32_t new_blocks,
@@ -49,53 +55,65 @@ class Reservations {
   // Releases the reservations of writes that never arrived: those that were lost with a leadership,
   // fenced, or discarded before the flush. Precondition: nothing is frozen in the overlay.
   void release_unused(const Copyset& copyset);
+  // The same in steps, each of which looks at about `left` blocks and subtracts them. False: call
+  // it again.
+  bool release_some_unused(const Copyset& copyset, size_t& left);
   // A removed replica forgets its discards at once, and releases its reservations when the next
   // flush cycle begins.
   void forget_discards(const Copyset& copyset);
   void release_all(const Copyset& copyset);
 
-  size_t reserved_blocks(const Copyset& copyset) const { return held_[copyset].blocks.size(); }
+  size_t reserved_blocks(const Copyset& copyset) const { return held_[copyset].blocks; }
   // Whether a reserved block or a hole relies on this page of the map.
   bool needs_page(const Copyset& copyset, const ChunkKey& chunk, uint32_t page) const;
   // Checks the second invariant.
   Outcome check(const Copyset& copyset) const;
 
  private:
-  struct Key {
-    ChunkKey chunk;
-    uint32_t number = 0;  // of a block or a page
-    bool operator==(const Key&) const = default;
+  // A bit for each block of a chunk, and then one for the stand-in of each page.
+  using Blocks = std::bitset<kBlocksPerChunk + chunkstore::kPagesPerChunk>;
+  using Pages = std::bitset<chunkstore::kPagesPerChunk>;
+  struct InChunk {
+    Blocks blocks;
+    Pages pages;
+    Pages hole_pages;  // exist or are in `pages`, and stay so
   };
-  struct KeyHash {
-    size_t operator()(const Key& key) const {
-      return mix64(std::hash<ChunkKey>{}(key.chunk) + key.number);
-    }
-  };
-  using Keys = std::unordered_set<Key, KeyHash>;
   struct Discard {
     Index index = 0;
     uint32_t first_sector = 0, sectors = 0;
   };
   struct Held {
-    Keys blocks, pages;
-    Keys hole_pages;  // exist or are in `pages`, and stay so
+    std::map<ChunkKey, InChunk> chunks;
+    uint32_t blocks = 0, pages = 0;                               // in all chunks
+    ChunkKey release_from;                                        // see release_some_unused()
     std::unordered_map<ChunkKey, std::vector<Discard>> discards;  // appended and not yet applied
     Index last_discard = 0;
+
+    const InChunk& in(const ChunkKey& chunk) const;
+  };
+  // Who asks for blocks.
+  struct Asker {
+    uint32_t* new_blocks = nullptr;  // null except on the leader
+    bool pays_back = false;
   };
 
   bool is_covered(const Copyset& copyset, const RangeCommand& write) const;
-  // `new_blocks` is null except on the leader.
-  SpaceVerdict reserve_range(const Copyset& copyset, const RangeCommand& range,
-                             uint32_t* new_blocks);
-  SpaceVerdict reserve_wanted(const Copyset& copyset, const RangeCommand& range,
-                              uint32_t* new_blocks);
+  SpaceVerdict reserve_range(const Copyset& copyset, const RangeCommand& range, Asker asker);
+  SpaceVerdict reserve_wanted(const Copyset& copyset, const RangeCommand& range, Asker asker);
+  bool may_borrow(const Copyset& copyset) const;
+  bool has_place(const Copyset& copyset, const ChunkKey& chunk, uint32_t block,
+                 uint16_t mask) const;
+  uint16_t discarded(const Copyset& copyset, const ChunkKey& chunk, uint32_t block) const;
+  std::optional<std::map<ChunkKey, Blocks>> blocks_in_log(const Copyset& copyset) const;
+  void release_unused_in(const Copyset& copyset, const ChunkKey& chunk, InChunk& reserved,
+                         const Blocks& in_log);
+  static Pages pages_of(const Blocks& blocks);
   void note_discards(const Copyset& copyset, const RangeCommand& range, Index index);
   void note_discard(const Copyset& copyset, const ChunkKey& chunk, const Discard& discard);
   bool frees_a_block(const Copyset& copyset, const ChunkKey& chunk,
                      const RangeCommand& range) const;
   bool may_be_unmapped(const Copyset& copyset, const ChunkKey& chunk, uint32_t block) const;
-  bool stays_mapped(const Copyset& copyset, const ChunkKey& chunk, uint32_t block) const;
-  bool has_page(const Copyset& copyset, const Key& page) const;
+  bool has_page(const Copyset& copyset, const ChunkKey& chunk, uint8_t page) const;
 
   const Store store_;
   LocalSpace& local_;

@@ -14,7 +14,8 @@ void apply_write(Copyset& copyset, const replica::Entry& entry, const RangeComma
   const ChunkKey chunk = range.chunk_key();
   if (!entry.is_external()) {
     return copyset.overlay.write(chunk, range.first_sector, entry.sector_crcs,
-                                 entry.payload_position, entry.index);
+                                 entry.payload_position, entry.index,
+                                 copyset.layers.is_layered(chunk.volume));
   }
   const auto blocks = decode_payload_blocks(entry.annotation);
   for (uint32_t i = 0; blocks && i < blocks->count; ++i) {

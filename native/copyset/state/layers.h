@@ -54,6 +54,10 @@ class Layers {
   Layers& operator=(const Layers&) = delete;
 
   const Layer* find(LayerId id) const;
+  bool is_layered(LayerId id) const {  // the layer has a parent or a child
+    const Layer* layer = find(id);
+    return layer && (layer->parent || !layer->children.empty());
+  }
   const Layer* named(VolumeId name) const {
     if (by_name_.empty()) return nullptr;
     const auto found = by_name_.find(name);

@@ -32,7 +32,7 @@ Overlay::Chunk& Overlay::make_chunk(const ChunkKey& key) {
   if (Chunk* chunk = find_chunk(key)) return *chunk;
   auto& slot = chunks_[key];
   slot = std::make_unique<Chunk>();
-  ++volumes_[key.volume];
+  order_.insert(key);
   last_key_ = key;
   last_ = slot.get();
   return *last_;
@@ -57,7 +57,7 @@ OverlayBlock& Overlay::active_block(const ChunkKey& key, uint32_t number) {
 }
 
 void Overlay::write(const ChunkKey& key, uint32_t first_sector, std::span<const uint32_t> crcs,
-                    uint64_t wal_position, Index index) {
+                    uint64_t wal_position, Index index, bool layered) {
   newest_ = std::max(newest_, index);
   uint32_t wal_sector = static_cast<uint32_t>(wal_position / kSectorBytes);
   for (size_t i = 0; i < crcs.size(); ++i, ++wal_sector) {
@@ -65,6 +65,7 @@ void Overlay::write(const ChunkKey& key, uint32_t first_sector, std::span<const 
     OverlayBlock& block = active_block(key, sector / kSectorsPerBlock);
     const uint32_t within = sector % kSectorsPerBlock;
     block.present |= 1u << within;
+    block.layered |= layered;
     block.hole &= ~(1u << within);
     if (!CURVE_MUTANT("r6_late_discard")) block.zero &= ~(1u << within);
     if (!CURVE_MUTANT("r6_external_hides_newer")) block.external &= ~(1u << within);
@@ -166,19 +167,23 @@ chunkstore::Coverage Overlay::cover(const ChunkKey& key, uint32_t number,
   return stored;
 }
 
+std::optional<ChunkKey> Overlay::chunk_after(const std::optional<ChunkKey>& last) const {
+  const auto found = last ? order_.upper_bound(*last) : order_.begin();
+  return found == order_.end() ? std::nullopt : std::optional(*found);
+}
+
 std::vector<VolumeId> Overlay::volumes() const {
   std::vector<VolumeId> found;
-  for (const auto& [volume, chunks] : volumes_) found.push_back(volume);
-  std::sort(found.begin(), found.end());
+  for (auto at = order_.begin(); at != order_.end();
+       at = order_.upper_bound({at->volume, UINT32_MAX}))
+    found.push_back(at->volume);
   return found;
 }
 
 std::vector<uint32_t> Overlay::chunks_of(VolumeId volume) const {
   std::vector<uint32_t> found;
-  if (!volumes_.contains(volume)) return found;
-  for (const auto& [key, chunk] : chunks_)
-    if (key.volume == volume) found.push_back(key.chunk);
-  std::sort(found.begin(), found.end());
+  for (auto at = order_.lower_bound({volume, 0}); at != order_.end() && at->volume == volume; ++at)
+    found.push_back(at->chunk);
   return found;
 }
 
@@ -193,10 +198,7 @@ void Overlay::drop_active(Chunk& chunk) {
 }
 
 void Overlay::drop_volume(VolumeId volume) {
-  if (!volumes_.contains(volume)) return;  // usually: it has rested before it is deleted
-  for (auto& [key, chunk] : chunks_) {
-    if (key.volume == volume) drop_active(*chunk);
-  }
+  for (const uint32_t chunk : chunks_of(volume)) drop_active(*find_chunk({volume, chunk}));
 }
 
 void Overlay::drop_active() {
@@ -207,14 +209,6 @@ void Overlay::freeze() {
   assert(frozen_count_ == 0);
   active_ ^= 1;
   std::swap(active_count_, frozen_count_);
-}
-
-void Overlay::frozen_chunks(std::vector<ChunkKey>& out) const {
-  const auto first = static_cast<std::ptrdiff_t>(out.size());
-  for (const auto& [key, chunk] : chunks_) {
-    if (chunk->blocks[active_ ^ 1]) out.push_back(key);
-  }
-  std::sort(out.begin() + first, out.end());
 }
 
 void Overlay::frozen_blocks(const ChunkKey& key, std::vector<FrozenBlock>& out) const {
@@ -268,13 +262,6 @@ Index Overlay::newest_index(const FrozenBlock& frozen) const {
   return newest;
 }
 
-std::vector<ChunkKey> Overlay::chunk_keys() const {
-  std::vector<ChunkKey> keys;
-  keys.reserve(chunks_.size());
-  for (const auto& [key, chunk] : chunks_) keys.push_back(key);
-  return keys;
-}
-
 uint16_t Overlay::zero_mask(const ChunkKey& key, uint32_t block) const {
   const Chunk* chunk = find_chunk(key);
   uint16_t zeros = 0;
@@ -282,6 +269,13 @@ uint16_t Overlay::zero_mask(const ChunkKey& key, uint32_t block) const {
     if (const uint32_t id = chunk->ids[generation][block]) zeros |= pool_.at(id).zero;
   }
   return zeros;
+}
+
+bool Overlay::is_layered(const ChunkKey& key, uint32_t number) const {
+  const Chunk* chunk = find_chunk(key);
+  return chunk && std::ranges::any_of(chunk->ids, [&](const Ids& ids) {
+           return ids[number] != 0 && pool_.at(ids[number]).layered;
+         });
 }
 
 bool Overlay::active_has_data(const ChunkKey& key, uint32_t block) const {
@@ -309,27 +303,18 @@ bool Overlay::has_only_data(const ChunkKey& key, uint32_t block) const {
   return data && !zeros;
 }
 
-void Overlay::drop_frozen() {
-  last_ = nullptr;
-  for (auto it = chunks_.begin(); it != chunks_.end();) {
-    Chunk& chunk = *it->second;
-    if (chunk.blocks[active_ ^ 1]) {
-      for (uint32_t& id : frozen(chunk)) {
-        if (!id) continue;
-        pool_.give_back(id);
-        id = 0;
-      }
-      chunk.blocks[active_ ^ 1] = 0;
-    }
-    if (chunk.blocks[active_]) {
-      ++it;
-      continue;
-    }
-    const auto chunks = volumes_.find(it->first.volume);
-    if (--chunks->second == 0) volumes_.erase(chunks);
-    it = chunks_.erase(it);
+void Overlay::drop_frozen(const ChunkKey& key) {
+  Chunk* chunk = find_chunk(key);
+  if (!chunk) return;
+  if (const uint32_t blocks = std::exchange(chunk->blocks[active_ ^ 1], 0); blocks != 0) {
+    for (uint32_t& id : frozen(*chunk))
+      if (id) pool_.give_back(std::exchange(id, 0));
+    frozen_count_ -= blocks;
   }
-  frozen_count_ = 0;
+  if (chunk->blocks[active_] != 0) return;
+  last_ = nullptr;
+  order_.erase(key);
+  chunks_.erase(key);
 }
 
 }  // namespace curve::copyset

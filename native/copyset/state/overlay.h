@@ -10,6 +10,8 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <set>
 #include <span>
 #include <unordered_map>
 #include <vector>
@@ -30,6 +32,7 @@ struct OverlayBlock {
   uint16_t external = 0;  // of those: not in the WAL, but in block `physical` of the store (R4)
   uint16_t hole = 0;      // of `zero`: the sector also hides the layers below
   uint32_t physical = 0;
+  bool layered = false;  // written while its layer had a parent or a child, so it may be packed
   std::array<Sector, kSectorsPerBlock> sectors;
   uint16_t data() const { return present & ~zero; }
   uint16_t logged() const { return data() & ~external; }  // those that stand in the WAL
@@ -52,6 +55,7 @@ class OverlayPool {
     const uint32_t id = free_.back();
     free_.pop_back();
     at(id).present = at(id).zero = at(id).external = at(id).hole = 0;
+    at(id).layered = false;
     return id;
   }
   void give_back(uint32_t id) {
@@ -90,7 +94,7 @@ class Overlay {
   // A committed write: sectors [first, first + crcs.size()) of the chunk stand in the WAL from
   // `wal_position` on.
   void write(const ChunkKey& chunk, uint32_t first_sector, std::span<const uint32_t> crcs,
-             uint64_t wal_position, Index index);
+             uint64_t wal_position, Index index, bool layered = false);
   // A committed write of a whole block whose content stands in a block of the store.
   void place(const ChunkKey& chunk, uint32_t block, std::span<const uint32_t> crcs,
              uint32_t physical, Index index);
@@ -105,6 +109,8 @@ class Overlay {
   chunkstore::Coverage cover(const ChunkKey& chunk, uint32_t block,
                              chunkstore::Coverage stored) const;
   bool has_chunk(const ChunkKey& chunk) const { return find_chunk(chunk) != nullptr; }
+  // The next chunk that it has something of, or without `last` the first.
+  std::optional<ChunkKey> chunk_after(const std::optional<ChunkKey>& last) const;
   std::vector<uint32_t> chunks_of(VolumeId volume) const;  // in order
   std::vector<VolumeId> volumes() const;                   // likewise
   // Forgets active sectors of a deleted volume; frozen ones stay until the background step is
@@ -118,11 +124,11 @@ class Overlay {
     uint16_t block;
     uint32_t id;
   };
-  // Both appended to `out`, in order.
-  void frozen_chunks(std::vector<ChunkKey>& out) const;
+  // Appended to `out`, in order.
   void frozen_blocks(const ChunkKey& chunk, std::vector<FrozenBlock>& out) const;
   const OverlayBlock& block(uint32_t id) const { return pool_.at(id); }
-  void drop_frozen();
+  // Each flush cycle calls this for every chunk. It also forgets a chunk that has become empty.
+  void drop_frozen(const ChunkKey& chunk);
   // In either generation.
   bool has_block(const ChunkKey& chunk, uint32_t block) const;
   // The block's sectors that an entry behind that one has changed. A block that was zeroed as a
@@ -130,16 +136,16 @@ class Overlay {
   uint16_t changed_since(const ChunkKey& chunk, uint32_t block, Index index) const;
   void visit_blocks(const std::function<void(const ChunkKey&, uint32_t block)>& visit) const;
   Index newest_index(const FrozenBlock& block) const;  // at least that of its last change
-  std::vector<ChunkKey> chunk_keys() const;  // of all that it has something of, in no order
+  std::vector<ChunkKey> chunk_keys() const { return {order_.begin(), order_.end()}; }
   // Sectors that read as zeros in either generation, whatever has come behind.
   uint16_t zero_mask(const ChunkKey& chunk, uint32_t block) const;
+  bool is_layered(const ChunkKey& chunk, uint32_t block) const;  // in either generation
   bool active_has_data(const ChunkKey& chunk, uint32_t block) const;
   bool active_has_holes(const ChunkKey& chunk, uint32_t block) const;
   // There is something of the block, in either generation, and nothing of it reads as zeros.
   bool has_only_data(const ChunkKey& chunk, uint32_t block) const;
   bool has_frozen() const { return frozen_count_ != 0; }
   bool has_active() const { return active_count_ != 0; }
-  size_t chunks() const { return chunks_.size(); }  // that it has something of
 
  private:
   using Ids = std::array<uint32_t, kBlocksPerChunk>;
@@ -158,7 +164,7 @@ class Overlay {
   Index index_of(const OverlayBlock& block, uint32_t sector) const;
   OverlayPool& pool_;
   std::unordered_map<ChunkKey, std::unique_ptr<Chunk>> chunks_;
-  std::unordered_map<VolumeId, uint32_t> volumes_;  // how many of them each has
+  std::set<ChunkKey> order_;  // the keys of `chunks_`
   uint32_t active_count_ = 0, frozen_count_ = 0;
   uint8_t active_ = 0;
   // Of all entries: tells the high bits of the others', which stand in the log, where far fewer

@@ -53,13 +53,12 @@ TEST_F(OverlayTest, ABlockThatIsZeroedAsAWholeTakesNothing) {
 
   overlay.freeze();
   write(4, 4);
-  std::vector<ChunkKey> chunks;
-  overlay.frozen_chunks(chunks);
-  EXPECT_EQ(chunks, std::vector{chunk});
+  EXPECT_EQ(overlay.chunk_after({}), chunk);
+  EXPECT_FALSE(overlay.chunk_after(chunk));
   std::vector<Overlay::FrozenBlock> blocks;
   overlay.frozen_blocks(chunk, blocks);
   EXPECT_EQ(blocks.size(), kBlocksPerChunk);
-  overlay.drop_frozen();
+  overlay.drop_frozen(chunk);
   EXPECT_FALSE(overlay.find(chunk, 5).present);
   EXPECT_TRUE(overlay.find(chunk, 4).present);
   EXPECT_EQ(pool.used(), 1u);
