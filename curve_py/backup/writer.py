@@ -33,6 +33,7 @@ from curve_py.sources.zeros import ZERO_BLOCK
 from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
 
 _THREADS = 6
+_STRETCH_SEGMENTS = 16
 _SAVE_SECONDS = 1.0  # and as much again for each thousand segments in the manifest
 _SPARSE_SHARE = 1 / 3  # a pack with fewer live blocks is worth replacing
 
@@ -80,8 +81,7 @@ class BackupWriter:
         """Completes the backup. `progress` gets the value that `manifest.read_bytes` will reach."""
         manifest = self._manifest
         total_bytes, numbers = manifest.read_bytes, []
-        segment_count = -(-manifest.snapshot.size_bytes // SEGMENT_BYTES)
-        for number in range(self._first_window // SEGMENT_WINDOWS, segment_count):
+        for number in self._candidates():
             if changed := self._changed(number):
                 total_bytes += _bytes_of(changed)
                 numbers.append(number)
@@ -103,6 +103,18 @@ class BackupWriter:
         chains.complete(self._repository, self._backup, manifest)
 
     # --- Planning -------------------------------------------------------------------------------
+
+    def _candidates(self) -> Iterator[int]:
+        """Yields the numbers of the segments that are left, without long unchanged stretches."""
+        size_bytes = self._manifest.snapshot.size_bytes
+        numbers = range(self._first_window // SEGMENT_WINDOWS, -(-size_bytes // SEGMENT_BYTES))
+        for at in range(0, len(numbers), _STRETCH_SEGMENTS):
+            self._throttle.admit()
+            stretch = numbers[at : at + _STRETCH_SEGMENTS]
+            start, end = stretch.start * SEGMENT_BYTES, stretch.stop * SEGMENT_BYTES
+            bitmap = self._changed_sectors(start, min(end, size_bytes) - start)
+            if bitmap != bytes(len(bitmap)):
+                yield from stretch
 
     def _changed(self, number: int) -> dict[int, int]:
         """By window, the blocks of a segment that are yet to be copied."""

@@ -19,6 +19,8 @@ from curve_py.types import SECTOR_BYTES
 Range = tuple[int, int]  # offset and length, in bytes
 WINDOW_BYTES = 16 * 1024**3  # enough chunks to keep the connections busy, in a bitmap of 512 KiB
 _RUN = re.compile("1+")
+_STEP_BYTES = 512  # of a bitmap
+_EMPTY_STEP = bytes(_STEP_BYTES)
 
 
 def look_up(name: str, base: str | None) -> Operation[list[SnapshotInfo]]:
@@ -39,6 +41,16 @@ def check_opened(snapshot: SnapshotInfo, opened_id: int) -> None:
     """Raises NotFoundError if another snapshot took the name between the look-up and the attach."""
     if opened_id != snapshot.snapshot_id:
         raise NotFoundError(f"Snapshot '{snapshot.name}' was replaced meanwhile.", "Try again.")
+
+
+def _runs(bitmap: bytes) -> Iterator[tuple[int, int]]:
+    """Yields the first bit and the end of each run of ones. Two runs may touch."""
+    if bitmap == bytes(len(bitmap)):
+        return
+    for at in range(0, len(bitmap), _STEP_BYTES):
+        if not bitmap.startswith(_EMPTY_STEP, at):
+            bits = f"{int.from_bytes(bitmap[at : at + _STEP_BYTES], 'little'):b}"[::-1]
+            yield from ((8 * at + run.start(), 8 * at + run.end()) for run in _RUN.finditer(bits))
 
 
 class RangeScan:
@@ -72,13 +84,12 @@ class RangeScan:
     def take(self, window: Range, bitmap: bytes) -> Iterator[Range]:
         """Yields the ranges that are complete with this window."""
         offset, length = window
-        sectors = f"{int.from_bytes(bitmap, 'little'):b}"[::-1]
-        for run in _RUN.finditer(sectors):
-            start = offset + run.start() * SECTOR_BYTES
+        for first, end in _runs(bitmap):
+            start = offset + first * SECTOR_BYTES
             if start != self._end:
                 yield from self._finish_range()
                 self._start = start
-            self._end = offset + run.end() * SECTOR_BYTES
+            self._end = offset + end * SECTOR_BYTES
         if self._end < offset + length or self._end == self._size_bytes:
             yield from self._finish_range()
 

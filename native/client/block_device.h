@@ -38,6 +38,10 @@ struct IoRequest : base::ListHook {
   uint32_t pieces_left = 0;
   uint64_t split_bytes = 0;  // of `bytes`, that pieces were made of
   uint64_t started_ns = 0;
+  // kBlockStatus asks about few chunks at first, because the answers may rule out all the others.
+  uint64_t serial = 0;
+  uint32_t pieces_max = 0;  // in flight
+  bool awaits_answers = false;
 };
 
 class BlockDevice {

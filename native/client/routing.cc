@@ -316,7 +316,7 @@ void VolumeClientState::on_reply(Link* link, wire::Frame& frame) {
       return complete_read(piece, frame);
     case wire::FrameType::kBlockStatus:
     case wire::FrameType::kChanged:
-      return complete_block_status(piece, frame);
+      return complete_block_status(piece, frame, reply.empty_chunks);
     default:
       finish_piece(piece, Code::kOk);
   }

@@ -29,6 +29,18 @@ uint32_t touched_sectors(uint32_t offset_bytes, uint32_t bytes) {
   return (offset_bytes + bytes - 1) / kSectorBytes - offset_bytes / kSectorBytes + 1;
 }
 
+void clear_bits(uint8_t* bits, uint64_t first, uint64_t count) {
+  for (uint64_t at = first, end = first + count; bits && at < end;) {
+    if (const uint64_t bytes = (end - at) / 8; at % 8 == 0 && bytes != 0) {
+      std::memset(bits + at / 8, 0, bytes);
+      at += 8 * bytes;
+    } else {
+      bits[at / 8] &= ~(1u << at % 8);
+      ++at;
+    }
+  }
+}
+
 // A store writes a piece of whole blocks to its disk once, and any other piece twice. The unaligned
 // edges of a large write therefore become pieces of their own. Returns the length of the next
 // piece.
@@ -106,11 +118,17 @@ bool VolumeClientState::make_piece(IoRequest* request, Piece* piece) {
   request->split_bytes += take;
   if (request->type == IoType::kDiscard && take % kSectorBytes)
     return false;  // an edge: nothing to give back
-  piece->request = request;
-  piece->copyset =
+  Copyset* copyset =
       copysets[base::copyset_index(map.placement_id, base::region_of(map.layout, range.chunk),
                                    static_cast<uint32_t>(copysets.size()))]
           .get();
+  if (request->type == IoType::kBlockStatus && copyset->empty.serial == request->serial &&
+      copyset->empty.first <= range.chunk && range.chunk < copyset->empty.end) {
+    clear_bits(request->status_bits, request_at / kSectorBytes, take / kSectorBytes);
+    return false;
+  }
+  piece->request = request;
+  piece->copyset = copyset;
   piece->chunk = range.chunk;
   piece->offset_bytes = range.offset_bytes;
   piece->bytes = piece->wanted_bytes = take;

@@ -96,6 +96,10 @@ struct Copyset {
   // sent again with each try. 0: any number.
   uint32_t changes = 0, changes_max = 0;
   base::List<Piece> waiting;  // those that change nothing go first
+  // What its leader has told the kBlockStatus request with this serial: these chunks are empty.
+  struct {
+    uint64_t serial = 0, first = 0, end = 0;
+  } empty;
 };
 
 struct VolumeClientState {
@@ -115,6 +119,7 @@ struct VolumeClientState {
   std::unique_ptr<Piece[]> pieces;
   std::vector<uint32_t> free_pieces;
   uint64_t inflight_bytes = 0;
+  uint64_t status_serial = 0;
   uint64_t dials = 0;               // R13: counter of the newest connection, whatever its link
   base::List<IoRequest> waiting;    // not fully split
   base::List<IoRequest> completed;  // `done` runs from the loop
@@ -147,7 +152,8 @@ struct VolumeClientState {
   void fail_all(Code code);
   void release(Piece* piece);
   void complete_read(Piece* piece, wire::Frame& frame);
-  void complete_block_status(Piece* piece, const wire::Frame& frame);
+  void begin_block_status(IoRequest* request);
+  void complete_block_status(Piece* piece, const wire::Frame& frame, uint32_t empty_chunks);
 
   // splitting (split.cc)
   bool make_piece(IoRequest* request,

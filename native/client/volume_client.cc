@@ -77,7 +77,8 @@ void VolumeClientState::submit(IoRequest* request) {
   request->started_ns = loop.now_ns();
   request->pieces_left = 0;
   request->split_bytes = 0;
-  request->disowned_change = false;
+  request->disowned_change = request->awaits_answers = false;
+  request->pieces_max = UINT32_MAX;
   request->code = check(*request);
   ++stats.inflight;
   if (request->code == Code::kOk && request->type == IoType::kFlush && disowned_changes > 0) {
@@ -89,6 +90,7 @@ void VolumeClientState::submit(IoRequest* request) {
     request->split_bytes = request->bytes;
     return finish_later(request);
   }
+  if (request->type == IoType::kBlockStatus) begin_block_status(request);
   if (throttle.applies_to(*request)) {
     throttle.hold(request);
     admit();
@@ -102,10 +104,11 @@ void VolumeClientState::submit(IoRequest* request) {
 // Makes pieces as long as there is room for them.
 void VolumeClientState::admit() {
   while (IoRequest* request = waiting.front()) {
-    while (request->split_bytes < request->bytes) {
+    while (request->split_bytes < request->bytes && request->pieces_left < request->pieces_max) {
       if (!has_room()) return;
       admit_piece(request);
     }
+    request->awaits_answers = request->split_bytes < request->bytes;
     end_split(request);
   }
   if (throttle.holds_any()) admit_throttled();
@@ -139,7 +142,7 @@ uint32_t VolumeClientState::admit_piece(IoRequest* request) {
 
 void VolumeClientState::end_split(IoRequest* request) {
   request->unlink();
-  if (request->pieces_left == 0) finish_later(request);  // a discard of edges only
+  if (request->pieces_left == 0) finish_later(request);  // no piece was needed
 }
 
 // A piece has a copy of what it writes; what no piece was made of is still in the owner's memory.
@@ -149,7 +152,8 @@ void VolumeClientState::disown(IoRequest* request) {
   if (is_change(request->type) && !std::exchange(request->disowned_change, true))
     ++disowned_changes;
   if (request->split_bytes == request->bytes) return;
-  request->unlink();  // from `waiting` or the throttle; the next one waits for the same event
+  // It leaves `waiting` or the throttle; the next one waits for the same event.
+  if (!std::exchange(request->awaits_answers, false)) request->unlink();
   request->bytes = request->split_bytes;
   request->code = Code::kCancelled;
   if (request->pieces_left == 0) finish_later(request);
@@ -170,6 +174,10 @@ void VolumeClientState::finish_piece(Piece* piece, Code code) {
   IoRequest* request = piece->request;
   release(piece);
   if (code != Code::kOk && request->code == Code::kOk) request->code = code;
+  if (std::exchange(request->awaits_answers, false)) {
+    if (request->code == Code::kOk) waiting.push_back(request);
+    if (request->code != Code::kOk) request->split_bytes = request->bytes;
+  }
   const bool last = --request->pieces_left == 0 && request->split_bytes == request->bytes;
   if (!waiting.empty() || throttle.holds_any()) admit();
   if (last) finish_request(request);
@@ -229,6 +237,7 @@ void VolumeClientState::fail_all(Code code) {
     piece->unlink();
     release(piece);
     request->code = code;
+    if (std::exchange(request->awaits_answers, false)) request->split_bytes = request->bytes;
     if (--request->pieces_left == 0 && request->split_bytes == request->bytes)
       finish_later(request);
   }
@@ -271,7 +280,19 @@ void VolumeClientState::complete_read(Piece* piece, wire::Frame& frame) {
   finish_piece(piece, Code::kOk);
 }
 
-void VolumeClientState::complete_block_status(Piece* piece, const wire::Frame& frame) {
+void VolumeClientState::begin_block_status(IoRequest* request) {
+  request->serial = ++status_serial;
+  request->pieces_max = 1 + map.layout.stripe_count;
+}
+
+void VolumeClientState::complete_block_status(Piece* piece, const wire::Frame& frame,
+                                              uint32_t empty_chunks) {
+  if (empty_chunks == 0) {
+    ++piece->request->pieces_max;
+  } else {
+    piece->copyset->empty = {piece->request->serial, piece->chunk,
+                             uint64_t{piece->chunk} + empty_chunks};
+  }
   const auto bits = frame.body.subspan(sizeof(wire::ReplyBody));
   const uint32_t sectors = piece->bytes / kSectorBytes;
   const uint64_t first = piece->request_at / kSectorBytes;

@@ -232,6 +232,7 @@ void Frontend::send_reply(Request& request, Code code) {
     trace_->answered(request, request.session->client);
     reply.flags |= wire::kReplyTraced;
   }
+  if (code == Code::kOk && request.asks_for_bits()) reply.empty_chunks = request.empty_chunks;
   if (code != Code::kOk) ++store_.counters.refused;
   wire::Connection& connection = *request.session->connection;
   const auto body = wire::body_bytes(reply);

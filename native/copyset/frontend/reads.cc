@@ -27,6 +27,18 @@ bool may_compare(const Request& request) {
   return own != nullptr;
 }
 
+// A loading base counts as full, because what it lacks is still to come.
+uint32_t chunks_empty_in_all(const Store& store, const Copyset& copyset,
+                             std::span<const LayerId> layers, uint32_t chunk) {
+  uint32_t empty = kAllChunks;
+  for (const LayerId id : layers) {
+    const Layer* layer = copyset.layers.find(id);
+    if (layer && layer->expects(chunk)) return 0;
+    empty = std::min(empty, empty_chunks(store, copyset, {id, chunk}));
+  }
+  return empty;
+}
+
 }  // namespace
 
 bool Reads::is_confirmed(Request& request) {
@@ -90,6 +102,7 @@ void Reads::let_another_replica_answer(Request* request) {
 // it may differ from the other snapshot's.
 void Reads::block_status(Request* request) {
   const Copyset& copyset = *request->copyset;
+  ++store_.counters.status_requests;
   const bool changes = request->type == wire::FrameType::kChanged;
   if (changes && copyset.fences.deleted(request->since))
     return router_.answer(request, Code::kInvalid);
@@ -101,9 +114,16 @@ void Reads::block_status(Request* request) {
         const Layer* layer = copyset.layers.find(id);
         return layer && layer->expects(request->body.chunk);
       });
+  request->empty_chunks =
+      all_may_differ
+          ? 0
+          : chunks_empty_in_all(store_, copyset,
+                                changes ? between : chain_of(copyset, request->body.volume),
+                                request->body.chunk);
   const uint32_t first = request->first_sector(), sectors = request->sector_count();
   request->payload = store_.pool.take((sectors + 7) / 8);
   std::memset(request->payload.data(), 0, request->payload.size());
+  if (request->empty_chunks != 0) return router_.answer(request, Code::kOk);
   for (uint32_t block = first / kSectorsPerBlock; block * kSectorsPerBlock < first + sectors;
        ++block) {
     const uint16_t wanted = mask_in_block(first, sectors, block);

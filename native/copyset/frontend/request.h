@@ -76,6 +76,7 @@ struct Request : base::ListHook, Proposal, WaitingWrite {
   uint64_t tag = 0;
   wire::RequestBody body;
   VolumeId since = 0;          // of kChanged
+  uint32_t empty_chunks = 0;   // see wire::ReplyBody
   base::Buffer payload;        // of a write, or the bitmap of a block status
   std::vector<uint32_t> crcs;  // of a write, one for each sector that it touches
   RequestRead read{this};      // of a read, or of the old content for a merge

@@ -74,6 +74,38 @@ TEST_F(Snapshots, DeletingOneGivesBackWhatItPromised) {
   expect_content();
 }
 
+// The volume has 65,536 chunks, and three of them have data.
+TEST_F(Snapshots, BlockStatusAndChecksCostWhatIsStored) {
+  volume_bytes = 1ull << 40;
+  start();
+  Image data = pattern(kSectorBytes, 1);
+  const std::vector<uint64_t> sectors{5, 700 * kChunkBytes / kSectorBytes + 9,
+                                      volume_bytes / kSectorBytes - 1};
+  for (const uint64_t sector : sectors) {
+    ASSERT_EQ(io(client::IoType::kWrite, sector * kSectorBytes, data), Code::kOk);
+    if (sector == sectors[1]) checkpoint_all();
+  }
+  std::vector<uint8_t> bits(volume_bytes / kSectorBytes / 8, 0xff), expected(bits.size());
+  for (const uint64_t sector : sectors) expected[sector / 8] |= 1u << sector % 8;
+  Io status;
+  prepare(status, client::IoType::kBlockStatus, 0, {});
+  status.bytes = volume_bytes;
+  status.iov = {};
+  status.status_bits = bits.data();
+  run_until([&] { client->submit(&status); }, [&] { return status.ended; });
+  EXPECT_EQ(std::memcmp(bits.data(), expected.data(), bits.size()), 0);
+  EXPECT_LT(sum(&ServerCounters::status_requests), 20 * kCopysets);
+
+  const auto chunks = static_cast<uint32_t>(volume_bytes / kChunkBytes);
+  uint64_t here = 0;
+  for (uint32_t chunk = 0; chunk < chunks; ++chunk)
+    here += base::copyset_id(kPool, base::copyset_index(kVolume, chunk, kCopysets)) == copyset();
+  const CheckReport report = check(kVolume, chunks);
+  EXPECT_EQ(report.chunks, here);
+  EXPECT_TRUE(report.differences.empty());
+  EXPECT_LT(leader().status(false).scrub.chunks_compared, 100u);
+}
+
 TEST_F(Snapshots, ASmallParentMovesUp) {
   start();
   write(0, 2 * kBlockBytes);

@@ -337,7 +337,15 @@ TEST_F(ScrubTest, WhoIsAwayForAMomentIsWaitedFor) {
 }
 
 TEST_F(ScrubTest, ACheckEndsWithWhoAskedOrWithTheVolume) {
+  constexpr uint32_t kStoredChunks = 1000;  // in the copyset, so that its check takes a while
+  volume_bytes = 1ull << 40;
   write_volume();
+  auto part = pattern(kSectorBytes, 1);
+  for (uint32_t chunk = 1, left = kStoredChunks; left != 0; ++chunk) {
+    if (base::copyset_index(5, chunk, kCopysets) != 3) continue;
+    ASSERT_EQ(io(client::IoType::kWrite, chunk * uint64_t{kChunkBytes}, part), Code::kOk);
+    --left;
+  }
   CheckRequest request;
   request.volume = request.placement_id = 5;
   request.chunks = 100'000'000;

@@ -100,7 +100,7 @@ void Comparisons::compare(Copyset& copyset, const ChunkKey& chunk, Comparison::C
   }
   comparisons_.emplace(comparison.id, std::move(made));
   DigestCommand command;
-  command.verify = verify;
+  command.verify = command.counts_empty = verify;
   command.chunk = chunk.chunk;
   command.volume = chunk.volume;
   command.id = comparison.id;
@@ -146,8 +146,10 @@ void Comparisons::digest_wanted(Copyset& copyset, const DigestCommand& command, 
     return send(command.asker, body, {});
   }
   const Digests digests = digests_of(copyset, chunk);
-  // A check asks for hundreds of empty chunks while it waits for one that is read.
-  if (command.verify && digests == Digests{}) return send(command.asker, body, digests);
+  // A check asks for many empty chunks while it waits for one that is read.
+  if (command.verify && digests == Digests{})
+    return send(command.asker, body, digests,
+                command.counts_empty ? empty_chunks(store_, copyset, chunk) : 0);
   remember(command.asker, copyset.id, chunk);
   if (command.verify) return read_chunk(copyset, command.asker, body, digests);
   send(command.asker, body, digests);
@@ -233,26 +235,32 @@ void Comparisons::reader_next(Reader* reader) {
   readers_.erase(reader);
 }
 
-void Comparisons::send(const StoreId& asker, const ChunkDigestBody& body, const Digests& digests) {
-  if (asker == store_.id) return accept(asker, body, digests);
-  if (wire::Connection* connection = store_.replica.peer_connection(asker))
-    connection->send(wire::FrameType::kChunkDigest, 0, wire::body_bytes(body),
-                     std::as_bytes(std::span(digests)));
+void Comparisons::send(const StoreId& asker, const ChunkDigestBody& body, const Digests& digests,
+                       uint32_t empty) {
+  if (asker == store_.id) return accept(asker, body, digests, empty);
+  wire::Connection* connection = store_.replica.peer_connection(asker);
+  if (!connection) return;
+  std::vector<std::byte> rest;
+  base::Writer writer(rest);
+  writer.put(digests);
+  if (empty != 0) writer.put(empty);
+  connection->send(wire::FrameType::kChunkDigest, 0, wire::body_bytes(body), rest);
 }
 
 void Comparisons::on_digest(wire::Connection* connection, wire::Frame& frame) {
   base::Reader reader(frame.body);
   const auto body = reader.get<ChunkDigestBody>();
   const auto bytes = reader.raw(sizeof(Digests));
+  const uint32_t empty = reader.left() != 0 ? reader.get<uint32_t>() : 0;
   if (!reader.done()) return store_.replica.malformed(connection, "chunk digest");
   if (stopped_) return;
   Digests digests;
   std::memcpy(digests.data(), bytes.data(), sizeof digests);
-  accept(connection->peer_id(), body, digests);
+  accept(connection->peer_id(), body, digests, empty);
 }
 
-void Comparisons::accept(const StoreId& store, const ChunkDigestBody& body,
-                         const Digests& digests) {
+void Comparisons::accept(const StoreId& store, const ChunkDigestBody& body, const Digests& digests,
+                         uint32_t empty) {
   auto it = comparisons_.find(body.id);
   if (it == comparisons_.end()) return;
   Comparison& comparison = *it->second;
@@ -260,7 +268,7 @@ void Comparisons::accept(const StoreId& store, const ChunkDigestBody& body,
                       comparison.members.end();
   if (!member || body.copyset != comparison.copyset || body.chunk != comparison.chunk.chunk) return;
   if (body.damaged_blocks == kNotNow) return end(body.id, Code::kBusy);
-  comparison.answers[store] = {body.damaged_blocks, digests};
+  comparison.answers[store] = {body.damaged_blocks, digests, empty};
   if (has_all(comparison)) end(body.id, Code::kOk);
 }
 

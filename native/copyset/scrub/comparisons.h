@@ -18,6 +18,8 @@ struct Comparison {
   struct Answer {
     uint32_t damaged_blocks = 0;
     Digests digests{};
+    uint32_t empty_chunks =
+        0;  // of the layer, from this one on; 0 also if the replica does not say
   };
   enum class Cause : uint8_t {
     kRequest,    // of scrub or a volume check
@@ -70,9 +72,11 @@ class Comparisons {
     uint64_t at_ns = 0;
   };
   void proposed(uint64_t id, Code code);
-  void accept(const StoreId& store, const ChunkDigestBody& body, const Digests& digests);
+  void accept(const StoreId& store, const ChunkDigestBody& body, const Digests& digests,
+              uint32_t empty);
   void remember(const StoreId& asker, CopysetId copyset, const ChunkKey& chunk);
-  void send(const StoreId& asker, const ChunkDigestBody& body, const Digests& digests);
+  void send(const StoreId& asker, const ChunkDigestBody& body, const Digests& digests,
+            uint32_t empty = 0);
   Digests digests_of(const Copyset& copyset, const ChunkKey& chunk) const;
   void read_chunk(Copyset& copyset, const StoreId& asker, const ChunkDigestBody& body,
                   const Digests& digests);

@@ -14,6 +14,26 @@ namespace {
 // control queue with fences, which must not be crowded out (R12).
 constexpr uint32_t kChecksAtOnce = 4, kEmptyAtOnce = 16, kInterruptionsMax = 64;
 
+bool has_region(const CheckRequest& request, uint32_t region) {
+  return base::copyset_index(request.placement_id, region, request.copysets) ==
+         static_cast<uint32_t>(request.copyset);
+}
+
+// How many of the chunks from `from` to before `end` lie in the request's copyset.
+uint64_t count_chunks(const CheckRequest& request, uint64_t from, uint64_t end) {
+  const uint64_t columns = request.layout.stripe_count,
+                 row = columns * request.layout.region_chunks;
+  uint64_t count = 0;
+  for (uint64_t row_end = 0; from < end; from = row_end) {
+    row_end = std::min(end, (from / row + 1) * row);
+    for (uint64_t chunk = from; chunk < std::min(from + columns, row_end); ++chunk) {
+      if (has_region(request, base::region_of(request.layout, static_cast<uint32_t>(chunk))))
+        count += (row_end - chunk + columns - 1) / columns;
+    }
+  }
+  return count;
+}
+
 }  // namespace
 
 struct VolumeChecks::Check {
@@ -82,7 +102,6 @@ void VolumeChecks::cancel(uint64_t ticket) {
 
 void VolumeChecks::check_next(const std::shared_ptr<Check>& check) {
   const CheckRequest& request = check->request;
-  const auto wanted = static_cast<uint32_t>(request.copyset & 0xffffffff);
   while (check->running < kEmptyAtOnce && check->report.code == Code::kOk &&
          !check->layers.empty()) {
     if (check->next_chunk >= request.chunks) {
@@ -91,20 +110,17 @@ void VolumeChecks::check_next(const std::shared_ptr<Check>& check) {
       continue;
     }
     const uint32_t chunk = check->next_chunk++;
-    const auto is_wanted = [&](uint32_t region) {
-      return base::copyset_index(request.placement_id, region, request.copysets) == wanted;
-    };
     const uint32_t region = base::region_of(request.layout, chunk), n = request.layout.stripe_count;
     const uint64_t row = uint64_t{n} * request.layout.region_chunks;  // a region of each column
     if (chunk % row == 0) {
       uint32_t column = 0;
-      while (column < n && !is_wanted(region + column)) ++column;
+      while (column < n && !has_region(request, region + column)) ++column;
       if (column == n) {
         check->next_chunk = static_cast<uint32_t>(std::min(chunk + row, uint64_t{request.chunks}));
         continue;
       }
     }
-    if (!is_wanted(region)) continue;
+    if (!has_region(request, region)) continue;
     check_chunk(check, {check->layers.back(), chunk});
   }
   if (check->report.code != Code::kOk) check->again.clear();
@@ -142,6 +158,21 @@ bool VolumeChecks::check_chunk(const std::shared_ptr<Check>& check, const ChunkK
   return true;
 }
 
+// The chunks that are empty on every replica count as compared, so the cost of a check follows
+// what is stored.
+void VolumeChecks::skip_empty_chunks(Check& check, const Comparison& comparison) {
+  if (check.layers.empty() || check.layers.back() != comparison.chunk.volume) return;
+  uint32_t empty = comparison.answers.empty() ? 0 : kAllChunks;
+  for (const auto& [store, answer] : comparison.answers)
+    empty = std::min(empty, answer.empty_chunks);
+  const uint64_t end =
+      std::min(uint64_t{comparison.chunk.chunk} + empty, uint64_t{check.request.chunks});
+  if (end <= check.next_chunk) return;
+  if (comparison.chunk.volume == check.top)
+    check.report.chunks += count_chunks(check.request, check.next_chunk, end);
+  check.next_chunk = static_cast<uint32_t>(end);
+}
+
 void VolumeChecks::checked(const std::shared_ptr<Check>& check, Comparison& comparison, Code code) {
   CheckReport& report = check->report;
   // A replica was backfilled or restarted during the comparison, which is therefore repeated.
@@ -156,6 +187,7 @@ void VolumeChecks::checked(const std::shared_ptr<Check>& check, Comparison& comp
     return check_next(check);
   }
   report.chunks += comparison.chunk.volume == check->top;
+  skip_empty_chunks(*check, comparison);
   report.replicas = std::max<uint64_t>(report.replicas, comparison.members.size());
   const Digests wanted = Comparisons::most(comparison, store_.id);
   for (const StoreId& member : comparison.members) {

@@ -21,6 +21,7 @@ class VolumeChecks {
   std::vector<std::shared_ptr<Check>> all_checks() const;
   void check_next(const std::shared_ptr<Check>& check);
   bool check_chunk(const std::shared_ptr<Check>& check, const ChunkKey& key);
+  static void skip_empty_chunks(Check& check, const Comparison& comparison);
   void checked(const std::shared_ptr<Check>& check, Comparison& comparison, Code code);
   bool is_empty(const Copyset& copyset, const ChunkKey& chunk) const;
 

@@ -91,8 +91,9 @@ static_assert(sizeof(FenceCommand) == 32);
 
 struct DigestCommand {
   CommandType type = CommandType::kDigest;
-  uint8_t verify = 0;  // 1: and reads it from its device
-  uint8_t reserved[2] = {};
+  uint8_t verify = 0;        // 1: and reads it from its device
+  uint8_t counts_empty = 0;  // 1: an answer about an empty chunk may end with their number (u32)
+  uint8_t reserved = 0;
   uint32_t chunk = 0;
   VolumeId volume = 0;
   uint64_t id = 0;  // of the comparison, at the store that asks

@@ -105,8 +105,8 @@ struct LayeredSpine : SimulatedSpine {
   void expect_blocks(uint64_t expected) {
     for (int i = 0; i < count; ++i) EXPECT_EQ(blocks(i), expected) << "store " << i;
   }
-  CheckReport check(VolumeId name) {
-    const CheckRequest request{name, kVolume, 1, kCopysets, {}, copyset(), ++serial};
+  CheckReport check(VolumeId name, uint32_t chunks = 1) {
+    const CheckRequest request{name, kVolume, chunks, kCopysets, {}, copyset(), ++serial};
     std::optional<CheckReport> report;
     StoreServer& asked = leader();
     run_until([&] { asked.check_volume(request, [&](CheckReport got) { report = got; }); },
