@@ -54,6 +54,9 @@ _GAUGES = declare(
     fence_bytes_max="Limit of `fence_bytes`. At the limit the store refuses new volumes.",
     layers="Layers of snapshots and clones in the replicas on this store.",
     layers_to_merge="Layers of deleted snapshots whose space has yet to come back.",
+    delta_log_bytes="Size of one copy of the log of the map's changes.",
+    longest_turn_seconds="Processor time of the longest turn of the store's event loop since the "
+    "start.",
     load_waits="Requests that wait for data which their volume has not loaded yet.",
 )
 _COUNTERS = declare(
@@ -62,6 +65,7 @@ _COUNTERS = declare(
     reads="Client reads served as a leader.",
     writes="Client writes accepted as a leader.",
     zeroes="Discard and write-zeroes requests accepted as a leader.",
+    status_requests="Requests for the allocated or changed sectors of a chunk, served as a leader.",
     read_bytes="Bytes that clients have read.",
     written_bytes="Bytes that clients have written.",
     refused="Client requests answered with an error, or with a redirect or a request to retry.",
@@ -70,6 +74,7 @@ _COUNTERS = declare(
     merges="Writes of part of a sector, which the leader merged with the rest of the sector.",
     wal_appends="Appends to the WAL. One append holds all writes of a turn of the event loop.",
     checkpoints="Checkpoints written.",
+    map_written_bytes="Bytes of pages, deltas and roots that checkpoints have written.",
     background_blocks="Blocks flushed from the WAL to the chunk store.",
     syncs_started="Backfills of replicas on this store that have started.",
     syncs_finished="Backfills of replicas on this store that have finished.",
@@ -86,7 +91,7 @@ _COUNTERS = declare(
     load_misses="Times that a request needed data which its volume had not loaded yet.",
     scrub_passes="Complete scrubs.",
     scrub_damaged_blocks="Corrupt blocks that scrub found.",
-    scrub_damaged_pages="Corrupt metadata pages that scrub found.",
+    scrub_damaged_pages="Corrupt pages, roots and segments of the delta log that scrub found.",
     scrub_chunks_compared="Chunks whose replicas scrub compared.",
     scrub_chunks_differ="Chunks whose replicas differed.",
 )

@@ -146,7 +146,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
     cdef cppclass ServerCounters:
         uint64_t reads, writes, zeroes, read_bytes, written_bytes, refused, parked
         uint64_t wal_appends, checkpoints, background_blocks, syncs_started, syncs_finished, sync_bytes
-        uint64_t waited, corrupt_reads, merges, layer_bytes_moved, layer_jobs, load_misses
+        uint64_t waited, corrupt_reads, merges, layer_bytes_moved, layer_jobs, load_misses, status_requests
         uint64_t damaged_sectors, repaired_sectors, repairs_failed, repairs_answered, repairs_dropped, blocks_restored
     cdef cppclass ServerLatency:
         Latency read, write, replicate, wal_append
@@ -163,6 +163,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         cbool full
         uint64_t wal_capacity_bytes, wal_used_bytes, wal_undrained_bytes, overlay_blocks
         uint64_t fence_bytes, fence_bytes_max, features, layers, layers_to_merge, load_waits
+        uint64_t map_written_bytes, delta_log_bytes, longest_turn_ns
         cbool direct_io, wal_torn_tail, wal_damaged
         uint32_t sessions, pages_lost
         ScrubStatus scrub
@@ -212,6 +213,11 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t check(const CheckRequest& request)
         uint64_t trace(const TraceRequest& request)
         void cancel(uint64_t ticket)
+
+
+cdef extern from "native/copyset/inflate.h" namespace "curve::copyset" nogil:
+    Outcome native_inflate_volume "curve::copyset::inflate_volume"(const string& data, uint32_t chunks,
+                                                                   uint32_t region_chunks)
 
 
 cdef extern from "curve_py/_native/store_glue.h" namespace "curve::glue" nogil:
@@ -327,6 +333,16 @@ def inspect_store(str wal_path, str data_path):
     return json.loads(text.decode())
 
 
+def inflate_volume(str data_path, uint32_t chunks, uint32_t region_chunks):
+    """For benchmarks: see native/copyset/inflate.h. Blocks. Raises CurveError."""
+    cdef string data = data_path.encode()
+    cdef Outcome outcome
+    with nogil:
+        outcome = native_inflate_volume(data, chunks, region_chunks)
+    if not outcome.ok():
+        raise native_error(code_number(outcome.error().code), outcome.error().message.decode())
+
+
 def dump_wal(str wal_path, str data_path, int descriptor):
     """The records of a stopped store's log, one JSON object per line. Blocks. Raises CurveError."""
     cdef string wal = wal_path.encode(), data = data_path.encode()
@@ -428,9 +444,9 @@ cdef class StoreStatus:
                 "scrub_damaged_pages": status.scrub.damaged_pages,
                 "scrub_chunks_compared": status.scrub.chunks_compared,
                 "scrub_chunks_differ": status.scrub.chunks_differ,
-                "waited_for_log": k2.waited,
+                "waited_for_log": k2.waited, "status_requests": k2.status_requests,
                 "layer_moved_bytes": k2.layer_bytes_moved, "layer_jobs": k2.layer_jobs,
-                "load_misses": k2.load_misses,
+                "load_misses": k2.load_misses, "map_written_bytes": status.map_written_bytes,
             },
             "gauges": {
                 "sessions": status.sessions, "blocks_reserved": status.blocks_reserved,
@@ -445,7 +461,8 @@ cdef class StoreStatus:
                 "fence_bytes": status.fence_bytes,
                 "fence_bytes_max": status.fence_bytes_max,
                 "layers": status.layers, "layers_to_merge": status.layers_to_merge,
-                "load_waits": status.load_waits,
+                "load_waits": status.load_waits, "delta_log_bytes": status.delta_log_bytes,
+                "longest_turn_seconds": status.longest_turn_ns / 1e9,
             },
             "latency": {
                 "read": _latency(status.latency.read), "write": _latency(status.latency.write),

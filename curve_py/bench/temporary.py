@@ -49,6 +49,11 @@ def check_memory(wanted_bytes: int, what: str) -> None:
         )
 
 
+def _configure(file: Path, keys: dict[str, str | int]) -> None:
+    kept = [line for line in file.read_text().splitlines() if line.partition(" =")[0] not in keys]
+    file.write_text("\n".join([*kept, *(f"{key} = {value}" for key, value in keys.items()), ""]))
+
+
 @contextlib.contextmanager
 def temporary_cluster(
     observer: Observer,
@@ -61,16 +66,20 @@ def temporary_cluster(
     options: str = "",
     keyring: Keyring | None = None,
     parent: Path | None = None,
+    data_device: Path | None = None,
 ) -> Iterator[LocalCluster]:
     """Three metaservers and so many chunkservers, in a new directory in `parent` or $TMPDIR.
 
     `options`: of each store, a TOML table (docs/reference/settings.md).
+    `data_device`: the only chunkserver takes all of it, instead of `store_bytes` in a file.
     """
     keys: dict[str, str | int] = {"preallocation": f'"{preallocation}"'}
     if wal_bytes:
         keys["wal_bytes"] = wal_bytes
     if options:
         keys["options"] = options
+    if data_device:
+        keys |= {"data_device": f'"{data_device}"', "data_bytes": 0}
     made = tempfile.mkdtemp(prefix="curve-bench-", dir=parent)
     local = LocalCluster(ClusterDirectory(made), copysets, _STEP_SECONDS)
     description = None
@@ -84,8 +93,7 @@ def temporary_cluster(
             except NoSpaceError as error:  # which knows only of `curve up`
                 raise NoSpaceError(error.message, f"{_LARGER_DISK}.") from None
             for chunkserver in description.chunkservers:
-                with open(local.directory.config_file(chunkserver.name), "a") as config:
-                    config.writelines(f"{key} = {value}\n" for key, value in keys.items())
+                _configure(local.directory.config_file(chunkserver.name), keys)
             local.start_missing(description)
             with observer.progress() as progress:
                 local.wait_ready(description, progress)

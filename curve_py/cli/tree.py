@@ -269,6 +269,7 @@ _GROUPS = {
             "failover": "bench.failover",
             "rebuild": "bench.rebuild",
             "snapshots": "bench.snapshots",
+            "terabytes": "bench.terabytes",
             "backups": "bench.backups",
             "qos": "bench.qos",
             "tls": "bench.tls",

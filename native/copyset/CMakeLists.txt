@@ -1,5 +1,5 @@
 curve_library(copyset UNITY
-  SOURCES inspect.cc store_node.cc
+  SOURCES inflate.cc inspect.cc store_node.cc
           state/apply.cc state/layers.cc state/overlay.cc
           sectors/direct_writes.cc sectors/reader.cc sectors/view.cc
           repair/repair.cc repair/responder.cc

@@ -246,6 +246,18 @@ def test_snapshots_are_measured(tmp_path: Path) -> None:
     assert all(figure["measured"] > 0 < figure["baseline"] for figure in figures)
 
 
+@needs_fio
+@pytest.mark.long
+@pytest.mark.usefixtures("programs")
+def test_a_full_store_is_measured(tmp_path: Path) -> None:
+    options = ("--volume-size=20GiB", "--writes=5000")
+    figures = RunningCluster(tmp_path).curve("bench", "terabytes", *options)["figures"]
+    values = {figure["name"]: figure["value"] for figure in figures}
+    assert values["iops"] > 0 < values["ratio"]
+    assert 0 < values["map_sectors"] < 0.15
+    assert values["discarded_share"] > 0.9
+
+
 @pytest.mark.long
 def test_backups_are_measured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     from harness.minio_server import PROGRAM
