@@ -90,6 +90,17 @@ TEST_F(Deltas, InTheLongRunAChangeCostsATenthOfASectorAndTheLogStaysShort) {
   restart_and_expect_content();
 }
 
+TEST_F(Deltas, ASegmentStaysUntilTheSweepReachesItsPages) {  // R5
+  write_range(900, kPages, 2);
+  checkpoint();
+  while (store->usage().log_bytes < uint64_t{2} * kBlockBytes) {
+    for (uint32_t chunk = 0; chunk < 500; ++chunk) punch(chunk);
+    checkpoint();
+    restart_and_expect_content();
+    ASSERT_FALSE(HasFailure());
+  }
+}
+
 TEST_F(Deltas, AFewChangesAndLargeOnesAreWrittenAsPages) {
   write_range(0, 10, 2);
   checkpoint();

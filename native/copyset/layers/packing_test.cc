@@ -128,7 +128,9 @@ struct PackedInSmallStores : Packed {
   void fill_pool() {
     use(kFiller);
     Image data = pattern(kBlockBytes, 1);
-    for (uint64_t at = 0; io(client::IoType::kWrite, at, data) == Code::kOk;) at += kBlockBytes;
+    // The checkpoints give back the blocks of the delta log, and then those are filled too.
+    for (uint64_t at = 0, rounds = 3; rounds != 0; --rounds, settle())
+      while (io(client::IoType::kWrite, at, data) == Code::kOk) at += kBlockBytes;
     use(kVolume);
   }
 };
@@ -188,6 +190,7 @@ TEST_F(PackedInSmallStores, AFullPoolStillMergesPackedLayers) {
   settle();
   fill_pool();
   drop(kNewer);
+  run_until([] {}, [&] { return servers[0]->status(false).layers_to_merge != 0; });
   for (int second = 0; second < 120 && servers[0]->status(false).layers_to_merge != 0; ++second)
     wait(kSecond);
   EXPECT_EQ(servers[0]->status(false).layers_to_merge, 0u);

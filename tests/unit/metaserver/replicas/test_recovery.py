@@ -432,7 +432,7 @@ async def test_a_target_that_leads_already_can_still_be_given_up(
 async def test_limits_are_told_once(make: Any) -> None:
     setup = await make()
     await setup.run_until(lambda: len(setup.world.limits) == 4)
-    assert set(setup.world.limits.values()) == {(64 * 1024 * 1024, 2)}
+    assert set(setup.world.limits.values()) == {(0, 2)}
 
 
 # --- What is seen ---------------------------------------------------------------------------------
