@@ -161,7 +161,9 @@ class Output:
                 else (MofNCompleteColumn(),)
             ),
         )
-        with Progress(*columns, console=Console(stderr=True)) as bars:
+        # Lines for the terminal appear above the bars, and those for a pipe stay in the pipe.
+        console, above = Console(stderr=True), sys.stdout.isatty()
+        with Progress(*columns, console=console, redirect_stdout=above) as bars:
             tasks: dict[str, Any] = {}
 
             def update(step: str, done: int, total: int) -> None:

@@ -7,7 +7,15 @@ The methods are thin fronts for snapshot_operations.py and snapshot_diff.py. A s
 from __future__ import annotations
 
 import builtins
-from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator, Mapping, Sequence
+from collections.abc import (
+    AsyncGenerator,
+    AsyncIterator,
+    Callable,
+    Generator,
+    Iterator,
+    Mapping,
+    Sequence,
+)
 from contextlib import AsyncExitStack, ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -68,13 +76,19 @@ class Snapshots:
         return run(self._client, operations.rollback(name))
 
     def diff(
-        self, snapshot: str, base: str | None = None, offset: int = 0
+        self,
+        snapshot: str,
+        base: str | None = None,
+        offset: int = 0,
+        *,
+        progress: Callable[[int, int], None] | None = None,
     ) -> Generator[tuple[int, int]]:
         """Yields the allocated ranges of the snapshot as (offset, length), merged and in order,
         from the 4 KiB sector that contains `offset`. With `base`, another snapshot of the same
         volume, it yields the ranges that may differ between the two.
 
-        The snapshots stay attached until the generator ends or is closed.
+        The snapshots stay attached until the generator ends or is closed. `progress` gets the
+        offset that the search has reached, and the snapshot's size.
         """
         found = run(self._client, look_up(snapshot, base))
         scan = RangeScan(found[0].size_bytes, offset, *found[1:])
@@ -85,6 +99,8 @@ class Snapshots:
             for window in scan.windows():
                 bitmap = volume.block_status(*window, changed_since=scan.base_of(window))
                 yield from scan.take(window, bitmap)
+                if progress:
+                    progress(sum(window), found[0].size_bytes)
 
     def schedule(
         self,
@@ -172,7 +188,12 @@ class AsyncSnapshots:
         return await run_async(self._client, operations.rollback(name))
 
     async def diff(
-        self, snapshot: str, base: str | None = None, offset: int = 0
+        self,
+        snapshot: str,
+        base: str | None = None,
+        offset: int = 0,
+        *,
+        progress: Callable[[int, int], None] | None = None,
     ) -> AsyncGenerator[tuple[int, int]]:
         """Yields allocated or changed ranges. See `Snapshots.diff`. A caller that may stop early
         uses `contextlib.aclosing`, so that the snapshots are detached at once.
@@ -188,6 +209,8 @@ class AsyncSnapshots:
                 bitmap = await volume.block_status(*window, changed_since=scan.base_of(window))
                 for extent in scan.take(window, bitmap):
                     yield extent
+                if progress:
+                    progress(sum(window), found[0].size_bytes)
 
     async def schedule(
         self,

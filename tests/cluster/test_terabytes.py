@@ -78,7 +78,10 @@ def test_a_diff_and_an_incremental_backup_cost_what_has_changed(store, repositor
     write(store, offsets)
     store.cluster.snapshots().create(f"{VOLUME}@next")
     requests = Growth(store, "status_requests_total")
-    changed = list(store.cluster.snapshots().diff(f"{VOLUME}@next", f"{VOLUME}@base"))
+    reached = []
+    names = f"{VOLUME}@next", f"{VOLUME}@base"
+    changed = list(store.cluster.snapshots().diff(*names, progress=lambda *at: reached.append(at)))
+    assert reached == [(region * 16 * GIB, TIB) for region in range(1, REGIONS + 1)]
     assert changed == [(offset, SECTOR) for offset in offsets]
     assert requests() < 3 * REGIONS + 5 * len(offsets)
     requests, read = Growth(store, "status_requests_total"), Growth(store, "read_bytes_total")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -40,7 +41,12 @@ def run(
     count = total_bytes = 0
     with (
         Cluster.connect(dir) as cluster,
-        closing(cluster.snapshots().diff(name, base, parse_size(offset))) as ranges,
+        output.progress(of_bytes=True) as step,
+        closing(
+            cluster.snapshots().diff(
+                name, base, parse_size(offset), progress=partial(step, "searched")
+            )
+        ) as ranges,
         output.long_list("ranges") as listing,
     ):
         for start, length in ranges:
