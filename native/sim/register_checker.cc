@@ -112,7 +112,7 @@ std::optional<std::string> RegisterChecker::read(uint64_t first_unit,
 std::optional<std::string> RegisterChecker::read_stamps(uint64_t first_unit,
                                                         std::span<const uint64_t> stamps,
                                                         uint64_t begin_ns, uint64_t end_ns,
-                                                        const std::string& who) {
+                                                        const std::string& who, bool of_snapshot) {
   std::vector<uint64_t> values;
   const uint64_t count = stamps.size();
   values.reserve(count);
@@ -127,14 +127,17 @@ std::optional<std::string> RegisterChecker::read_stamps(uint64_t first_unit,
     if (!found)
       return where() + "bytes that nobody wrote there (" + describe_stamp(stamps[i]) + ")";
     const uint64_t write = *found;
+    uint64_t seen_by_ns = end_ns;
     if (write != 0) {
       const Write& item = writes_[write - 1];
+      if (of_snapshot && item.may_be_hidden) seen_by_ns = std::max(end_ns, item.end);
       if (item.zeros || number < item.first || number >= item.first + item.count) {
         return where() + "bytes of another place: " + describe(write);
       }
       if (item.begin > end_ns) return where() + "a value from the future: " + describe(write);
     }
-    if (i == 0 || values.back() != write) reads_.push_back({number, 0, write, begin_ns, end_ns});
+    if (i == 0 || values.back() != write)
+      reads_.push_back({number, 0, write, begin_ns, seen_by_ns});
     ++reads_.back().count;
     values.push_back(write);
   }

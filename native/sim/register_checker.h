@@ -61,8 +61,11 @@ class RegisterChecker {
   std::optional<std::string> read(uint64_t first_unit, std::span<const std::byte> bytes,
                                   uint64_t begin_ns, uint64_t end_ns, const std::string& who);
   std::optional<std::string> read_stamps(uint64_t first_unit, std::span<const uint64_t> stamps,
-                                         uint64_t begin_ns, uint64_t end_ns,
-                                         const std::string& who);
+                                         uint64_t begin_ns, uint64_t end_ns, const std::string& who,
+                                         bool of_snapshot = false);
+  // Until this write is acknowledged, a deposed leader whose clock had stopped may hide it from its
+  // writer, although a snapshot has it already (R9).
+  void may_be_hidden(uint64_t write) { writes_[write - 1].may_be_hidden = true; }
   // Everything that takes the whole history. Call once, at the end.
   std::optional<std::string> check() const;
 
@@ -79,6 +82,7 @@ class RegisterChecker {
     bool once = false;                   // certainly took effect at one time only
     uint64_t begin = 0, end = kForever;  // end: answered, or the bound, or forever
     size_t who = 0;                      // in names_
+    bool may_be_hidden = false;
   };
   struct Read {  // the units of a read, in a row, that had the value of one write
     uint64_t first, count;

@@ -111,6 +111,17 @@ TEST(RegisterChecker, FencedWriteDoesNotHappenAfterItsBound) {
   EXPECT_FALSE(h.good());
 }
 
+TEST(RegisterChecker, AStoppedClockHidesOnlyAWriteThatIsNotAcknowledgedYet) {
+  for (const uint64_t acknowledged : {7, 10}) {
+    History h;
+    const auto a = h.write(1, 2), b = h.write(3, acknowledged);
+    h.checker.may_be_hidden(b);
+    EXPECT_FALSE(h.checker.read_stamps(0, std::array{b}, 5, 6, "a snapshot", true));
+    EXPECT_FALSE(h.read(a, 8, 9));
+    EXPECT_EQ(h.good(), acknowledged == 10);
+  }
+}
+
 TEST(RegisterChecker, RetryAfterANewerAcknowledgedWrite) {
   History h;
   const auto a = h.write(1, 4);

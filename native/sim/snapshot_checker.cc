@@ -78,9 +78,9 @@ void SnapshotChecker::tell_registers() {
   }
   for (const auto& snapshot : snapshots_) {
     for (const Snapshot::Part& part : snapshot->parts) {
-      if (auto bad = snapshot->source->checker.read_stamps(part.range.first, part.stamps,
-                                                           begin_ns[snapshot->group],
-                                                           snapshot->taken_ns, name_of(*snapshot)))
+      if (auto bad = snapshot->source->checker.read_stamps(
+              part.range.first, part.stamps, begin_ns[snapshot->group], snapshot->taken_ns,
+              name_of(*snapshot), true))
         return verdict_.fail("R15 snapshot", *bad);
     }
   }

@@ -202,6 +202,7 @@ void Workload::submit(Request& request) {
                                                  request.begin_ns, name_);
   }
   if (request.write) fencing_.begun(request.write);
+  if (request.write && options_.late_reads) history_.checker.may_be_hidden(request.write);
   if (io.type == IoType::kWrite || io.type == IoType::kRead) {
     if (request.data.size() < io.bytes) request.data.resize(io.bytes);
     if (io.type == IoType::kWrite) {
