@@ -23,7 +23,7 @@ from curve_py.bench.temporary import temporary_cluster
 from curve_py.client import Cluster
 from curve_py.errors import CurveTimeoutError, UnavailableError, UnsupportedError
 from curve_py.local.cluster import STORE_BYTES_MIN
-from curve_py.types import CHUNK_BYTES, REGION_CHUNKS, SECTOR_BYTES
+from curve_py.types import BLOCK_BYTES, CHUNK_BYTES, REGION_CHUNKS, SECTOR_BYTES
 
 VOLUME = "full"
 WAL_BYTES = 1024**3
@@ -119,9 +119,10 @@ class SparseStore:
     def delete_volume(self) -> None:
         """Returns when its space is free."""
         self.cluster.volumes().delete(VOLUME, force=True, skip_trash=True)
-        _wait_until(
-            lambda: self.metric("used_bytes") < self.volume_bytes / 100, "keeps a deleted volume"
-        )
+        _wait_until(lambda: self._held_bytes() < self.volume_bytes / 20, "keeps a deleted volume")
+
+    def _held_bytes(self) -> float:
+        return self.metric("used_bytes") + self.metric("blocks_pending_free") * BLOCK_BYTES
 
     def wait_for_discards(self, quiet_seconds: float = 3.0) -> None:
         """Returns when the device has had no discard for so long."""
