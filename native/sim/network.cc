@@ -265,9 +265,10 @@ void Network::pump(Endpoint* end) {
       end->loop->complete(op, static_cast<int32_t>(end->sent));
       return;
     }
-    if (end->outstanding >= end->window) return;  // acknowledge() goes on
+    if (end->outstanding >= end->window) return plan_window_probe(end);  // acknowledge() goes on
     // Small pieces would breed smaller ones (the silly window syndrome, RFC 1122 4.2.3.4).
-    if (end->outstanding > 0 && end->window - end->outstanding < end->window / 4) return;
+    if (end->outstanding > 0 && end->window - end->outstanding < end->window / 4)
+      return plan_window_probe(end);
     size_t room = std::min(end->window - end->outstanding,
                            random_.chance(0.3) ? random_.skewed(64u << 10) : 64u << 10);
     io::StreamBackend::Segment segment;
@@ -320,6 +321,19 @@ void Network::watch_unacknowledged(Endpoint* end) {
     if (!end->loop || end->error || !unheard(*end)) return;
     world_.trace(end->loop->node, "unacknowledged", end->connection);
     break_end(end, ETIMEDOUT);
+  });
+}
+
+// A sender that waits for the window asks the other host now and then (RFC 9293 3.8.6.1). That is
+// how it learns of a reader that has lost its power with a full buffer.
+void Network::plan_window_probe(Endpoint* end) {
+  constexpr uint64_t kProbeNs = 200 * kMillisecond;
+  if (std::exchange(end->probe_planned, true)) return;
+  at(world_.now_ns() + kProbeNs, end, [this](Endpoint* end) {
+    end->probe_planned = false;
+    if (!end->loop || end->error || !end->send_op) return;
+    if (end->other->loop || unheard(*end) || !end->wire.empty()) return plan_window_probe(end);
+    reset_from(end->other);
   });
 }
 

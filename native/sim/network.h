@@ -52,7 +52,7 @@ struct StreamBackend {
 
   std::deque<Segment> wire;  // on the way from this end to the other
   uint64_t last_arrival = 0;
-  bool deliver_planned = false, held = false;
+  bool deliver_planned = false, held = false, probe_planned = false;
   uint64_t held_since = 0;
   uint64_t unacknowledged_ns_max = 0;  // 0: for ever
   uint64_t unacknowledged_since = 0;   // something is, and the other host cannot be heard; 0: no
@@ -136,6 +136,7 @@ class Network {
   void watch_unacknowledged(Endpoint* end);
   void plan_keep_alive(Endpoint* end);
   void look_at_idle(Endpoint* end);
+  void plan_window_probe(Endpoint* end);
   template <class Fn>
   void at(uint64_t time_ns, Endpoint* end, Fn fn);
   void reset_from(Endpoint* end);

@@ -224,6 +224,23 @@ TEST(Network, PowerCutMayLeaveAHalfOpenConnectionUntilTheHostIsBack) {
   EXPECT_GT(silent, 5);
 }
 
+TEST(Network, ASenderThatWaitsForTheWindowLearnsOfAPowerCut) {
+  for (uint64_t seed = 1; seed <= 10; ++seed) {
+    Pair p(seed);
+    p.join();
+    Wait send;
+    auto data = pattern(16u << 20);
+    iovec iov{data.data(), data.size()};
+    p.out->send(&send, {&iov, 1});
+    p.world.run_for(kSecond);
+    ASSERT_FALSE(send.finished);
+    p.world.crash(p.b, CrashKind::kPower);
+    p.world.restart(p.b);
+    p.world.run_for(2 * kSecond);
+    EXPECT_TRUE(send.finished) << "seed " << seed;
+  }
+}
+
 TEST(Network, WhoOnlyListensLearnsByKeepAliveThatTheOtherEndHasGivenUp) {
   for (const uint64_t keep_alive_ns : {io::kKeepAliveNs, 5 * kSecond}) {
     Pair p(3);

@@ -126,6 +126,7 @@ def test_a_check_of_a_thin_volume_compares_only_what_is_stored(store):
     assert compared() < 2000
 
 
+@pytest.mark.long
 def test_a_deleted_volume_is_discarded(store):
     store.wait_for_discards()
     before = store.device_counts().discarded_bytes
