@@ -366,9 +366,6 @@ void ChunkStore::release_block(uint32_t physical) {
   if (state_->space.is_taken(physical)) state_->space.give_back(physical);
   state_->space.unpin(physical);
 }
-uint64_t ChunkStore::block_offset_bytes(uint32_t physical) const {
-  return state_->geometry.block_offset(physical);
-}
 
 uint64_t ChunkStore::offset_bytes(Cell cell) const { return state_->geometry.cell_offset(cell); }
 

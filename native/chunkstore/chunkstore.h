@@ -301,7 +301,6 @@ class ChunkStore {
                                         // the block) is adjusted; op->durable as set
   // The same for reading: of a block that is taken or pinned, unchecked.
   void read_block(io::FileOp* op, uint32_t physical);
-  uint64_t block_offset_bytes(uint32_t physical) const;
   uint64_t offset_bytes(Cell cell) const;
   // Start-up; may block. 0 or -errno.
   int read_block_sync(uint32_t physical, std::span<std::byte> into);

@@ -383,7 +383,7 @@ TEST_F(ChunkStoreTest, AReadDuringAWriteOfTheSameBlockIsOldOrNewNeverAnError) {
 TEST_F(ChunkStoreTest, ADamagedSectorIsAnErrorOfThatSectorOnly) {
   store.write(1, kChunk, 5, 0xffff, 41, 9);
   const uint64_t at =
-      store->block_offset_bytes(store->block_state(1, kChunk, 5).physical) + 3 * kSectorBytes + 100;
+      store->offset_bytes(store->block_state(1, kChunk, 5).of(0)) + 3 * kSectorBytes + 100;
   real.flip(at, 0x10);
   PendingRead bad(store, 1, kChunk, 5, 1, 8);
   EXPECT_EQ(bad.wait(), -EILSEQ);

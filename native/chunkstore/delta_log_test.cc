@@ -50,7 +50,7 @@ struct Deltas : testing::Test, RealStore {
                             root.extents * sizeof(uint32_t) + segment * sizeof(LogSegment);
     LogSegment found;
     std::memcpy(&found, peek(offset, sizeof found).data(), sizeof found);
-    flip(store->block_offset_bytes(found.blocks[copy]) + 100, 1);
+    flip(store->offset_bytes({found.blocks[copy], 0}) + 100, 1);
   }
   int scrub() {
     int damaged = 0;

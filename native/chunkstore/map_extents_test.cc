@@ -88,7 +88,7 @@ TEST_F(SparseMap, ACorruptPageInAnExtentIsLostAlone) {
   check.op.id = {1, {7, chunks - 1}, 0};
   store->check_page(&check.op);
   ASSERT_EQ(check.wait(), 0);
-  ASSERT_GE(check.op.offset_bytes, store->block_offset_bytes(1));
+  ASSERT_GE(check.op.offset_bytes, store->offset_bytes({1, 0}));
   store.close();
   flip(check.op.offset_bytes + 100, 1);
   store.open();

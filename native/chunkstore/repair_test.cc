@@ -33,8 +33,7 @@ struct RepairTest : testing::Test {
     store.write(1, kChunk, 5, 0xffff, 41, 9);
   }
   uint64_t offset(uint32_t sector) {
-    return store->block_offset_bytes(store->block_state(1, kChunk, 5).physical) +
-           sector * kSectorBytes;
+    return store->offset_bytes(store->block_state(1, kChunk, 5).of(0)) + sector * kSectorBytes;
   }
   void damage(uint32_t sector) { real.flip(offset(sector) + 9, 1); }
 };

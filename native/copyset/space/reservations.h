@@ -91,7 +91,7 @@ class Reservations {
 
     const InChunk& in(const ChunkKey& chunk) const;
   };
-  // Who asks for blocks.
+  // The caller of a reservation is a leader, a follower or recovery.
   struct Asker {
     uint32_t* new_blocks = nullptr;  // null except on the leader
     bool pays_back = false;
