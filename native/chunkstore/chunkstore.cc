@@ -409,6 +409,22 @@ void ChunkStore::stop_trimming() { state_->trimmer.disable(); }
 bool ChunkStore::discard_running() const { return !state_->trimmer.idle(); }
 
 io::Silence ChunkStore::silence() const { return state_->file.silence(); }
+io::Work ChunkStore::work() const { return state_->file.work(); }
+
+// A free block may be read without touching the medium. The blocks in use tend to be the low ones.
+void ChunkStore::read_anywhere(io::FileOp* op, uint64_t random) {
+  State& s = *state_;
+  op->offset_bytes = kSuperblockOffsets[0];
+  for (uint64_t range = s.geometry.blocks; range != 0; range /= 2) {
+    const auto block = static_cast<uint32_t>(1 + random % range);
+    if (s.space.is_free(block)) continue;
+    op->offset_bytes = s.geometry.block_offset(block);
+    break;
+  }
+  s.file.read(op);
+}
+
+const std::string& ChunkStore::growth_obstacle() const { return state_->growth_obstacle; }
 
 Usage ChunkStore::usage() const {
   const State& s = *state_;

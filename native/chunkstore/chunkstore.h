@@ -241,6 +241,13 @@ struct Usage {
   uint64_t log_bytes = 0;          // in one copy of the delta log
 };
 
+// A store grows while it is opened. Where it cannot, it opens at its old size.
+struct Growth {
+  uint64_t bytes = 0;  // 0: all of the device. A file that is larger is used whole
+  // Older programs refuse a grown store, so its owner must agree. Null: it does not grow.
+  std::function<Outcome(std::span<const GroupBlob>)> permit;
+};
+
 class ChunkStore {
  public:
   // Where no complete store is (else kExists). The superblocks come last and make it one.
@@ -258,7 +265,9 @@ class ChunkStore {
   // it.
   // `read_only`: for inspection; changes nothing, and nothing but the map may be asked.
   static Result<std::unique_ptr<ChunkStore>> open(io::Loop& loop, base::BufferPool& pool,
-                                                  const std::string& path, bool read_only = false);
+                                                  const std::string& path, bool read_only = false,
+                                                  const Growth& growth = {});
+  const std::string& growth_obstacle() const;  // why it has not grown as asked; else empty
   ~ChunkStore();
 
   const StoreId& store_id() const;
@@ -395,7 +404,9 @@ class ChunkStore {
   void stop_trimming();
   bool discard_running() const;
   Usage usage() const;
-  io::Silence silence() const;  // of its file
+  io::Silence silence() const;                          // of its file
+  io::Work work() const;                                // likewise
+  void read_anywhere(io::FileOp* op, uint64_t random);  // one sector, to time the device
   bool failed()
       const;  // a write or sync of the device failed (never retried): no checkpoint any more
   // Compares maps, reference counts and free space, block by block. Slow: tests and simulation.

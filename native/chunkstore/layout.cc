@@ -17,14 +17,28 @@ uint32_t pages_for(uint64_t blocks) {
   return static_cast<uint32_t>(std::max(blocks / 16, std::min<uint64_t>(1024, blocks / 4)));
 }
 
-void place(Geometry& g, uint64_t features) {
-  g.pages = pages_for(g.blocks);
+uint64_t blob_bytes_for(uint64_t bytes) {
+  return std::clamp(bytes / 128 / kBlockBytes * kBlockBytes, kBlobBytesMin, kBlobBytesMax);
+}
+
+Outcome check_not_too_large(uint64_t bytes) {
+  if (bytes <= (uint64_t{UINT32_MAX} - 1) * kBlockBytes) return {};
+  return Error{Code::kInvalid, "a store of " + std::to_string(bytes) +
+                                   " bytes is too large: block numbers have 32 bits"};
+}
+
+void size_roots(Geometry& g, uint64_t features) {
   // If every mapped block has a page of its own, one block in nine is an extent.
   if (features & kFeatureMapExtents)
     g.extents_max = static_cast<uint32_t>(g.blocks / (kPagesPerExtent + 1));
   g.root_bytes = round_up(kRootHeaderBytes + sizeof(PageName) * g.pages_max() +
                               sizeof(uint32_t) * g.extents_max + g.blob_bytes,
                           kAlign);
+}
+
+void place(Geometry& g, uint64_t features) {
+  g.pages = pages_for(g.blocks);
+  size_roots(g, features);
   g.pages_offset = kRootsOffset + 2 * g.root_bytes;
   g.blocks_offset = round_up(g.pages_offset + 2ull * g.pages * kStructBytes, kAlign);
 }
@@ -34,9 +48,7 @@ void place(Geometry& g, uint64_t features) {
 Result<Geometry> plan_geometry(uint64_t bytes, uint64_t blob_bytes, uint64_t features) {
   Geometry g;
   g.bytes = bytes / kBlockBytes * kBlockBytes;
-  g.blob_bytes = blob_bytes ? round_up(blob_bytes, kStructBytes)
-                            : std::clamp(bytes / 128 / kBlockBytes * kBlockBytes, kBlobBytesMin,
-                                         kBlobBytesMax);
+  g.blob_bytes = blob_bytes ? round_up(blob_bytes, kStructBytes) : blob_bytes_for(bytes);
   const auto too_small = [&] {
     return Error{Code::kNoSpace, "a store of " + std::to_string(bytes) +
                                      " bytes is too small: at least " +
@@ -45,9 +57,7 @@ Result<Geometry> plan_geometry(uint64_t bytes, uint64_t blob_bytes, uint64_t fea
   };
   if (g.blob_bytes > (1ull << 40) || bytes < std::max(kStoreBytesMin, 8 * g.blob_bytes))
     return too_small();
-  if (bytes > (uint64_t{UINT32_MAX} - 1) * kBlockBytes)
-    return Error{Code::kInvalid, "a store of " + std::to_string(bytes) +
-                                     " bytes is too large: block numbers have 32 bits"};
+  if (auto fits = check_not_too_large(bytes); !fits) return fits.error();
   // From above: a first guess without metadata, then down to what fits. Each step is exact for its
   // own number of pages.
   g.blocks = g.bytes / kBlockBytes;
@@ -59,6 +69,27 @@ Result<Geometry> plan_geometry(uint64_t bytes, uint64_t blob_bytes, uint64_t fea
     if (g.blocks < 16) return too_small();
   }
   return too_small();
+}
+
+Result<Geometry> plan_grown_geometry(const Geometry& formatted, uint64_t bytes) {
+  if (auto fits = check_not_too_large(bytes); !fits) return fits.error();
+  const Error too_small{Code::kNoSpace, std::to_string(bytes) + " bytes would add no block"};
+  Geometry g = formatted;
+  g.bytes = bytes / kBlockBytes * kBlockBytes;
+  if (g.bytes <= formatted.bytes) return too_small;
+  g.blob_bytes = std::max(formatted.blob_bytes, blob_bytes_for(g.bytes));
+  g.blocks = (g.bytes - g.blocks_offset) / kBlockBytes;  // an upper bound, for the roots' size
+  size_roots(g, kFeatureMapExtents);
+  if (g.bytes <= formatted.bytes + 2 * g.root_bytes) return too_small;
+  g.roots_offset = g.bytes - 2 * g.root_bytes;
+  g.blocks = (g.roots_offset - g.blocks_offset) / kBlockBytes;
+  return g;
+}
+
+Result<Geometry> geometry_of(const Superblock& s) {
+  if (!(s.features & kFeatureGrown)) return plan_geometry(s.bytes, s.blob_bytes, s.features);
+  auto formatted = plan_geometry(s.formatted_bytes, s.formatted_blob_bytes, s.formatted_features);
+  return formatted ? plan_grown_geometry(*formatted, s.bytes) : formatted;
 }
 
 std::string hex(uint64_t value) {

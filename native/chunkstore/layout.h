@@ -3,7 +3,7 @@
 //
 // Invariants: all integers are little-endian; every structure is sealed by a CRC32C over all its
 // bytes behind the CRC field; spare bytes are zero. Geometry is a pure function of (bytes, blob
-// area, features), so a superblock cannot lie about it.
+// area, features) at the format and of the present bytes, so a superblock cannot lie about it.
 #pragma once
 
 #include <array>
@@ -36,7 +36,8 @@ inline constexpr uint64_t kBlobBytesMin = 1ull << 20, kBlobBytesMax = 512ull << 
 
 // Feature bits of the superblock. A store with a bit that is not known here is refused.
 inline constexpr uint64_t kFeatureMapExtents = 1;  // map_extents.h
-inline constexpr uint64_t kFeaturesKnown = kFeatureMapExtents;
+inline constexpr uint64_t kFeatureGrown = 2;       // the roots lie behind the blocks
+inline constexpr uint64_t kFeaturesKnown = kFeatureMapExtents | kFeatureGrown;
 
 inline constexpr uint32_t kPagesPerExtent = kBlockBytes / (2 * kStructBytes);  // 8
 
@@ -54,7 +55,8 @@ struct Superblock {
   uint32_t reserve_percent;  // of a small store more is kept: open.cc
   uint64_t incarnation;
   uint64_t features;
-  std::array<std::byte, 3992> spare;
+  uint64_t formatted_bytes, formatted_blob_bytes, formatted_features;  // only with kFeatureGrown
+  std::array<std::byte, 3968> spare;
 };
 static_assert(sizeof(Superblock) == kStructBytes);
 static_assert(std::is_trivially_copyable_v<Superblock>);
@@ -178,12 +180,13 @@ struct Geometry {
   uint32_t pages = 0;        // of the pool, numbered 0 .. pages - 1
   uint32_t extents_max = 0;  // their pages follow those of the pool; 0: the map cannot grow
   uint64_t root_bytes = 0;   // of one root slot
+  uint64_t roots_offset = kRootsOffset;
   uint64_t pages_offset = 0;
   uint64_t blocks_offset = 0;
 
   uint32_t first_page_of(uint32_t extent) const { return pages + extent * kPagesPerExtent; }
   uint32_t pages_max() const { return first_page_of(extents_max); }
-  uint64_t root_offset(uint32_t slot) const { return kRootsOffset + slot * root_bytes; }
+  uint64_t root_offset(uint32_t slot) const { return roots_offset + slot * root_bytes; }
   uint64_t page_offset(uint32_t number, uint32_t slot) const {
     return pages_offset + (static_cast<uint64_t>(slot) * pages + number) * kStructBytes;
   }
@@ -198,7 +201,11 @@ struct Geometry {
 // The pool has a sixteenth as many pages as the store has blocks (at least 1024, or a quarter of
 // the blocks of a small store). `blob_bytes` 0: by size. kNoSpace names the minimum.
 Result<Geometry> plan_geometry(uint64_t bytes, uint64_t blob_bytes,
-                               uint64_t features = kFeaturesKnown);
+                               uint64_t features = kFeatureMapExtents);
+// A grown store keeps the pool and the blocks of its format. Further blocks follow them, and larger
+// roots take the end. Its map can always grow. kNoSpace: no block would be gained.
+Result<Geometry> plan_grown_geometry(const Geometry& formatted, uint64_t bytes);
+Result<Geometry> geometry_of(const Superblock& superblock);
 
 // "PATH: STRUCTURE at offset N is damaged: expected X, found Y; REMEDY"
 Error damage(const std::string& path, const std::string& structure, uint64_t offset_bytes,

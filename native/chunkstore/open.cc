@@ -11,6 +11,7 @@
 #include "native/base/bytes.h"
 #include "native/base/log.h"
 #include "native/base/mutant.h"
+#include "native/chunkstore/startup_io.h"
 #include "native/chunkstore/store_state.h"
 #include "native/io/patient_read.h"
 
@@ -22,54 +23,17 @@ namespace {
 
 constexpr uint32_t kReservePercentMax = 50;
 constexpr uint64_t kReserveBlocksMin = 136;  // halves for four leaders: one write of 1 MiB each
-constexpr size_t kScanBytes = 4u << 20;      // of one sequential read
 
-Error io_error(const std::string& path, const std::string& what, uint64_t offset, int error) {
-  return {Code::kIo, path + ": " + what + " at offset " + std::to_string(offset) + ": " +
-                         std::strerror(-error) + "; check the device"};
-}
-
-constexpr int kReadAttempts = 3;
-
+// A growth that was interrupted between the two copies has left different sizes.
 bool same_store(const Superblock& a, const Superblock& b) {
-  return a.store == b.store && a.cluster == b.cluster && a.bytes == b.bytes &&
-         a.blob_bytes == b.blob_bytes && a.format_version == b.format_version &&
-         a.features == b.features;
-}
-
-struct Aligned {  // start-up only
-  explicit Aligned(size_t bytes)
-      : data(static_cast<std::byte*>(std::aligned_alloc(4096, bytes))), size(bytes) {
-    if (data == nullptr) std::abort();
-    std::memset(data, 0, bytes);
-  }
-  ~Aligned() { std::free(data); }
-  Aligned(const Aligned&) = delete;
-  Aligned& operator=(const Aligned&) = delete;
-  std::span<std::byte> span() { return {data, size}; }
-  template <class T>
-  T& as(size_t number = 0) {
-    return reinterpret_cast<T*>(data)[number];
-  }
-  std::byte* data;
-  size_t size;
-};
-
-// One after the other, `first` first: where a copy is bad it must be that one, so that at any
-// moment one is whole.
-Outcome write_superblocks(io::File& file, const std::string& path, Superblock superblock,
-                          int first) {
-  superblock.crc = seal_of(superblock);
-  Aligned bytes(kStructBytes);
-  bytes.as<Superblock>() = superblock;
-  for (int copy : {first, 1 - first}) {
-    const uint64_t offset = kSuperblockOffsets[copy];
-    if (int error = file.write_sync(offset, bytes.span()))
-      return io_error(path, "cannot write the superblock", offset, error);
-    if (int error = file.sync_sync())
-      return io_error(path, "cannot sync the superblock", offset, error);
-  }
-  return {};
+  const auto has_grown = [](const Superblock& from, const Superblock& to) {
+    return (to.features & kFeatureGrown) && to.bytes > from.bytes &&
+           to.blocks_offset == from.blocks_offset && to.incarnation > from.incarnation;
+  };
+  const bool same_sizes =
+      a.bytes == b.bytes && a.blob_bytes == b.blob_bytes && a.features == b.features;
+  return a.store == b.store && a.cluster == b.cluster && a.format_version == b.format_version &&
+         (same_sizes || has_grown(a, b) || has_grown(b, a));
 }
 
 // The store that is in the file; none where formatting never wrote a superblock. R1: one that is
@@ -193,15 +157,23 @@ Outcome ChunkStore::format(io::Loop& loop, const std::string& path, const Format
 }
 
 Result<std::unique_ptr<ChunkStore>> ChunkStore::open(io::Loop& loop, base::BufferPool& pool,
-                                                     const std::string& path, bool read_only) {
+                                                     const std::string& path, bool read_only,
+                                                     const Growth& growth) {
   auto state = std::make_unique<State>(loop, pool);
   state->path = path;
   state->read_only = read_only;
   auto file = io::File::open(loop, path, {.read_only = read_only});
   if (!file) return file.error();
   state->file = std::move(*file);
-  for (auto step : {&State::read_superblock, &State::read_root, &State::read_log,
-                    &State::read_pages, &State::start_incarnation})
+  for (auto step : {&State::read_superblock, &State::read_root})
+    if (auto outcome = (state.get()->*step)(); !outcome) return outcome.error();
+  const Result<bool> grown = state->grow(growth);
+  if (!grown) return grown.error();
+  if (*grown) {
+    state.reset();
+    return open(loop, pool, path);
+  }
+  for (auto step : {&State::read_log, &State::read_pages, &State::start_incarnation})
     if (auto outcome = (state.get()->*step)(); !outcome) return outcome.error();
   return std::unique_ptr<ChunkStore>(new ChunkStore(std::move(state)));
 }
@@ -262,7 +234,7 @@ Outcome State::check_superblock(uint64_t offset) {
     return Error{Code::kVersion, where + ": features " + hex(superblock.features) +
                                      ", this program knows " + hex(kFeaturesKnown) +
                                      "; use a newer program"};
-  auto plan = plan_geometry(superblock.bytes, superblock.blob_bytes, superblock.features);
+  auto plan = geometry_of(superblock);
   if (!plan || plan->bytes != superblock.bytes || plan->blob_bytes != superblock.blob_bytes ||
       plan->blocks != superblock.blocks || plan->blocks_offset != superblock.blocks_offset ||
       plan->pages != superblock.pages || superblock.reserve_percent > kReservePercentMax ||

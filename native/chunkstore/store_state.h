@@ -109,6 +109,7 @@ struct ChunkStore::State {
   bool blobs_large = false;  // and that was logged
   Checkpoint checkpoint;
   bool failed = false, read_only = false;
+  std::string growth_obstacle;
   uint32_t pages_lost = 0;
   uint64_t read_errors = 0, crc_errors = 0;
   uint32_t writes_running = 0;
@@ -212,6 +213,11 @@ struct ChunkStore::State {
   Outcome load_page(uint32_t number, PageSlot& found);
   Flaw load_block(Page& page, uint32_t slot, const PageSlot& found);
   Outcome start_incarnation();
+
+  // grow.cc
+  Result<bool> grow(const Growth& growth);  // true: the store must be opened anew
+  Outcome prepare_growth(const Superblock& grown, const Geometry& to);
+  Outcome copy_root(const Geometry& to);
 };
 
 // Writes the sectors of `mask` to op->to, with one operation for each run.
