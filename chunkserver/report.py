@@ -11,6 +11,8 @@ A NativeStatus has these keys, `copysets` apart from the rest (ids are UUIDs: 16
   features_supported, features_enabled: masks (curve_py/features.py),
   failure: a sentence when the store is out of service, else "",
   reverted_at_ms: when the store was last found in an earlier state (R19), else 0,
+  unfitness: the fields of the message Unfitness; `cause` is "" while the store is fit to lead,
+  growth_obstacle: why the store has not grown as asked, else "",
   counters: {name: number that only rises}, gauges: {name: number},
   latency: {operation: {"buckets_us": [upper bounds], "counts": [one more than bounds],
             "sum_us": number}}, for read and write (from frame to answer, where this store leads),
@@ -46,6 +48,7 @@ def id_bytes(value: Any) -> bytes:
 
 def store_report(status: dict[str, Any]) -> pb.StoreReport:
     """What the metaservers use of it."""
+    unfitness = status.get("unfitness", {})
     return pb.StoreReport(
         usage=pb.StoreUsage(
             capacity_bytes=int(status.get("capacity_bytes", 0)),
@@ -61,6 +64,8 @@ def store_report(status: dict[str, Any]) -> pb.StoreReport:
         io_path=str(status.get("io_path", "")),
         features=store_features(status),
         reverted_at_ms=int(status.get("reverted_at_ms", 0)),
+        unfitness=unfitness if unfitness.get("cause") else None,
+        growth_obstacle=str(status.get("growth_obstacle", "")),
     )
 
 

@@ -103,7 +103,9 @@ class ChunkserverSettings(ServiceSettings):
         b"", description="UUID of the cluster. Required with format and format_once."
     )
     data_bytes: SizeBytes = Field(
-        0, description="Size of a new store's data. 0: 10 GiB, or all of data_device."
+        0,
+        description="Size of the store's data. 0: 10 GiB for a new file, and otherwise all of "
+        "the file or of data_device. A store grows to it at a start, and never shrinks.",
     )
     wal_bytes: SectorBytes = Field(
         0,

@@ -157,7 +157,11 @@ def open_store(settings: ChunkserverSettings, credential: Credential) -> NativeS
             peers=str(settings.store_path / "peers.json"),
             listen=settings.data_listen,
             secret=credential.secret(),
-            options={**settings.options, "headroom_percent": settings.headroom_percent},
+            options={
+                **settings.options,
+                "headroom_percent": settings.headroom_percent,
+                "data_bytes": settings.data_bytes,
+            },
         )
     except CorruptError as error:
         remedy = _DAMAGE_REMEDY if was_complete(settings) else _UNUSED_REMEDY

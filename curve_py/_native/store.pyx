@@ -146,7 +146,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
     cdef cppclass ServerCounters:
         uint64_t reads, writes, zeroes, read_bytes, written_bytes, refused, parked
         uint64_t wal_appends, checkpoints, background_blocks, syncs_started, syncs_finished, sync_bytes
-        uint64_t waited, corrupt_reads, merges, layer_bytes_moved, layer_jobs, load_misses, status_requests
+        uint64_t handed_over, waited, corrupt_reads, merges, layer_bytes_moved, layer_jobs, load_misses, status_requests
         uint64_t damaged_sectors, repaired_sectors, repairs_failed, repairs_answered, repairs_dropped, blocks_restored
     cdef cppclass ServerLatency:
         Latency read, write, replicate, wal_append
@@ -154,7 +154,11 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         StoreId store
         string address
         cbool connected
+    cdef cppclass Unfitness:
+        uint64_t volume, read_ns, peer_read_ns
     cdef cppclass ServerStatus:
+        Unfitness unfitness
+        string growth_obstacle
         StoreId store
         StoreId cluster
         uint64_t incarnation, reverted_at_ns
@@ -238,6 +242,7 @@ cdef extern from "curve_py/_native/store_glue.h" namespace "curve::glue" nogil:
         vector[uint64_t] gone
     CopysetChanges copyset_changes(const ServerStatus& before, const ServerStatus& now)
     string code_text(Code code)
+    int unfit_cause(const ServerStatus& status)
     size_t io_path_number(const ServerStatus& status)
     cbool store_device(const string& path, string& into, Error& error)
     cbool store_inspect(const string& wal, const string& data, string& into, Error& error)
@@ -259,6 +264,7 @@ _LAYER_STEPS = {"hold": 1, "cut": 2, "branch": 3, "flatten": 4, "load": 5}  # La
 _WRITE_OFF_STEPS = ("hold", "lead", "admit")
 _TRACE_STAGES = ("client", "network", "queue", "log", "follower", "commit", "answer", "total")  # TraceStage
 _IO_PATHS = ("file", "block", "nvme-passthrough")  # io::IoPath
+_UNFIT_CAUSES = ("", "link", "disk", "deposed")  # Unfitness::Cause
 _BLOCK_BYTES = 65536
 
 
@@ -404,7 +410,8 @@ cdef class StoreStatus:
 
     def is_like(self, StoreStatus since not None):
         cdef CopysetChanges changes = copyset_changes(since._status, self._status)
-        return changes.changed.empty() and changes.gone.empty() and self._status.failure == since._status.failure
+        return (changes.changed.empty() and changes.gone.empty() and self._status.failure == since._status.failure
+                and unfit_cause(self._status) == unfit_cause(since._status))
 
     def gone(self, StoreStatus since not None):
         return list(copyset_changes(since._status, self._status).gone)
@@ -421,6 +428,11 @@ cdef class StoreStatus:
             "wal_capacity_bytes": status.wal_capacity_bytes, "wal_used_bytes": status.wal_used_bytes,
             "direct_io": bool(status.direct_io), "io_path": _IO_PATHS[io_path_number(self._status)],
             "failure": status.failure.decode(), "reverted_at_ms": status.reverted_at_ns // 1000000,
+            "growth_obstacle": status.growth_obstacle.decode(errors="replace"),
+            "unfitness": {
+                "cause": _UNFIT_CAUSES[unfit_cause(self._status)], "volume_id": status.unfitness.volume,
+                "read_us": status.unfitness.read_ns // 1000, "peer_read_us": status.unfitness.peer_read_ns // 1000,
+            },
             "features_supported": kFeaturesSupported, "features_enabled": status.features,
             "scrub": {
                 "running": bool(status.scrub.running), "bytes_per_second": status.scrub.bytes_per_second,
@@ -446,13 +458,14 @@ cdef class StoreStatus:
                 "scrub_chunks_differ": status.scrub.chunks_differ,
                 "waited_for_log": k2.waited, "status_requests": k2.status_requests,
                 "layer_moved_bytes": k2.layer_bytes_moved, "layer_jobs": k2.layer_jobs,
-                "load_misses": k2.load_misses, "map_written_bytes": status.map_written_bytes,
+                "handed_over": k2.handed_over, "load_misses": k2.load_misses, "map_written_bytes": status.map_written_bytes,
             },
             "gauges": {
                 "sessions": status.sessions, "blocks_reserved": status.blocks_reserved,
                 "blocks_pending_free": status.blocks_pending_free, "pages_total": status.pages_total,
                 "pages_free": status.pages_free, "wal_torn_tail": int(status.wal_torn_tail),
                 "wal_damaged": int(status.wal_damaged), "pages_lost": status.pages_lost,
+                "unfit": int(unfit_cause(self._status) != 0),
                 "out_of_service": int(not status.failure.empty()),
                 "scrub_running": int(status.scrub.running),
                 "scrub_finished_seconds": status.scrub.finished_ns // 1000000000,

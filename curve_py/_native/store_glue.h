@@ -56,6 +56,8 @@ inline bool store_option(copyset::ServerOptions& options, const std::string& nam
     options.layer_bytes_per_second = value;
   else if (name == "trim")
     options.trim = value != 0;
+  else if (name == "data_bytes")
+    options.data_bytes = value;
   else if (name == "headroom_percent")
     options.headroom_percent = static_cast<uint32_t>(value);
   else if (name == "wal_inflight_appends_max")
@@ -70,6 +72,10 @@ inline bool store_open(const std::string& wal, const std::string& data, const st
                        std::unique_ptr<copyset::StoreNode>& into, Error& error) {
   const auto key = to_bytes(secret);
   return take(copyset::StoreNode::open({wal, data}, listen, key, options), into, error);
+}
+
+inline int unfit_cause(const copyset::ServerStatus& status) {
+  return static_cast<int>(status.unfitness.cause);
 }
 
 inline replica::Genesis genesis(CopysetId id, const std::vector<StoreId>& stores,

@@ -87,6 +87,7 @@ cdef extern from "native/export/volume_node.h" namespace "curve::exports" nogil:
         void lose(uint64_t volume)
         uint64_t size_bytes(uint64_t volume)
         ClientStats stats(uint64_t volume)
+        string stalls(uint64_t waited_ns_min)
         void disown(uint64_t ticket)
         int fd()
         vector[Completion] poll(size_t max)
@@ -287,6 +288,14 @@ cdef class VolumeNode:
                 "inflight": s.inflight, "longest_ns": s.longest_ns, "errors": s.errors,
                 "read_ns": s.read_ns, "write_ns": s.write_ns, "completed": s.completed,
                 "unanswered": s.unanswered, "throttled": s.throttled}
+
+    def stalls(self, uint64_t waited_ns_min):
+        """Of the volumes with a request that has waited so long, as curve_py.client.stalls reads them."""
+        cdef CVolumeNode* node = self._open()
+        cdef string found
+        with nogil:
+            found = node.stalls(waited_ns_min)
+        return <bytes>found
 
     def transfer(self, uint64_t volume, int operation, uint64_t offset, uint64_t size, memory=None, bint no_unmap=False,
                  uint64_t changed_since=0):

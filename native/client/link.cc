@@ -117,7 +117,7 @@ void VolumeClientState::link_closed(Link* link) {
   link->connection = nullptr;
   link->open = false;
   for (const auto& copyset : copysets) {
-    if (copyset->leader == link) copyset->leader = nullptr;
+    if (copyset->leader == link) copyset->unreached = std::exchange(copyset->leader, nullptr);
   }
   while (Piece* piece = link->inflight.front()) {
     ++stats.retries;

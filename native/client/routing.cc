@@ -53,6 +53,7 @@ void VolumeClientState::adopt_copysets() {
     copyset->replicas.clear();
     for (uint16_t store : route.stores) copyset->replicas.push_back(link_of_store[store]);
     copyset->preferred = copyset->replicas[route.preferred];
+    copyset->unreached = nullptr;
     if (!copyset->leader || replica_of(copyset.get(), copyset->leader->store) == copyset->leader)
       continue;
     copyset->leader = nullptr;
@@ -155,6 +156,17 @@ void VolumeClientState::probe_all(Copyset* copyset) {
   for (Link* link : copyset->replicas) probe(copyset, link);
 }
 
+void VolumeClientState::complain(const Copyset& copyset, const Link& accused, Link* witness) {
+  if (!witness->open) return;
+  const wire::RequestBody body{.volume = map.volume,
+                               .epoch = map.epoch,
+                               .copyset = copyset.id,
+                               .flags = wire::kFlagComplaint};
+  witness->connection->send(wire::FrameType::kProbe, kProbeTag | copyset.index,
+                            wire::body_bytes(body), wire::body_bytes(accused.store));
+  expect_answer(witness);
+}
+
 void VolumeClientState::search(Copyset* copyset) {
   if (copyset->searching) return;
   copyset->searching = true;
@@ -197,7 +209,9 @@ void VolumeClientState::retry(Copyset* copyset) {
 
 // `link` leads in `term`, or is said to.
 void VolumeClientState::learn(Copyset* copyset, Link* link, Term term) {
-  if (term == 0 || term < copyset->term || !link->open) return;
+  if (term == 0 || term < copyset->term) return;
+  copyset->unreached = link->open ? nullptr : link;
+  if (!link->open) return;
   const bool higher = term > copyset->term;
   // Within one term there is one leader; the first that was named stays until it is doubted.
   if (!higher && copyset->leader && copyset->leader != link) return;
@@ -309,6 +323,8 @@ void VolumeClientState::on_reply(Link* link, wire::Frame& frame) {
   if (!has_all(*piece, frame)) return malformed(link);
   if (reply.flags & wire::kReplyTraced) send_trace(*piece, link);
   link->silences = 0;
+  link->answered_bytes +=
+      piece->payload || piece->type == wire::FrameType::kRead ? piece->bytes : 0;
   leave_link(piece);
   if (is_change(piece->type)) changed(piece->copyset);  // a read says nothing of changes
   switch (piece->type) {

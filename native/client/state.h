@@ -27,19 +27,18 @@
 #include <string>
 #include <vector>
 
+#include "native/client/link_tests.h"
 #include "native/client/volume_client.h"
 #include "native/wire/connection.h"
 
 namespace curve::client {
-
-struct Copyset;
-struct Link;
 
 inline constexpr uint32_t kCrcsInline = 17;  // a 64 KiB write that is not sector-aligned
 
 // One request to one copyset.
 struct Piece : base::ListHook {  // in a link's inflight list, in a copyset's waiting list, or free
   IoRequest* request = nullptr;  // null: free
+  Waiting age;
   Copyset* copyset = nullptr;
   Link* link = nullptr;  // sent over it, not answered
   uint32_t slot = 0;
@@ -72,6 +71,8 @@ struct Link {
   bool dialled_before = false;
   uint64_t asked_ns = 0;  // when the first frame was sent after the last one came
   uint32_t silences = 0;  // that ended a connection since a piece was answered
+  uint64_t answered_bytes = 0;
+  LinkRecord record;
   uint64_t backoff_ns = 0;
   io::Timer redial;
   base::List<Piece> inflight;  // oldest first
@@ -83,8 +84,9 @@ struct Copyset {
   CopysetId id = 0;
   std::vector<Link*> replicas;
   Link* preferred = nullptr;
-  Link* leader = nullptr;  // Invariant: open, or null
-  Term term = 0;           // Invariant: never falls
+  Link* leader = nullptr;     // Invariant: open, or null
+  Link* unreached = nullptr;  // is said to lead, or has led, and has no connection
+  Term term = 0;              // Invariant: never falls
   bool searching = false;
   uint64_t retried_ns = 0;
   bool backing_off = false;  // changes, and what was refused, wait for `retry`
@@ -129,6 +131,7 @@ struct VolumeClientState {
   io::Timer watch;                  // looks for silence while answers are owed
   Throttle throttle;                // holds requests instead of `waiting` while there are limits
   io::Timer throttle_due;
+  LinkTests link_tests{*this};
   bool fenced = false;
   bool closing = false;
   std::function<void()> closed;
@@ -176,6 +179,7 @@ struct VolumeClientState {
   void back_off(Copyset* copyset);
   void probe(Copyset* copyset, Link* link);
   void probe_all(Copyset* copyset);
+  void complain(const Copyset& copyset, const Link& accused, Link* witness);
   void retry(Copyset* copyset);
   void learn(Copyset* copyset, Link* link, Term term);
   void on_reply(Link* link, wire::Frame& frame);

@@ -41,6 +41,7 @@ VolumeClientState::VolumeClientState(io::Loop& the_loop, base::BufferPool& the_p
   free_pieces.reserve(options.inflight_pieces_max);
   for (uint32_t slot = options.inflight_pieces_max; slot-- > 0;) {
     pieces[slot].slot = slot;
+    pieces[slot].age.piece = &pieces[slot];
     free_pieces.push_back(slot);
   }
   later.owner = watch.owner = throttle_due.owner = this;
@@ -136,6 +137,7 @@ uint32_t VolumeClientState::admit_piece(IoRequest* request) {
   const uint32_t data_bytes = has_data ? piece->wanted_bytes : 0;
   inflight_bytes += has_data ? piece->bytes : 0;
   ++request->pieces_left;
+  link_tests.watch(piece->age);
   dispatch(piece);
   return data_bytes;
 }
@@ -161,6 +163,7 @@ void VolumeClientState::disown(IoRequest* request) {
 
 void VolumeClientState::release(Piece* piece) {
   inflight_bytes -= piece->payload || piece->type == wire::FrameType::kRead ? piece->bytes : 0;
+  piece->age.unlink();
   piece->request = nullptr;
   piece->link = nullptr;
   piece->payload = {};
@@ -215,7 +218,7 @@ void VolumeClientState::run_later() {
   if (!closing || !closed) return;
   const bool idle =
       std::none_of(links.begin(), links.end(), [](const auto& link) { return link->connection; });
-  if (!idle) return;  // the last link_closed() comes here again
+  if (!idle || !link_tests.idle()) return;  // the last link_closed() comes here again
   const auto run = std::move(closed);
   closed = nullptr;
   run();
@@ -241,6 +244,7 @@ void VolumeClientState::fail_all(Code code) {
     if (--request->pieces_left == 0 && request->split_bytes == request->bytes)
       finish_later(request);
   }
+  link_tests.stop();
   loop.disarm(&throttle_due);
   while (IoRequest* request = throttle.pop()) waiting.push_back(request);
   while (IoRequest* request = waiting.pop_front()) {
@@ -357,6 +361,8 @@ ClientStats VolumeClient::stats() const {
   stats.unanswered = state_->options.inflight_pieces_max - state_->free_pieces.size();
   return stats;
 }
+
+Stall VolumeClient::stall() const { return state_->link_tests.stall(); }
 
 void VolumeClient::update_map(VolumeMap map) {
   State& s = *state_;

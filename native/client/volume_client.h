@@ -61,7 +61,27 @@ struct ClientOptions {
   uint64_t inflight_bytes_max = 256u << 20;  // likewise
   // False: a large write keeps its unaligned edges, as in version 0.1.0. Stores must take both.
   bool splits_at_blocks = true;
+  // A piece that has waited so long makes the client test its links (link_tests.h). 0: never.
+  uint64_t slow_ns = 100'000'000;
 };
+
+// The piece that has waited longest, and what the client suspects.
+struct Stall {
+  enum class Suspect : uint32_t {
+    kStore = 0,     // `store` leads and its link is well: its disk, its followers, space or a load
+    kLink = 1,      // the link to `store`, and not those to the other replicas
+    kOwnLink = 2,   // several replicas are reached badly or not at all
+    kNoLeader = 3,  // the replicas that answer know no leader
+  };
+  VolumeId volume = 0;
+  Epoch epoch = 0;
+  uint64_t waited_ns = 0;  // 0: no piece waits
+  CopysetId copyset = 0;
+  StoreId store;
+  Suspect suspect = Suspect::kStore;
+  uint32_t reserved = 0;
+};
+static_assert(sizeof(Stall) == 56);  // curve_py/client/stalls.py reads these bytes
 
 struct ClientStats {
   uint64_t reads = 0, writes = 0, read_bytes = 0, written_bytes = 0, retries = 0, reconnects = 0,
@@ -94,6 +114,7 @@ class VolumeClient final : public BlockDevice {
   // R12: the attachment is over, as the metaservers say; no store may be there to say so.
   void lose();
   ClientStats stats() const;
+  Stall stall() const;
   // Requests in flight end with kShuttingDown; `closed` runs when all connections are gone.
   void close(std::function<void()> closed);
 

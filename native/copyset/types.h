@@ -60,6 +60,7 @@ struct ServerOptions {
   uint64_t waiting_bytes_max = 64u << 20;
   uint32_t waiting_requests_max = 4096;
   uint32_t unauthenticated_max = 256;
+  uint64_t data_bytes = 0;        // the store grows to it when it opens (chunkstore::Growth)
   uint32_t headroom_percent = 0;  // space/headroom.h
   uint64_t sync_bytes_inflight_max = 4u << 20;
   chunkstore::DeltaLogOptions delta_log;
@@ -95,7 +96,7 @@ struct ServerCounters {
            parked = 0, waited = 0,
            bounced = 0,  // for the lease; for room in the log; told to come again
       resignations = 0,  // R8: of leaders whose followers were full
-      handed_over = 0;   // copysets, by a store whose device was silent
+      handed_over = 0;   // copysets, by a store that was unfit or whose device was silent
   // R4: of large writes, put in their place at once; of those, found torn by the start.
   uint64_t direct_bytes = 0, torn_payloads = 0;
   uint64_t checkpoint_fence_bytes = 0;  // encoded for checkpoints
@@ -180,7 +181,17 @@ struct TraceReport {
   std::vector<base::Histogram> stages;  // kTraceStages, by TraceStage
 };
 
+// Why a store should not lead at present (fitness/fitness.h).
+struct Unfitness {
+  enum class Cause : uint8_t { kNone, kLink, kDisk, kDeposed };
+  Cause cause = Cause::kNone;
+  VolumeId volume = 0;                     // kLink: whose client has complained last
+  uint64_t read_ns = 0, peer_read_ns = 0;  // kDisk: at least so long; the median of its peers
+};
+
 struct ServerStatus {
+  Unfitness unfitness;
+  std::string growth_obstacle;  // why the store is smaller than ServerOptions::data_bytes
   uint32_t pages_lost = 0;
   ScrubStatus scrub;
   StoreId store, cluster;

@@ -258,6 +258,20 @@ client::ClientStats VolumeNode::stats(uint64_t volume) const {
   return out;
 }
 
+std::string VolumeNode::stalls(uint64_t waited_ns_min) const {
+  std::string out;
+  for (const auto& shard : state_->all()) {
+    shard->wait([&] {
+      for (const auto& [handle, volume] : shard->volumes) {
+        const client::Stall stall = volume->stall();
+        if (stall.waited_ns >= waited_ns_min)
+          out.append(reinterpret_cast<const char*>(&stall), sizeof stall);
+      }
+    });
+  }
+  return out;
+}
+
 namespace {
 
 void start_io(client::VolumeClient* volume, ControlIo* io, client::IoType type, uint64_t offset,

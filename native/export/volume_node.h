@@ -43,6 +43,8 @@ class VolumeNode {
   void lose(uint64_t volume);  // VolumeClient::lose(), soon
   uint64_t size_bytes(uint64_t volume) const;
   client::ClientStats stats(uint64_t volume) const;
+  // Of the volumes that have waited so long: the bytes of each client::Stall. Blocks briefly.
+  std::string stalls(uint64_t waited_ns_min) const;
 
   // `memory` stays valid until the completion of `ticket` was taken, or disown(). Never blocks.
   void submit(uint64_t volume, client::IoType type, uint64_t offset_bytes, uint64_t bytes,

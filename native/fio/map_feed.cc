@@ -123,6 +123,10 @@ std::optional<client::VolumeMap> MapFeed::poll() {
   return newest;
 }
 
+void MapFeed::report(const client::Stall& stall) const {
+  if (socket_ >= 0) (void)::send(socket_, &stall, sizeof stall, MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
 Result<client::VolumeMap> read_map_file(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
   if (!file) return Error{Code::kNotFound, "cannot read the volume map " + path};

@@ -1,7 +1,7 @@
 // Where a job's volume maps come from: `curve internal map-feed`, a child that attaches the volume
 // and writes maps (u32 length, then docs/formats/volume-map.md) to its standard output, the first
 // at once, newer ones as they come. Its standard input is the other direction of the same socket:
-// the end of it detaches. Or a file that holds one map.
+// it carries the client's stalls, and the end of it detaches. Or a file that holds one map.
 #pragma once
 
 #include <sys/types.h>
@@ -26,6 +26,7 @@ class MapFeed {
   Result<client::VolumeMap> wait_first(int timeout_ms);
   // A newer map, if one came. Does not block.
   std::optional<client::VolumeMap> poll();
+  void report(const client::Stall& stall) const;  // does not block; it may be lost
 
  private:
   bool receive(bool wait, int timeout_ms);

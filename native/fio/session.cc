@@ -25,6 +25,7 @@ constexpr uint64_t kLookForMapsNs = 100'000'000;
 // So many reads that fio queues together leave at once, then twice as many, and so on: the store
 // and its device begin while fio makes the others. Writes share a log entry: they leave together.
 constexpr unsigned kFirstReads = 12;
+constexpr uint64_t kStallNs = 1'000'000'000;  // the feed decides what it reports
 
 struct Request : client::IoRequest {
   curve_session* session = nullptr;
@@ -166,6 +167,7 @@ void curve_session::look_for_maps() {
   if (!has_feed || now - looked_for_maps_ns < kLookForMapsNs) return;
   looked_for_maps_ns = now;
   if (auto newer = feed.poll()) client->update_map(std::move(*newer));
+  if (const client::Stall stall = client->stall(); stall.waited_ns >= kStallNs) feed.report(stall);
 }
 
 void curve_session::close() {

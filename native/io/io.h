@@ -64,6 +64,12 @@ struct Silence {
   uint64_t reads_ns = 0, writes_ns = 0;
 };
 
+// What a File has done since it was opened. An operation counts one unit, and one more for each
+// 256 KiB. Time counts once however many reads are in flight, so a queue does not add to it.
+struct Work {
+  uint64_t reading_ns = 0, read_units = 0, written_units = 0;
+};
+
 // How the reads and writes of a File reach the disk.
 enum class IoPath : uint8_t { kFile, kBlock, kNvmePassthrough };
 
@@ -83,6 +89,7 @@ class File {
   bool direct() const;
   IoPath io_path() const;
   Silence silence() const;  // of read() and write()
+  Work work() const;        // likewise
 
   // Never block. A short transfer is -EIO. Completion order is any.
   void read(FileOp* op);

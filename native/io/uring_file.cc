@@ -254,6 +254,12 @@ IoPath File::io_path() const {
   return handle_ & kBlockDevice ? IoPath::kBlock : IoPath::kFile;
 }
 
+Work File::work() const {
+  const LoopBackend& backend = *loop_->backend();
+  const LoopBackend::OpenFile& file = backend.files_[static_cast<size_t>(fd_of(handle_))];
+  return {file.reads.busy_ns(backend.now_ns()), file.reads.units(), file.writes.units()};
+}
+
 Silence File::silence() const {
   const LoopBackend& backend = *loop_->backend();
   const LoopBackend::OpenFile& file = backend.files_[static_cast<size_t>(fd_of(handle_))];
@@ -337,8 +343,10 @@ void LoopBackend::file_completed(FileOp* op, int32_t result) {
     return;
   }
   OpenFile& file = files_[op->backend[kFd]];
-  if (static_cast<Request>(op->backend[kRequest]) == Request::kRead) file.reads.end(now_ns());
-  if (static_cast<Request>(op->backend[kRequest]) == Request::kWrite) file.writes.end(now_ns());
+  if (static_cast<Request>(op->backend[kRequest]) == Request::kRead)
+    file.reads.end(now_ns(), op->backend[kExpected]);
+  if (static_cast<Request>(op->backend[kRequest]) == Request::kWrite)
+    file.writes.end(now_ns(), op->backend[kExpected]);
   if (static_cast<Request>(op->backend[kRequest]) == Request::kDiscard) {
     // If the read failed, this waits for the discard, which must not outlive its operation.
     const auto pipe_fd = static_cast<int>(op->backend[kPipe]);

@@ -409,6 +409,10 @@ bool Group::transfer_away(uint64_t now_ns) {
   core_->host.advance(now_ns);
   return core_->transfer_away();
 }
+bool Group::abdicate(uint64_t now_ns) {
+  core_->host.advance(now_ns);
+  return core_->abdicate();
+}
 void Group::resign(uint64_t abstain_ns, uint64_t now_ns) {
   core_->host.advance(now_ns);
   core_->resign(abstain_ns);

@@ -174,6 +174,10 @@ class Group {
   [[nodiscard]] Code transfer_to(const StoreId& store, uint64_t now_ns, bool for_long = false);
   // For long, to the voter that has most of the log and answers. False: to nobody.
   bool transfer_away(uint64_t now_ns);
+  // For a leader that serves its clients badly. It stops proposing at once, and hands over to a
+  // voter that is not avoided (Host::avoid) and has all committed entries. If that fails, it
+  // resigns where the others are a majority. False: nothing has begun, and the owner may ask again.
+  bool abdicate(uint64_t now_ns);
   // Leader: leads no more, and does not stand again for so long unless somebody else leads first.
   // For an owner whose uncommitted entries the others cannot take: one of them leads without them.
   void resign(uint64_t abstain_ns, uint64_t now_ns);

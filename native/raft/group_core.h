@@ -113,6 +113,9 @@ struct GroupCore {
   uint64_t uncommitted_bytes = 0;
   StoreId transferee;
   bool transfer_for_long = false;
+  bool abdicates = false;  // this transfer is one of abdicate()
+  uint64_t abdicate_after_ns = 0;
+  bool deposed = false;          // it has stopped leading unasked, and nobody has led since
   bool transfer_closes = false;  // nothing is proposed until it is over
   bool transfer_sent = false;    // R9: no lease any more in this term
   Index transfer_goal = 0;       // the transferee shall have this soon after transfer_round_ns
@@ -233,6 +236,8 @@ struct GroupCore {
   void check_quorum();
   Code transfer_to(const StoreId& store, bool for_long);
   bool transfer_away();
+  bool abdicate();
+  bool others_can_elect() const;
   void hand_over();
   void end_transfer();
   void on_prefer_timer();

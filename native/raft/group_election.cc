@@ -48,7 +48,10 @@ void GroupCore::schedule_election(bool hasten) {
   }
   const HostOptions& options = host.options;
   uint64_t low = options.election_min_ns, high = options.election_max_ns;
-  if (config().preferred == host.self) {
+  if (host.is_avoided(host.self)) {
+    low = high;
+    high *= 2;
+  } else if (config().preferred == host.self) {
     low = 0;
     high = options.election_min_ns;
   } else if (hasten) {

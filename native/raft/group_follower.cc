@@ -20,6 +20,7 @@ void GroupCore::forget_leader() {
 void GroupCore::become_follower(Term term, const StoreId& new_leader) {
   if (term < hard.term) broken_invariant(id, "follower of an older term", term, hard.term);
   const bool led = role == Role::kLeader;
+  if (led) deposed = transferee.is_none() && abstain_until_ns <= host.now_ns;
   if (led) stop_leading();
   if (led || term > hard.term) {
     unfollow();
@@ -40,6 +41,7 @@ void GroupCore::become_follower(Term term, const StoreId& new_leader) {
   if (!leader.is_none() && leader != new_leader)
     broken_invariant(id, "two leaders in one term", term);
   leader = new_leader;
+  if (std::exchange(deposed, false) && config().preferred == host.self) ++host.depositions;
   written_off.clear();
   failed_campaigns = transfers_failed = 0;
   if (!damaged || CURVE_MUTANT("r3_damaged_promises")) return follow(host.peer_of(new_leader));

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <array>
 #include <functional>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -13,6 +14,8 @@ namespace {
 
 // Proposals beyond this many bytes that are not committed are refused (kBusy).
 constexpr uint64_t kUncommittedWindows = 4;
+// In leases: how long an abdicating leader holds proposals back, and how soon it may try again.
+constexpr uint64_t kAbdicationLeases = 2, kAbdicationPauseLeases = 10;
 
 }  // namespace
 
@@ -26,7 +29,8 @@ void GroupCore::become_leader() {
   uncommitted_bytes = 0;
   for (Index i = commit + 1; i <= log.last(); ++i) uncommitted_bytes += log.at(i).bytes;
   transferee = {};
-  transfer_sent = false;
+  transfer_sent = deposed = false;
+  abdicate_after_ns = 0;
   election_at_ns = kNever;
   if (damaged) {  // R3: a majority that is whole, or everybody, found its log as good as any
     damaged = false;
@@ -325,7 +329,7 @@ Code GroupCore::transfer_to(const StoreId& store, bool for_long) {
       !answers(*f))
     return Code::kBusy;
   transferee = store;
-  transfer_closes = false;
+  transfer_closes = abdicates = false;
   transfer_for_long = for_long;
   transfer_goal = log.last();
   transfer_round_ns = host.now_ns;
@@ -336,11 +340,40 @@ Code GroupCore::transfer_to(const StoreId& store, bool for_long) {
 }
 
 bool GroupCore::transfer_away() {
-  std::vector<std::pair<Index, StoreId>> heirs;
-  for (const Follower& f : followers) heirs.emplace_back(f.match, f.peer->id);
+  std::vector<std::tuple<bool, Index, StoreId>> heirs;
+  for (const Follower& f : followers)
+    heirs.emplace_back(!host.is_avoided(f.peer->id), f.match, f.peer->id);
   std::sort(heirs.begin(), heirs.end(), std::greater());
-  return std::any_of(heirs.begin(), heirs.end(),
-                     [&](const auto& heir) { return transfer_to(heir.second, true) == Code::kOk; });
+  return std::any_of(heirs.begin(), heirs.end(), [&](const auto& heir) {
+    return transfer_to(std::get<StoreId>(heir), true) == Code::kOk;
+  });
+}
+
+// Over a slow link a transferee never seems to take "but a moment" (hand_over), so this does not
+// wait for that.
+bool GroupCore::abdicate() {
+  if (role != Role::kLeader || host.now_ns < abdicate_after_ns) return false;
+  // Leaders that hand over together should not all choose the same heir.
+  for (size_t i = 0; i < followers.size(); ++i) {
+    const Follower& f = followers[(mix64(id) + i) % followers.size()];
+    if (f.match < commit || host.is_avoided(f.peer->id) ||
+        transfer_to(f.peer->id, false) != Code::kOk)
+      continue;
+    abdicates = transfer_closes = true;
+    transfer_at_ns = host.now_ns + kAbdicationLeases * host.options.lease_ns;
+    abdicate_after_ns = host.now_ns + kAbdicationPauseLeases * host.options.lease_ns;
+    arm();
+    return true;
+  }
+  return false;
+}
+
+bool GroupCore::others_can_elect() const {
+  const auto voters = std::ranges::count_if(followers, [this](const Follower& f) {
+    return f.role == MemberRole::kVoter && !f.damaged && f.covered() &&
+           f.peer->confirmed_at_ns + 2 * host.patience_ns() > host.now_ns;
+  });
+  return static_cast<size_t>(voters) >= quorum_of(voters_in(config()));
 }
 
 // Proposals go on until the transferee has been seen to take but a moment for what was in the log:
@@ -371,6 +404,8 @@ void GroupCore::hand_over() {
 // term has no lease any more.
 void GroupCore::end_transfer() {
   if (role != Role::kLeader || transferee.is_none()) return;
+  if (abdicates && others_can_elect() && !CURVE_MUTANT("liveness_failed_abdication_leads_on"))
+    return resign(kAbdicationPauseLeases * host.options.lease_ns);
   if (transferee == config().preferred) ++transfers_failed;
   transferee = {};
   if (transfer_sent) renew_term();
@@ -394,7 +429,9 @@ void GroupCore::on_prefer_timer() {
   if (role != Role::kLeader || config().preferred == host.self) return;
   const uint64_t now = host.now_ns;
   const Follower* f = follower_of(config().preferred);
-  const bool well = f != nullptr && f->role == MemberRole::kVoter && filled(*f);
+  const bool well =
+      f != nullptr && f->role == MemberRole::kVoter && filled(*f) &&
+      (!host.is_avoided(f->peer->id) || CURVE_MUTANT("liveness_returns_to_unfit_leader"));
   const uint64_t wait_ns = host.options.prefer_after_ns
                            << std::min(transfers_failed, kTransfersCounted);
   if (!well) {

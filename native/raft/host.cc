@@ -40,6 +40,11 @@ Peer* HostCore::peer_of(const StoreId& store) {
   return peer.get();
 }
 
+bool HostCore::is_avoided(const StoreId& store) const {
+  const auto found = peers.find(store);
+  return found != peers.end() && found->second->avoided_until_ns > now_ns;
+}
+
 void HostCore::on_timer(Timer* timer) {
   switch (timer->kind) {
     case TimerKind::kGroup:
@@ -161,6 +166,15 @@ void Host::on_peer_down(const StoreId& store, bool refused, uint64_t now_ns) {
   }
   if (refused) core_->release_followed(peer, true);  // R9: hastens, shortens no promise
 }
+
+void Host::avoid(const StoreId& store, uint64_t for_ns, uint64_t now_ns) {
+  core_->advance(now_ns);
+  uint64_t& until_ns = core_->peer_of(store)->avoided_until_ns;
+  until_ns = std::max(until_ns, now_ns + for_ns);
+}
+
+bool Host::is_avoided(const StoreId& store) const { return core_->is_avoided(store); }
+uint64_t Host::depositions() const { return core_->depositions; }
 
 Group* Host::next_ready() {
   ReadyHook* hook = core_->ready.front();

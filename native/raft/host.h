@@ -75,6 +75,13 @@ class Host {
   // earlier point. No frame of an older connection arrives any more, so those counts may fall.
   void on_new_connection(const StoreId& peer, Incarnation incarnation);
 
+  // The store, which may be this one, should not lead for so long. Leadership does not return to it
+  // as the preferred member, and it stands for election after the others. No promise depends on it.
+  void avoid(const StoreId& store, uint64_t for_ns, uint64_t now_ns);
+  bool is_avoided(const StoreId& store) const;
+  // How often another store has taken over from this one, as the preferred leader, unasked.
+  uint64_t depositions() const;
+
   // Groups that have output, in a stable order; nullptr when none. The owner calls take_ready() on
   // each.
   Group* next_ready();

@@ -44,6 +44,7 @@ struct Peer {
   uint32_t members = 0;         // configurations that name it
   Incarnation incarnation = 0;  // the newest heard of; 0: none
   uint64_t inflight_bytes = 0;  // of appends, all groups
+  uint64_t avoided_until_ns = 0;
 
   // Leader side: beats sent.
   static constexpr size_t kBeatsRemembered = 64;
@@ -94,6 +95,7 @@ struct HostCore {
   uint64_t random_state = 0;
   uint64_t timer_order = 0;
   uint64_t elections = 0;
+  uint64_t depositions = 0;
   uint64_t stamp = 0;
   Round next_round = 1;
 
@@ -118,6 +120,7 @@ struct HostCore {
   GroupCore* core_of(CopysetId id);
 
   Peer* peer_of(const StoreId& store);  // made when new
+  bool is_avoided(const StoreId& store) const;
   void init_timer(Timer* timer, TimerKind kind, void* owner);
   void on_timer(Timer* timer);
 

@@ -235,6 +235,10 @@ uint64_t Disk::latency(const VirtualFile& file, Kind kind, uint64_t bytes) {
   if (slow && world_.now_ns() < slow_until_) ns *= slow_factor_;
   const uint64_t transfer = bytes * kSecond / options_.bytes_per_second;
   device_free_at_ = std::max(device_free_at_, world_.now_ns()) + transfer;
+  if (kind == Kind::kRead && read_interval_ns_ != 0) {
+    next_read_at_ = std::max(next_read_at_, world_.now_ns()) + read_interval_ns_;
+    ns += next_read_at_ - world_.now_ns();
+  }
   return device_free_at_ - world_.now_ns() + ns;
 }
 
@@ -281,8 +285,8 @@ void Disk::finish(uint64_t id) {
   inflight_.erase(at);
   io::LoopBackend::Handle& handle = item.loop->handles[static_cast<size_t>(item.handle)];
   --handle.inflight;
-  if (item.kind == Kind::kRead) handle.reads.end(item.loop->loop->now_ns());
-  if (item.kind == Kind::kWrite) handle.writes.end(item.loop->loop->now_ns());
+  if (item.kind == Kind::kRead) handle.reads.end(item.loop->loop->now_ns(), item.bytes);
+  if (item.kind == Kind::kWrite) handle.writes.end(item.loop->loop->now_ns(), item.bytes);
   const int32_t result = apply(id, item);
   world_.trace(&node_,
                item.kind == Kind::kRead    ? "disk_read"
@@ -490,6 +494,11 @@ bool File::direct() const { return loop_->backend()->handles[static_cast<size_t>
 
 IoPath File::io_path() const { return IoPath::kFile; }
 bool is_nvme_generic(const std::string&) { return false; }
+
+Work File::work() const {
+  const auto& item = loop_->backend()->handles[static_cast<size_t>(handle_)];
+  return {item.reads.busy_ns(loop_->now_ns()), item.reads.units(), item.writes.units()};
+}
 
 Silence File::silence() const {
   const auto& item = loop_->backend()->handles[static_cast<size_t>(handle_)];

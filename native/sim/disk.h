@@ -137,6 +137,8 @@ class Disk {
   void slow_until(uint64_t world_ns, uint64_t factor, const std::string& path = {}) {
     slow_until_ = world_ns, slow_factor_ = factor, slow_path_ = path;
   }
+  // Reads take their turns, one in each interval. 0: there is no such limit.
+  void limit_reads(uint64_t interval_ns) { read_interval_ns_ = interval_ns, next_read_at_ = 0; }
   // What is in flight now ends within that time, however slow the disk was when it began.
   void hurry(uint64_t within_ns);
   // The `steps`-th *_sync call from now on throws Crash, with its effect torn.
@@ -198,6 +200,7 @@ class Disk {
   std::map<uint64_t, Inflight> inflight_;
   uint64_t next_id_ = 1, write_sequence_ = 1;
   uint64_t device_free_at_ = 0;
+  uint64_t read_interval_ns_ = 0, next_read_at_ = 0;
   uint64_t slow_until_ = 0, slow_factor_ = 1;
   std::string slow_path_;
   uint64_t sync_steps_left_ = 0;

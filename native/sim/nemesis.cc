@@ -209,6 +209,19 @@ bool Nemesis::stall() {
   return any;
 }
 
+void Nemesis::bad_link() {
+  ++verdict_.counts["bad_links"];
+  const uint32_t node = random_.chance(0.8) ? random_store().id : random_node();
+  const uint64_t length = random_.between(500, 3000) * kMillisecond, kind = random_.below(3);
+  LinkFault fault{.only_sent = random_.chance(0.3), .until_ns = world_.now_ns() + length};
+  if (kind == 0) fault.drops_large_frames = true;
+  if (kind == 1) fault.loss_chance = 0.2;
+  if (kind == 2) fault.delay_ns = random_.between(40, 200) * kMillisecond;
+  static const char* const kKinds[] = {"drops large frames", "loses packets", "is slow"};
+  tell("the link of " + name(node) + " " + kKinds[kind] + " for " + in_ms(length));
+  world_.network().impair(node, fault);
+}
+
 void Nemesis::slow_disks(const std::vector<uint32_t>& stores, uint64_t length_ns, uint64_t factor) {
   tell((stores.size() == 1 ? "the disk of " + name(stores[0]) + " is " : "all disks are ") +
        std::to_string(factor) + " times slower for " + in_ms(length_ns));
@@ -297,6 +310,9 @@ bool Nemesis::act(Fault fault) {
     }
     case Fault::kStall:
       return stall();
+    case Fault::kBadLink:
+      bad_link();
+      break;
     case Fault::kSlowDisk: {
       ++verdict_.counts["slow_disks"];
       const uint32_t store = random_store().id;

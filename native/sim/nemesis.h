@@ -73,6 +73,7 @@ class Nemesis {
   bool pause();
   bool cut(Fault fault);
   bool stall();
+  void bad_link();
   // attacks.cc
   bool attack();
   void attack_by_reset(uint32_t leader);

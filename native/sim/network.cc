@@ -13,6 +13,8 @@ namespace curve::sim {
 namespace {
 
 constexpr size_t kSpareMax = 256;
+constexpr size_t kFrameBytes = 1500;
+constexpr uint64_t kRetransmitNs = 200 * kMillisecond;
 
 [[noreturn]] void misuse(const char* what) {
   std::fprintf(stderr, "stream misused: %s\n", what);
@@ -37,6 +39,21 @@ void Network::resize(size_t nodes) {
 uint64_t Network::delay() {
   uint64_t ns = random_.between(options_.delay_ns_min, options_.delay_ns_max);
   if (random_.chance(options_.slow_segment_chance)) ns += random_.below(200 * kMillisecond);
+  return ns;
+}
+
+uint64_t Network::fault_delay(uint32_t from, uint32_t to, size_t bytes, Endpoint* end) {
+  uint64_t ns = 0;
+  for (const auto& [node, fault] : faults_) {
+    const bool applies = node == from || (node == to && !fault.only_sent);
+    if (!applies || from == to || world_.now_ns() >= fault.until_ns) continue;
+    ns += fault.delay_ns;
+    for (uint64_t timeout = kRetransmitNs;
+         timeout <= 8 * kRetransmitNs && random_.chance(fault.loss_chance); timeout *= 2)
+      ns += timeout;
+    if (fault.drops_large_frames && bytes > kFrameBytes)
+      end->stalled_until = end->dropped_until = std::max(end->stalled_until, fault.until_ns);
+  }
   return ns;
 }
 
@@ -170,7 +187,13 @@ void Network::connect(io::LoopBackend* loop, io::ConnectOp* op, const io::Addres
   op->stream = nullptr;
   const uint64_t id = next_id_++;
   connecting_[id] = {loop, op, address.text, 0};
-  world_.after(delay() + delay(), [this, id] { try_connect(id); });
+  uint64_t ns = delay() + delay();
+  if (const auto listening = listeners_.find(address.text); listening != listeners_.end()) {
+    const uint32_t here = loop->node->id, there = listening->second.loop->node->id;
+    ns += fault_delay(here, there, 0, nullptr);
+    ns += fault_delay(there, here, 0, nullptr);
+  }
+  world_.after(ns, [this, id] { try_connect(id); });
 }
 
 void Network::finish_connect(uint64_t id, int32_t result, io::Stream* stream) {
@@ -296,8 +319,10 @@ void Network::pump(Endpoint* end) {
 
 void Network::push(Endpoint* end, io::StreamBackend::Segment segment) {
   const uint64_t transfer = segment.data.size() * kSecond / options_.bytes_per_second;
+  const uint64_t more = fault_delay(end->node, end->other->node, segment.data.size(), end);
   end->last_arrival =
-      std::max({end->last_arrival, world_.now_ns() + delay(), end->stalled_until}) + transfer;
+      std::max({end->last_arrival, world_.now_ns() + delay() + more, end->stalled_until}) +
+      transfer;
   segment.arrival = end->last_arrival;
   end->wire.push_back(std::move(segment));
   plan_delivery(end);
@@ -306,7 +331,8 @@ void Network::push(Endpoint* end, io::StreamBackend::Segment segment) {
 
 bool Network::unheard(const Endpoint& end) const {
   const uint32_t other = end.other->node;
-  return is_cut(end.node, other) || is_cut(other, end.node) || !world_.node(other).host_up;
+  return is_cut(end.node, other) || is_cut(other, end.node) || !world_.node(other).host_up ||
+         world_.now_ns() < end.dropped_until;
 }
 
 // Stream::limit_unacknowledged: the end fails by itself; nobody tells the other one, until it

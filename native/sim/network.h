@@ -60,6 +60,7 @@ struct StreamBackend {
   uint64_t heard_ns = 0;       // when something came last, if only the answer to a keep-alive
   uint64_t keep_alive_at = 0;  // of the next look whether it is time to ask
   uint64_t stalled_until = 0;  // nothing from this end arrives before
+  uint64_t dropped_until = 0;  // likewise, and nothing of it is acknowledged
   size_t window = 0;           // bytes that may be on the way or unread
   size_t outstanding = 0;      // of the window
   size_t late_acks = 0;        // window that a one-way cut holds back
@@ -69,6 +70,15 @@ struct StreamBackend {
 namespace curve::sim {
 
 using Endpoint = io::StreamBackend;
+
+// A link of one node that is bad, but not cut. It applies to both directions unless `only_sent`.
+struct LinkFault {
+  bool drops_large_frames = false;  // a connection stands still from its first large segment on
+  double loss_chance = 0;           // of a packet, which TCP sends again after a timeout
+  uint64_t delay_ns = 0;
+  bool only_sent = false;
+  uint64_t until_ns = 0;
+};
 
 class Network {
  public:
@@ -89,6 +99,7 @@ class Network {
   bool stall_connections(uint32_t from, uint32_t to, uint64_t until_ns);
   // The ends at `at` see a reset at once; what they have sent still arrives, and a reset behind it.
   void break_connections_at(uint32_t at, uint32_t other);
+  void impair(uint32_t node, const LinkFault& fault) { faults_[node] = fault; }
   size_t connections() const { return connections_.size(); }
 
   // Of the implementation of io.h.
@@ -120,6 +131,8 @@ class Network {
     uint32_t attempts = 0;
   };
   uint64_t delay();
+  // What the faults of both nodes add for a segment of this size. A lost one stalls `end`.
+  uint64_t fault_delay(uint32_t from, uint32_t to, size_t bytes, Endpoint* end);
   void try_connect(uint64_t id);
   void finish_connect(uint64_t id, int32_t result, io::Stream* stream);
   io::Stream* establish(io::LoopBackend* from, io::LoopBackend* to, io::Listener* listener,
@@ -148,6 +161,7 @@ class Network {
   Random random_;
   size_t nodes_ = 0;
   std::vector<bool> cut_;
+  std::map<uint32_t, LinkFault> faults_;
   std::map<std::string, Listening> listeners_;
   std::map<uint64_t, std::unique_ptr<Connection>> connections_;
   std::map<uint64_t, Connecting> connecting_;

@@ -8,7 +8,7 @@ namespace {
 constexpr std::array<std::string_view, kFaults> kNames = {
     "crash",    "crash-all", "pause",      "isolate",   "one-way",    "partial",
     "split",    "reset",     "stall",      "slow-disk", "slow-disks", "drift",
-    "io-error", "bit-rot",   "lost-write", "attack",    "revert"};
+    "io-error", "bit-rot",   "lost-write", "attack",    "revert",     "bad-link"};
 
 //                                                 crash all pause iso one part split reset stall
 //                                                 slow slows drift io rot lost
@@ -293,6 +293,17 @@ void reverts(Plan& plan, Random& random) {
   plan.server.raft.witness_wait_ns = 3600 * kSecond;
 }
 
+// Links and disks work badly for long enough that leaders abdicate, while other faults go on.
+void limping(Plan& plan, Random& random) {
+  mixed(plan, random);
+  plan.faults.weight[static_cast<size_t>(Fault::kBadLink)] = 40;
+  plan.faults.weight[static_cast<size_t>(Fault::kSlowDisk)] = 10;
+  plan.faults.interval_ns = random.between(500, 1500) * kMillisecond;
+  plan.faults.leader_chance = 0.8;
+  plan.copysets = size_t{1} << random.below(3);
+  plan.safety_ns = 10 * kSecond;
+}
+
 struct Theme {
   std::string_view name;
   uint32_t weight, weight_small;  // in the whole and in the small simulation
@@ -302,7 +313,8 @@ constexpr Theme kThemes[] = {
     {"mixed", 18, 12, mixed},    {"sync", 12, 14, sync},      {"leases", 22, 40, leases},
     {"fencing", 10, 0, fencing}, {"retries", 16, 0, retries}, {"log", 8, 8, log},
     {"space", 10, 0, space},     {"disk", 14, 26, disk},      {"members", 10, 0, members},
-    {"fills", 20, 0, fills},     {"clocks", 12, 0, clocks},   {"reverts", 12, 0, reverts}};
+    {"fills", 20, 0, fills},     {"clocks", 12, 0, clocks},   {"reverts", 12, 0, reverts},
+    {"limping", 10, 0, limping}};
 
 const Theme& theme_of(Random& random, bool whole, std::string_view wanted) {
   uint32_t total = 0;

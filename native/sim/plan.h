@@ -37,8 +37,9 @@ enum class Fault : uint8_t {
   kLostWrite,  // lost and misdirected writes, likewise
   kAttack,     // several faults in one order, against a promise of leases or votes (attacks.cc)
   kRevert,     // the disk of the unlucky store goes back to a snapshot (reverter.h)
+  kBadLink,    // of one node: it drops large frames, loses packets or is slow
 };
-inline constexpr size_t kFaults = 17;
+inline constexpr size_t kFaults = 18;
 std::string_view fault_name(Fault fault);
 std::optional<Fault> find_fault(std::string_view name);
 

@@ -13,6 +13,13 @@ uint64_t Wal::start_position() const { return state_->anchor.start_position; }
 uint64_t Wal::segment_bytes() const { return state_->segment_bytes(); }
 uint64_t Wal::capacity_bytes() const { return state_->anchor.capacity_bytes(); }
 io::Silence Wal::silence() const { return state_->file.silence(); }
+io::Work Wal::work() const { return state_->file.work(); }
+
+void Wal::read_anywhere(io::FileOp* op, uint64_t random) {
+  op->offset_bytes = random % (capacity_bytes() / kSectorBytes) * kSectorBytes;
+  state_->file.read(op);
+}
+
 uint64_t Wal::used_bytes() const { return state_->head - state_->anchor.start_position; }
 uint32_t Wal::append_bytes_max() const { return state_->append_bytes_max(); }
 uint64_t Wal::segment_start(uint64_t position) const {

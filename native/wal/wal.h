@@ -237,7 +237,9 @@ class Wal {
   uint64_t segment_bytes() const;
   uint64_t capacity_bytes() const;
   uint64_t used_bytes() const;
-  io::Silence silence() const;        // of its file
+  io::Silence silence() const;                          // of its file
+  io::Work work() const;                                // likewise
+  void read_anywhere(io::FileOp* op, uint64_t random);  // one sector, to time the device
   uint64_t free_bytes() const;        // at least so much goes in, in appends of any size
   uint32_t append_bytes_max() const;  // kAppendBytesMax, or half a segment if that is less
   uint64_t segment_start(uint64_t position) const;

@@ -49,6 +49,7 @@ enum class FrameType : uint8_t {
   kPeerAppendReplies = 52,  // array
   kPeerMarks = 53,          // how far the two stores have come (R19)
   kChunkDigest = 54,        // what a replica holds of a chunk at a log index
+  kPeerFitness = 55,        // whether a store should lead
   kSyncRequest = 56,
   kSyncReply = 57,
   kRepairRequest = 58,  // sectors that one replica has lost (R11)
@@ -92,6 +93,11 @@ inline constexpr uint32_t kFlagMayUnmap =
 // kRead, kBlockStatus: no other client writes the volume, and `term` is the newest that this one
 // has seen. The leader of that term then needs no round of beats to answer (R9).
 inline constexpr uint32_t kFlagSoleWriter = 2;
+// kProbe: a test of the link. The reply carries the payload back, if it has at most kEchoBytesMax.
+inline constexpr uint32_t kFlagEcho = 4;
+inline constexpr uint32_t kEchoBytesMax = 64 << 10;
+// kProbe: the id of a store follows. The client reaches that one badly, and the receiver well.
+inline constexpr uint32_t kFlagComplaint = 8;
 
 // kReply: this, then kRead: one CRC32C per sector and the data as payload; kBlockStatus: the bits.
 struct ReplyBody {

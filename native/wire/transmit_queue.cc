@@ -21,7 +21,7 @@ namespace {
 bool goes_first(FrameType type) {
   return type < FrameType::kRefused || type == FrameType::kPeerMessage ||
          type == FrameType::kPeerBeat || type == FrameType::kPeerBeatReply ||
-         type == FrameType::kPeerMarks;
+         type == FrameType::kPeerMarks || type == FrameType::kPeerFitness;
 }
 
 }  // namespace

@@ -88,6 +88,13 @@ bool CheckpointRecords::add_fences() {
   return true;
 }
 
+uint64_t features_of(std::span<const chunkstore::GroupBlob> records) {
+  const auto own = std::ranges::find(records, kStoreRecord, &chunkstore::GroupBlob::copyset);
+  if (own == records.end()) return 0;
+  base::Reader reader(own->bytes);
+  return reader.get<uint8_t>() == kRecordVersionWithFeatures ? reader.get<uint64_t>() : 0;
+}
+
 Result<Checkpoint> read_checkpoint(const chunkstore::ChunkStore& chunks) {
   const std::string where = "checkpoint of store " + chunks.store_id().text();
   Checkpoint checkpoint;

@@ -50,5 +50,6 @@ struct Checkpoint {
   std::vector<Record> copysets;
 };
 Result<Checkpoint> read_checkpoint(const chunkstore::ChunkStore& chunks);
+uint64_t features_of(std::span<const chunkstore::GroupBlob> records);  // that are enabled
 
 }  // namespace curve::copyset

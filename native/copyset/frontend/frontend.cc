@@ -49,11 +49,12 @@ Code check_ticket(const Session& session, const Request& request) {
 
 Frontend::Frontend(const Store& store, const Copysets& copysets, SectorReader& reader,
                    Repair& repair, WaitQueue& queue, Admission& admission, const WriteHolds& holds,
-                   LayerJobs& jobs, BackfillBudget& budget)
+                   LayerJobs& jobs, BackfillBudget& budget, Fitness& fitness)
     : store_(store),
       copysets_(copysets),
       queue_(queue),
       budget_(budget),
+      fitness_(fitness),
       sessions_(store),
       load_waits_(store, *this, sessions_),
       reads_(store, *this, sessions_, load_waits_, reader, repair),
@@ -160,6 +161,10 @@ void Frontend::on_request(Session& session, wire::Frame& frame) {
     std::memcpy(request->crcs.data(), crcs.data(), crcs.size());
     request->payload = frame.payload.keep();
   }
+  const uint32_t probe_flags = frame.type == wire::FrameType::kProbe ? request->body.flags : 0;
+  if ((probe_flags & wire::kFlagEcho) && frame.payload.size() != 0 &&
+      frame.payload.size() <= wire::kEchoBytesMax)
+    request->payload = frame.payload.keep();
   // A write of 512 bytes occupies a buffer of a whole sector.
   sessions_.hold(request,
                  std::max<uint64_t>(request->body.bytes, request->payload ? kSectorBytes : 0));
@@ -167,7 +172,21 @@ void Frontend::on_request(Session& session, wire::Frame& frame) {
   if (const Code code = check_ticket(session, *request); code != Code::kOk)
     return answer(request, code);
   request->copyset = copysets_.find_replica(request->body.copyset);
-  request->copyset ? dispatch(request) : answer(request, Code::kNoCopyset);
+  if (!request->copyset) return answer(request, Code::kNoCopyset);
+  if (probe_flags & wire::kFlagComplaint) take_complaint(session, *request, crcs);
+  dispatch(request);
+}
+
+// Only a client that may use this copyset is heard (R12, R18).
+void Frontend::take_complaint(const Session& session, const Request& probe,
+                              std::span<const std::byte> rest) {
+  const wire::Claims& claims = session.claims;
+  if (claims.is_ticket() &&
+      (claims.volume != probe.body.volume || claims.epoch != probe.body.epoch))
+    return;
+  StoreId accused;
+  if (probe.copyset->group && probe.check_fence() == Code::kOk && wire::load_body(rest, accused))
+    fitness_.on_complaint(*probe.copyset, accused, probe.body.volume);
 }
 
 void Frontend::dispatch(Request* request) {
@@ -242,6 +261,9 @@ void Frontend::send_reply(Request& request, Code code) {
                     request.body.bytes);
   } else if (code == Code::kOk && request.asks_for_bits()) {
     connection.send(wire::FrameType::kReply, request.tag, body, request.payload.bytes());
+  } else if (request.type == wire::FrameType::kProbe && request.payload) {
+    connection.send(wire::FrameType::kReply, request.tag, body, {}, request.payload, 0,
+                    static_cast<uint32_t>(request.payload.size()));
   } else {
     connection.send(wire::FrameType::kReply, request.tag, body);
   }

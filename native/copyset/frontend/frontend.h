@@ -10,6 +10,7 @@
 #include <memory>
 
 #include "native/copyset/backfill/budget.h"
+#include "native/copyset/fitness/fitness.h"
 #include "native/copyset/frontend/io_meter.h"
 #include "native/copyset/frontend/writes.h"
 
@@ -19,7 +20,7 @@ class Frontend final : private RequestRouter {
  public:
   Frontend(const Store& store, const Copysets& copysets, SectorReader& reader, Repair& repair,
            WaitQueue& queue, Admission& admission, const WriteHolds& holds, LayerJobs& jobs,
-           BackfillBudget& budget);
+           BackfillBudget& budget, Fitness& fitness);
 
   // The events of a client's connection.
   bool opened(wire::Connection* connection);
@@ -55,6 +56,8 @@ class Frontend final : private RequestRouter {
   void answer(Request* request, Code code) override;
   void shut(const Session& session);
   void on_request(Session& session, wire::Frame& frame);
+  void take_complaint(const Session& session, const Request& probe,
+                      std::span<const std::byte> rest);
   void resume(Request* request);
   void send_reply(Request& request, Code code);
 
@@ -62,6 +65,7 @@ class Frontend final : private RequestRouter {
   const Copysets& copysets_;
   WaitQueue& queue_;
   BackfillBudget& budget_;
+  Fitness& fitness_;
   Sessions sessions_;
   std::unique_ptr<Trace> trace_;
   LoadWaits load_waits_;

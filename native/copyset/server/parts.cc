@@ -58,8 +58,9 @@ StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
       admission(store, space.reservations, flusher, backfill_source),
       holds(store, space.queue),
       layer_jobs(store, reader, repair, space.queue, admission, holds),
+      fitness(store),
       frontend(store, copysets, reader, repair, space.queue, admission, holds, layer_jobs,
-               backfill_budget),
+               backfill_budget, fitness),
       scrubber(store, copysets, repair, space, flusher, frontend.merges(),
                [this] {
                  return frontend.sessions().open_requests() - frontend.load_waits().size() +
@@ -101,6 +102,7 @@ void StoreServer::Parts::turn() {
     flusher.hurry();
   }
   watchdog.poll();
+  fitness.poll();
   turn_meter.turn_ended(store.loop);
   backfill_budget.observe(store.now_ns(), frontend.latency().read, frontend.latency().write,
                           replica.append_latency());
@@ -156,7 +158,7 @@ void StoreServer::Parts::on_stop_timer() {
 void StoreServer::Parts::check_stopped() {
   if (!stopped_) return;
   if (!reader.idle() || !flusher.idle() || !repair.idle() || wal->busy() || !scrubber.idle() ||
-      !listener.idle() || !replica.idle() || chunks->discard_running())
+      !listener.idle() || !fitness.idle() || !replica.idle() || chunks->discard_running())
     return store.loop.arm(&stop_timer_, store.now_ns() + kStopPollNs);
   store.loop.disarm(&stop_timer_);
   store.loop.remove_turn_hook(&hook_);
@@ -283,6 +285,8 @@ void StoreServer::Parts::peer_frame(const StoreId& peer, wire::Connection* conne
       return repair.on_reply(connection, frame);
     case wire::FrameType::kChunkDigest:
       return scrubber.comparisons().on_digest(connection, frame);
+    case wire::FrameType::kPeerFitness:
+      return fitness.on_frame(connection, frame);
     default:
       return replica.malformed(connection, "unknown frame type");
   }

@@ -52,6 +52,7 @@ struct StoreServer::Parts final : replica::StateMachine {
   Admission admission;
   WriteHolds holds;
   LayerJobs layer_jobs;
+  Fitness fitness;
   Frontend frontend;
   Scrubber scrubber;
   Fencing fencing;

@@ -21,6 +21,13 @@ Error not_opened(io::Loop& loop, const StorePaths& paths, const Error& why) {
                               "put each in the place of the other, and format nothing"};
 }
 
+Outcome permit_growth(std::span<const chunkstore::GroupBlob> records) {
+  if (features_of(records) & kFeatureGuards) return {};
+  return Error{Code::kVersion,
+               "a store grows only once the cluster has enabled the feature guards (`curve feature "
+               "enable`), because older versions cannot open it afterwards"};
+}
+
 // With some numbers a store would wait for ever.
 Outcome check_options(const ServerOptions& options) {
   const raft::HostOptions& raft = options.raft;
@@ -86,7 +93,8 @@ Result<std::unique_ptr<StoreServer>> StoreServer::open(io::Loop& loop, base::Buf
                                                        std::span<const std::byte> secret,
                                                        const ServerOptions& options) {
   if (auto sound = check_options(options); !sound) return sound.error();
-  auto store = chunkstore::ChunkStore::open(loop, pool, paths.data);
+  auto store = chunkstore::ChunkStore::open(loop, pool, paths.data, false,
+                                            {options.data_bytes, permit_growth});
   if (!store) return not_opened(loop, paths, store.error());
   auto wal = wal::Wal::open(loop, pool, paths.wal, (*store)->store_id(), options.wal);
   if (!wal) return wal.error();

@@ -117,6 +117,8 @@ ServerStatus StoreServer::status(bool with_copysets) const {
   out.latency.wal_append = parts.replica.append_latency();
   out.counters.wal_appends = parts.replica.appends();
   out.failure = parts.failure;
+  out.unfitness = parts.fitness.status();
+  out.growth_obstacle = parts.chunks->growth_obstacle();
   out.peers = parts.replica.peers();
   if (!with_copysets) return out;
   for (const auto& [id, group] : parts.replica.groups()) {
