@@ -29,6 +29,9 @@ JsonOption = Annotated[
 SharedOption = Annotated[
     bool, typer.Option("--shared", help="Attach beside other shared attachments.")
 ]
+AcceptRiskOption = Annotated[
+    bool, typer.Option("--accept-risk", help="Go on although the data is then less protected.")
+]
 ReadOnlyOption = Annotated[bool, typer.Option("--read-only", help="Attach for reading only.")]
 StripeUnitOption = Annotated[
     str, typer.Option(metavar="S", help="Bytes in a row on one copyset, like 64KiB.")

@@ -55,6 +55,7 @@ from curve_py.client.records import (
 from curve_py.client.security import AsyncSecurity
 from curve_py.client.shares import AsyncShares
 from curve_py.client.snapshots import AsyncSnapshots
+from curve_py.client.stalls import StallReporter
 from curve_py.client.tracing import VolumeTrace
 from curve_py.client.transfer_records import OnProgress
 from curve_py.client.transfers import AsyncTransfers
@@ -75,6 +76,7 @@ class AsyncCluster:
         self.credential = Credential.of(secret)
         self.client = AsyncMetaClient(metaservers, self.credential)
         self._node: VolumeNode | None = None
+        self._stalls: StallReporter | None = None
         # The future and the volume handle of each request in flight, even of a cancelled one.
         self._running: dict[int, tuple[asyncio.Future[None], int]] = {}
         self._settling: list[tuple[set[int], asyncio.Future[None]]] = []
@@ -202,10 +204,14 @@ class AsyncCluster:
         quota: int | str | None = None,
         overcommit: float | str | None = None,
         trash_time: int | str | None = None,
+        replica_count: int | None = None,
+        failure_domain: str = "",
+        accept_risk: bool = False,
     ) -> PoolInfo:
         """Changes a pool's settings. See `Cluster.update_pool`."""
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
-        return await run_async(self.client, operations.update_pool(name, settings))
+        update = operations.update_pool(name, settings, replica_count, failure_domain, accept_risk)
+        return await run_async(self.client, update)
 
     async def delete_pool(self, name: str) -> None:
         """Deletes a pool that has no volumes, snapshots or trash."""
@@ -225,9 +231,12 @@ class AsyncCluster:
         """Returns the chunkservers with their state and space."""
         return await run_async(self.client, operations.chunkservers())
 
-    async def drain_chunkserver(self, store_id: str) -> ChunkserverInfo:
+    async def drain_chunkserver(
+        self, store_id: str, *, accept_risk: bool = False
+    ) -> ChunkserverInfo:
         """Starts to move all replicas off the chunkserver. See `Cluster.drain_chunkserver`."""
-        return await run_async(self.client, operations.drain_chunkserver(store_id, undrain=False))
+        drain = operations.drain_chunkserver(store_id, undrain=False, accept_risk=accept_risk)
+        return await run_async(self.client, drain)
 
     async def undrain_chunkserver(self, store_id: str) -> ChunkserverInfo:
         """Takes a draining or drained chunkserver back into service."""
@@ -282,6 +291,7 @@ class AsyncCluster:
         """Returns the native node. The first call starts its thread."""
         if self._node is None:
             self._node = start_node(self.credential.secret())
+            self._stalls = StallReporter.of_node(self.metaservers, self.credential, self._node)
             asyncio.get_running_loop().add_reader(self._node.fileno(), self._take_completions)
         return self._node
 
@@ -356,6 +366,8 @@ class AsyncCluster:
             await volume.close()
         await asyncio.gather(*self._giving_up)
         node, self._node = self._node, None
+        if self._stalls is not None:
+            self._stalls.close()
         if node is not None:
             asyncio.get_running_loop().remove_reader(node.fileno())
             await asyncio.to_thread(node.close)

@@ -57,6 +57,7 @@ from curve_py.client.records import (
 from curve_py.client.security import Security
 from curve_py.client.shares import Shares
 from curve_py.client.snapshots import Snapshots
+from curve_py.client.stalls import StallReporter
 from curve_py.client.tracing import VolumeTrace
 from curve_py.client.transfer_records import OnProgress
 from curve_py.client.transfers import Transfers
@@ -78,6 +79,7 @@ class Cluster:
         self.credential = Credential.of(secret)
         self._client = MetaClient(metaservers, self.credential)
         self._node: VolumeNode | None = None
+        self._stalls: StallReporter | None = None
         self._open: list[Volume] = []
         self._lock = threading.RLock()  # a signal handler may close it
         self._pid = os.getpid()
@@ -213,14 +215,20 @@ class Cluster:
         quota: int | str | None = None,
         overcommit: float | str | None = None,
         trash_time: int | str | None = None,
+        replica_count: int | None = None,
+        failure_domain: str = "",
+        accept_risk: bool = False,
     ) -> PoolInfo:
         """Changes a pool's settings. None keeps a setting, and 0 or "none" removes it.
         `quota` limits the sum of the volumes' sizes, and `overcommit` limits it to this multiple of
         the pool's capacity. Deleted volumes are kept for `trash_time`: seconds, or a text like
-        "7d". After a change of `disk_class`, the replicas move to disks of that class.
+        "7d". After a change of `disk_class`, `replica_count` or `failure_domain`, the replicas
+        follow in the background. Fewer than three replicas, or a narrower failure domain, need
+        `accept_risk`.
         """
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
-        return run(self._client, operations.update_pool(name, settings))
+        update = operations.update_pool(name, settings, replica_count, failure_domain, accept_risk)
+        return run(self._client, update)
 
     def delete_pool(self, name: str) -> None:
         """Deletes a pool that has no volumes, snapshots or trash."""
@@ -243,9 +251,12 @@ class Cluster:
         """Returns the chunkservers with their state and space."""
         return run(self._client, operations.chunkservers())
 
-    def drain_chunkserver(self, store_id: str) -> ChunkserverInfo:
-        """Starts to move all replicas off the chunkserver. `tasks` shows the progress."""
-        return run(self._client, operations.drain_chunkserver(store_id, undrain=False))
+    def drain_chunkserver(self, store_id: str, *, accept_risk: bool = False) -> ChunkserverInfo:
+        """Starts to move all replicas off the chunkserver. `tasks` shows the progress. It needs
+        `accept_risk` if two replicas of a copyset would then share a failure domain.
+        """
+        drain = operations.drain_chunkserver(store_id, undrain=False, accept_risk=accept_risk)
+        return run(self._client, drain)
 
     def undrain_chunkserver(self, store_id: str) -> ChunkserverInfo:
         """Takes a draining or drained chunkserver back into service."""
@@ -315,6 +326,7 @@ class Cluster:
         with self._lock:
             if self._node is None:
                 self._node = start_node(self.credential.secret())
+                self._stalls = StallReporter.of_node(self.metaservers, self.credential, self._node)
             return self._node
 
     def remember(self, volume: Volume) -> None:
@@ -334,6 +346,8 @@ class Cluster:
             volume.close()
         with self._lock:
             node, self._node = self._node, None
+        if self._stalls is not None:
+            self._stalls.close()
         if node is not None:
             node.close()
         self._client.close()

@@ -30,6 +30,7 @@ from curve_py.client.security_operations import SecurityStatus
 from curve_py.client.share_diagnosis import share_findings
 from curve_py.client.share_records import ShareList
 from curve_py.client.snapshot_diagnosis import snapshot_findings
+from curve_py.client.stall_diagnosis import stall_findings
 from curve_py.client.transfer_diagnosis import transfer_findings
 from curve_py.durations import format_duration
 from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
@@ -93,6 +94,7 @@ def diagnose(survey: Survey) -> HealthReport:
     machines = {each.server for each in status.chunkservers}
     found += share_findings(survey.shares, is_one_machine=len(machines) == 1)
     found += gateway_findings(survey.gateways, is_one_machine=len(machines) == 1)
+    found += stall_findings(status)
     found += snapshot_findings(status.snapshots)
     found += transfer_findings(status.transfers)
     if survey.security:
@@ -325,6 +327,9 @@ def _store(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
         yield _about(chunkserver, "store_full", "is full", _ADD_SPACE)
     elif percent >= NEARLY_FULL_PERCENT:
         yield _about(chunkserver, "store_nearly_full", f"is {percent} % full", _ADD_SPACE)
+    if obstacle := chunkserver.growth_obstacle:
+        remedy = "Remove that obstacle, and run `curve disk grow` on its host or restart it."
+        yield _about(chunkserver, "store_not_grown", f"has not grown: {obstacle}", remedy)
 
 
 def _memory_budgets(status: pb.ClusterStatus) -> dict[bytes, MemoryBudget]:
@@ -522,6 +527,14 @@ def _pool_layout(pool: pb.Pool) -> Iterator[Finding]:
 
 
 def _pool_settings(pool: pb.Pool) -> Iterator[Finding]:
+    if 0 < pool.replicas_fewest < pool.replica_count:
+        yield finding(
+            "replicas_missing",
+            pool.name,
+            f"Pool '{pool.name}' is to have {pool.replica_count} replicas, and some copysets still "
+            f"have {pool.replicas_fewest}.",
+            "The replicas are added by themselves. `curve task list` shows the progress.",
+        )
     taken, left = pool.provisioned_bytes, pool.provisionable_bytes
     if pool.HasField("provisionable_bytes") and 100 * taken >= NEARLY_FULL_PERCENT * (taken + left):
         yield finding(

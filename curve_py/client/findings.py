@@ -12,6 +12,8 @@ from enum import StrEnum
 NEARLY_FULL_PERCENT = 85
 AUTHORITY_WARNING_DAYS = 30
 REVERT_NOTICE_HOURS = 24
+SLOW_REQUEST_SECONDS = 3
+HUNG_REQUEST_SECONDS = 30
 
 
 class Severity(StrEnum):
@@ -41,6 +43,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         "Replicas have stopped, because their peers contradict what they have committed.",
     ),
     "copysets_without_leader": (_ERROR, "Copysets have no leader, so their I/O waits."),
+    "io_hangs": (_ERROR, f"A request to a volume has waited for {HUNG_REQUEST_SECONDS} s or more."),
     "pool_full": (_ERROR, "Copysets of the pool refuse writes that need new space."),
     "corruption_not_repaired": (_ERROR, "No replica could supply a corrupt sector."),
     "share_not_served": (_ERROR, "No server serves a share, so its clients wait."),
@@ -52,6 +55,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         _ERROR,
         "A chunkserver is refused, because other metaservers with this cluster id gave it data.",
     ),
+    "io_slow": (_WARN, f"A request to a volume has waited for {SLOW_REQUEST_SECONDS} s or more."),
     "service_copy": (
         _WARN,
         "A second copy of a service runs, as on a cloned host, and is refused.",
@@ -65,6 +69,8 @@ CODES: dict[str, tuple[Severity, str]] = {
         "A chunkserver has been silent for so long that its replicas are rebuilt elsewhere.",
     ),
     "chunkserver_down": (_WARN, "A chunkserver has sent no heartbeat for 5 s."),
+    "disk_slow": (_WARN, "A store's disk is much slower than its peers', so it does not lead."),
+    "link_bad": (_WARN, "Clients or peers reach a chunkserver badly, so it does not lead."),
     "chunkserver_maintenance": (_WARN, "A chunkserver is in maintenance, and may be stopped."),
     "chunkserver_unknown": (
         _WARN,
@@ -86,6 +92,10 @@ CODES: dict[str, tuple[Severity, str]] = {
     ),
     "recovery_stalled": (_WARN, "Replicas should move, and cannot or make no progress."),
     "store_full": (_WARN, "A store refuses writes that need new space."),
+    "authority_expired": (
+        _ERROR,
+        "The cluster's CA has expired, so clients with keys are shut out.",
+    ),
     "pool_nearly_full": (_WARN, f"A store of the pool is at least {NEARLY_FULL_PERCENT} % full."),
     "store_nearly_full": (_WARN, f"A store is at least {NEARLY_FULL_PERCENT} % full."),
     "memory_low": (_WARN, "A chunkserver will soon need more memory than it can get."),
@@ -101,6 +111,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         _WARN,
         "Replicas share a server or a zone, although their pool was created to keep them apart.",
     ),
+    "replicas_missing": (_WARN, "A pool's replica count was raised, and is not reached yet."),
     "replicas_misplaced": (_WARN, "Replicas are on disks of another class than their pool's."),
     "share_nearly_full": (
         _WARN,
@@ -142,6 +153,10 @@ CODES: dict[str, tuple[Severity, str]] = {
     "memory_too_small": (
         Severity.OK,
         "A chunkserver has enough memory now, but not for its full store. This is a notice.",
+    ),
+    "store_not_grown": (
+        Severity.OK,
+        "A store is smaller than its device or its settings allow. This is a notice.",
     ),
     "not_strict": (Severity.OK, "The cluster is open. This is a notice, and not a finding."),
     "feature_off": (Severity.OK, "An upgraded cluster can enable the feature `guards`. A notice."),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import time
+from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 
@@ -83,6 +84,12 @@ class Metaservers:
         """Begins to remove a metaserver, or cancels its addition."""
         return run(self._client, _remove(metaserver))
 
+    def move(self, hosts: Mapping[str, str]) -> MetaserverList:
+        """Records that metaservers have moved: `hosts` has the new IP addresses by the old ones. A
+        metaserver that does not answer at its new address yet keeps the old one.
+        """
+        return run(self._client, _move(hosts))
+
     def wait(self, timeout_seconds: float = WAIT_SECONDS) -> MetaserverList:
         """Returns once no metaserver is joining or leaving."""
         return run(self._client, _wait(timeout_seconds))
@@ -113,6 +120,10 @@ class AsyncMetaservers:
         """See `Metaservers.remove`."""
         return await run_async(self._client, _remove(metaserver))
 
+    async def move(self, hosts: Mapping[str, str]) -> MetaserverList:
+        """See `Metaservers.move`."""
+        return await run_async(self._client, _move(hosts))
+
     async def wait(self, timeout_seconds: float = WAIT_SECONDS) -> MetaserverList:
         """See `Metaservers.wait`."""
         return await run_async(self._client, _wait(timeout_seconds))
@@ -142,7 +153,10 @@ def _find(name: str, but: bytes = b"") -> Operation[bytes]:
         for member in listed.members
         if len(name) >= _ID_PREFIX_MIN
         and member.node_id != uuid_text(but)
-        and (name == member.grpc_address or member.node_id.startswith(name.lower()))
+        and (
+            name in (member.grpc_address, member.peer_address)
+            or member.node_id.startswith(name.lower())
+        )
     ]
     if len(found) > 1:
         raise InvalidError(f"{name!r} names several metaservers.", f"Give {' or '.join(found)}.")
@@ -172,6 +186,11 @@ def _remove(name: str) -> Operation[MetaserverList]:
     old_id = yield from _find(name)
     request = pb.ChangeMetaserversRequest(remove_id=old_id)
     return _record((yield from feature_call(_FEATURE, "ChangeMetaservers", request)), old_id)
+
+
+def _move(hosts: Mapping[str, str]) -> Operation[MetaserverList]:
+    request = pb.ChangeMetaserversRequest(moved_hosts=hosts)
+    return _record((yield from feature_call(_FEATURE, "ChangeMetaservers", request)))
 
 
 def _wait(timeout_seconds: float) -> Operation[MetaserverList]:

@@ -76,13 +76,34 @@ def create_pool(
     return records.pool_info(answer)
 
 
-def update_pool(name: str, settings: pb.PoolSettings) -> Operation[records.PoolInfo]:
-    if not settings.ListFields():
+def update_pool(
+    name: str,
+    settings: pb.PoolSettings,
+    replica_count: int | None = None,
+    failure_domain: str = "",
+    accept_risk: bool = False,
+) -> Operation[records.PoolInfo]:
+    if replica_count is not None:
+        _check_positive("The number of replicas", replica_count)
+    if not (settings.ListFields() or replica_count or failure_domain):
         raise InvalidError(
-            "No setting was given.", "Give a disk class, a quota, an overcommit or a trash time."
+            "No setting was given.",
+            "Give a replica count, a failure domain, a disk class, a quota, an overcommit or a "
+            "trash time.",
         )
-    request = pb.UpdatePoolRequest(name=name, settings=settings)
+    request = pb.UpdatePoolRequest(
+        name=name,
+        settings=settings,
+        replica_count=replica_count,
+        failure_domain=failure_domain,
+        accept_risk=accept_risk,
+    )
     answer = yield from feature_call(_POOL_SETTINGS, "UpdatePool", request)
+    if (replica_count or failure_domain) and not answer.replicas_most:
+        raise UnsupportedError(
+            "The metaservers are too old to change a replica count or a failure domain.",
+            "Upgrade all metaservers, and run the command again.",
+        )
     return records.pool_info(answer)
 
 
@@ -105,8 +126,12 @@ def chunkservers() -> Operation[list[records.ChunkserverInfo]]:
     return [records.chunkserver_info(message) for message in answer.chunkservers]
 
 
-def drain_chunkserver(store_id: str, *, undrain: bool) -> Operation[records.ChunkserverInfo]:
-    request = pb.DrainChunkserverRequest(store_id=records.store_id_bytes(store_id), undrain=undrain)
+def drain_chunkserver(
+    store_id: str, *, undrain: bool, accept_risk: bool = False
+) -> Operation[records.ChunkserverInfo]:
+    request = pb.DrainChunkserverRequest(
+        store_id=records.store_id_bytes(store_id), undrain=undrain, accept_risk=accept_risk
+    )
     answer = yield Rpc("DrainChunkserver", request)
     return records.chunkserver_info(answer)
 

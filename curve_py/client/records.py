@@ -165,6 +165,8 @@ class ChunkserverInfo:
     features_enabled: tuple[str, ...] = ()  # in its store
     disk_class: str = ""  # nvme, ssd, hdd or a name that the operator chose; "": unknown
     maintenance_until_ms: int = 0  # 0: it is not in maintenance
+    unfit: str = ""  # why it avoids leading: link, disk or deposed; "": it is fit
+    growth_obstacle: str = ""  # why its store is smaller than its device or its settings allow
 
     @property
     def name(self) -> str:
@@ -241,7 +243,9 @@ class RecoveryInfo:
 
 @dataclass(frozen=True, slots=True)
 class TaskInfo:
-    """A replica that goes, or has gone, from one chunkserver to another."""
+    """A replica that goes, or has gone, from one chunkserver to another. The source is empty if
+    a replica is added, and the target if one is dropped.
+    """
 
     task_id: int
     copyset: str  # pool.index
@@ -249,7 +253,7 @@ class TaskInfo:
     source_address: str
     target_store_id: str
     target_address: str
-    reason: str  # replace, drain, space, domain, class, balance
+    reason: str  # replace, drain, count, space, domain, class, balance
     why: str
     step: str  # join, fill, remove, cancel; of an ended one: done, cancelled
     size_bytes: int
@@ -316,6 +320,8 @@ class PoolInfo:
     trash_count: int = 0
     trash_bytes: int = 0  # the sizes of the volumes in its trash
     replicas_misplaced: int = 0  # on disks of another class
+    replicas_fewest: int = 0  # that one of its copysets has; `replica_count` unless that changes
+    replicas_most: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -433,6 +439,8 @@ def chunkserver_info(message: pb.Chunkserver) -> ChunkserverInfo:
         features_enabled=feature_names(message.features.enabled),
         disk_class=message.disk_class,
         maintenance_until_ms=message.maintenance_until_ms,
+        unfit=message.unfitness.cause if is_up else "",
+        growth_obstacle=message.growth_obstacle,
     )
 
 
@@ -527,6 +535,8 @@ def pool_info(message: pb.Pool) -> PoolInfo:
         trash_count=message.trash_count,
         trash_bytes=message.trash_bytes,
         replicas_misplaced=message.replicas_misplaced,
+        replicas_fewest=message.replicas_fewest or message.replica_count,
+        replicas_most=message.replicas_most or message.replica_count,
         provisionable_bytes=(
             message.provisionable_bytes if message.HasField("provisionable_bytes") else None
         ),

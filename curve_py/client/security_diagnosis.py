@@ -25,9 +25,11 @@ def security_findings(status: SecurityStatus, now_ms: int) -> Iterator[Finding]:
         yield finding("security_change_waiting", "", message, "See: curve security status")
     days = (status.authority_expires_at_ms - now_ms) // _DAY_MS
     if status.authority_expires_at_ms and days < AUTHORITY_WARNING_DAYS:
+        when = "has expired, so" if days < 0 else f"expires within {days + 1} days, and then"
         yield finding(
-            "authority_expiring",
+            "authority_expired" if days < 0 else "authority_expiring",
             "",
-            f"The certificate authority expires within {days + 1} days, and then no call succeeds.",
-            "Replace it before that (docs/guides/access.md).",
+            f"The certificate authority {when} no key and no browser can call the servers.",
+            "Replace it with `curve security rotate-ca` on a host with servers "
+            "(docs/guides/access.md).",
         )

@@ -2,7 +2,8 @@
 
 It writes each map to standard output as a little-endian u32 with the length, followed by the bytes
 (docs/formats/volume-map.md). The map of the attach comes first, and then every newer one. The feed
-detaches when standard input or standard output is closed.
+detaches when standard input or standard output is closed. While a request waits, the program writes
+its stall to standard input again and again, and the feed reports it.
 """
 
 from __future__ import annotations
@@ -11,12 +12,14 @@ import os
 import select
 import struct
 import threading
+from collections import deque
 
 from curve_py.client.attachment import attach_blocking, attach_request, detach
 from curve_py.client.calls import run
 from curve_py.client.cluster import Cluster
 from curve_py.client.map_watch import MapWatcher
 from curve_py.client.records import AttachMode
+from curve_py.client.stalls import STALL, StallReporter
 from curve_py.errors import FencedError
 
 _POLL_MS = 200
@@ -42,9 +45,14 @@ def feed_maps(cluster: Cluster, volume: str, mode: AttachMode) -> None:
 
     write(attachment.encoded_map)
     watcher = MapWatcher(cluster.metaservers, cluster.credential, attachment, write, lose)
+    latest: deque[bytes] = deque(maxlen=1)
+    stalls = StallReporter(
+        cluster.metaservers, cluster.credential, lambda: latest.pop() if latest else b""
+    )
     try:
-        _wait_for_end(ended)
+        _wait_for_end(ended, latest)
     finally:
+        stalls.close()
         watcher.close()
         if not lost:
             run(cluster.client, detach(attachment))
@@ -57,7 +65,7 @@ def _write_all(data: bytes) -> None:
         data = data[os.write(1, data) :]
 
 
-def _wait_for_end(ended: threading.Event) -> None:
+def _wait_for_end(ended: threading.Event, stalls: deque[bytes]) -> None:
     """Waits until `ended` is set, standard input ends, or standard output has no reader."""
     poll = select.poll()
     poll.register(0, select.POLLIN | select.POLLHUP)
@@ -68,7 +76,10 @@ def _wait_for_end(ended: threading.Event) -> None:
                 return
             if descriptor == 0:
                 try:
-                    if not os.read(0, 4096):
-                        return
+                    data = os.read(0, 64 * STALL.size)
                 except OSError:
                     return
+                if not data:
+                    return
+                if len(data) % STALL.size == 0:
+                    stalls.append(data[-STALL.size :])

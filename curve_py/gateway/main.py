@@ -20,6 +20,7 @@ from curve_py.access.key import Role
 from curve_py.addresses import parse_address, source_address
 from curve_py.client.enrolment import keep_refreshed
 from curve_py.client.native import start_node
+from curve_py.client.stalls import StallReporter
 from curve_py.config import load_settings
 from curve_py.errors import ConfigError, CurveError
 from curve_py.gateway.gateway import Gateway
@@ -82,6 +83,7 @@ async def _serve(
     settings: GatewaySettings, credential: Credential, address: str, stop: asyncio.Event
 ) -> None:
     node = start_node(credential.secret())
+    stalls = StallReporter.of_node(settings.metaservers, credential, node)
     client = AsyncMetaClient(settings.metaservers, credential)
     place = place_of(Path("/proc/self/ns/net"), settings.nvme_listen)
     holding = Instance(Service.GATEWAY, settings.name, place, None).attach_to(client)
@@ -97,6 +99,7 @@ async def _serve(
     finally:
         refreshing.cancel()
         holding.cancel()
+        stalls.close()
         await http.close()  # it asks the node
         await gateway.close()
         await client.close()

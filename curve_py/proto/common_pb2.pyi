@@ -206,7 +206,7 @@ class StoreFeatures(_message.Message):
     def __init__(self, supported: _Optional[int] = ..., enabled: _Optional[int] = ...) -> None: ...
 
 class StoreReport(_message.Message):
-    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path", "features", "reverted_at_ms", "memory", "scrub_delay")
+    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path", "features", "reverted_at_ms", "memory", "scrub_delay", "unfitness", "growth_obstacle")
     USAGE_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     STATUS_JSON_FIELD_NUMBER: _ClassVar[int]
@@ -216,6 +216,8 @@ class StoreReport(_message.Message):
     REVERTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     MEMORY_FIELD_NUMBER: _ClassVar[int]
     SCRUB_DELAY_FIELD_NUMBER: _ClassVar[int]
+    UNFITNESS_FIELD_NUMBER: _ClassVar[int]
+    GROWTH_OBSTACLE_FIELD_NUMBER: _ClassVar[int]
     usage: StoreUsage
     replicas: _containers.RepeatedCompositeFieldContainer[ReplicaReport]
     status_json: str
@@ -225,7 +227,21 @@ class StoreReport(_message.Message):
     reverted_at_ms: int
     memory: StoreMemory
     scrub_delay: ScrubDelay
-    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[StoreFeatures, _Mapping]] = ..., reverted_at_ms: _Optional[int] = ..., memory: _Optional[_Union[StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[ScrubDelay, _Mapping]] = ...) -> None: ...
+    unfitness: Unfitness
+    growth_obstacle: str
+    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[StoreFeatures, _Mapping]] = ..., reverted_at_ms: _Optional[int] = ..., memory: _Optional[_Union[StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[Unfitness, _Mapping]] = ..., growth_obstacle: _Optional[str] = ...) -> None: ...
+
+class Unfitness(_message.Message):
+    __slots__ = ("cause", "volume_id", "read_us", "peer_read_us")
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    READ_US_FIELD_NUMBER: _ClassVar[int]
+    PEER_READ_US_FIELD_NUMBER: _ClassVar[int]
+    cause: str
+    volume_id: int
+    read_us: int
+    peer_read_us: int
+    def __init__(self, cause: _Optional[str] = ..., volume_id: _Optional[int] = ..., read_us: _Optional[int] = ..., peer_read_us: _Optional[int] = ...) -> None: ...
 
 class StoreMemory(_message.Message):
     __slots__ = ("used_bytes", "needed_bytes", "needed_full_bytes", "limits")

@@ -58,15 +58,24 @@ class MetaserverList(_message.Message):
     def __init__(self, members: _Optional[_Iterable[_Union[ListedMetaserver, _Mapping]]] = ..., ignored_edit: _Optional[str] = ...) -> None: ...
 
 class ChangeMetaserversRequest(_message.Message):
-    __slots__ = ("header", "add_id", "grpc_address", "peer_address", "remove_id")
+    __slots__ = ("header", "add_id", "grpc_address", "peer_address", "remove_id", "moved_hosts")
+    class MovedHostsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     HEADER_FIELD_NUMBER: _ClassVar[int]
     ADD_ID_FIELD_NUMBER: _ClassVar[int]
     GRPC_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     REMOVE_ID_FIELD_NUMBER: _ClassVar[int]
+    MOVED_HOSTS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     add_id: bytes
     grpc_address: str
     peer_address: str
     remove_id: bytes
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., add_id: _Optional[bytes] = ..., grpc_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., remove_id: _Optional[bytes] = ...) -> None: ...
+    moved_hosts: _containers.ScalarMap[str, str]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., add_id: _Optional[bytes] = ..., grpc_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., remove_id: _Optional[bytes] = ..., moved_hosts: _Optional[_Mapping[str, str]] = ...) -> None: ...

@@ -63,6 +63,7 @@ class MoveReason(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     MOVE_REASON_DOMAIN: _ClassVar[MoveReason]
     MOVE_REASON_BALANCE: _ClassVar[MoveReason]
     MOVE_REASON_CLASS: _ClassVar[MoveReason]
+    MOVE_REASON_COUNT: _ClassVar[MoveReason]
 
 class MoveStep(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -92,6 +93,13 @@ class VolumeContent(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     VOLUME_CONTENT_RAW: _ClassVar[VolumeContent]
     VOLUME_CONTENT_EXT4: _ClassVar[VolumeContent]
     VOLUME_CONTENT_XFS: _ClassVar[VolumeContent]
+
+class StallSuspect(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    STALL_SUSPECT_STORE: _ClassVar[StallSuspect]
+    STALL_SUSPECT_LINK: _ClassVar[StallSuspect]
+    STALL_SUSPECT_OWN_LINK: _ClassVar[StallSuspect]
+    STALL_SUSPECT_NO_LEADER: _ClassVar[StallSuspect]
 NODE_ROLE_UNSPECIFIED: NodeRole
 NODE_ROLE_FOLLOWER: NodeRole
 NODE_ROLE_CANDIDATE: NodeRole
@@ -122,6 +130,7 @@ MOVE_REASON_SPACE: MoveReason
 MOVE_REASON_DOMAIN: MoveReason
 MOVE_REASON_BALANCE: MoveReason
 MOVE_REASON_CLASS: MoveReason
+MOVE_REASON_COUNT: MoveReason
 MOVE_STEP_UNSPECIFIED: MoveStep
 MOVE_STEP_JOIN: MoveStep
 MOVE_STEP_FILL: MoveStep
@@ -139,6 +148,10 @@ VOLUME_CONTENT_NEW: VolumeContent
 VOLUME_CONTENT_RAW: VolumeContent
 VOLUME_CONTENT_EXT4: VolumeContent
 VOLUME_CONTENT_XFS: VolumeContent
+STALL_SUSPECT_STORE: StallSuspect
+STALL_SUSPECT_LINK: StallSuspect
+STALL_SUSPECT_OWN_LINK: StallSuspect
+STALL_SUSPECT_NO_LEADER: StallSuspect
 
 class GetNodeStatusRequest(_message.Message):
     __slots__ = ("header",)
@@ -269,7 +282,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies", "stalls")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -297,6 +310,7 @@ class ClusterStatus(_message.Message):
     METADATA_REVERTED_FIELD_NUMBER: _ClassVar[int]
     FEATURES_AUTOMATIC_FIELD_NUMBER: _ClassVar[int]
     COPIES_FIELD_NUMBER: _ClassVar[int]
+    STALLS_FIELD_NUMBER: _ClassVar[int]
     cluster: ClusterInfo
     leader: NodeStatus
     chunkservers: _containers.RepeatedCompositeFieldContainer[Chunkserver]
@@ -324,7 +338,8 @@ class ClusterStatus(_message.Message):
     metadata_reverted: bool
     features_automatic: int
     copies: _containers.RepeatedCompositeFieldContainer[ServiceCopy]
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ...) -> None: ...
+    stalls: _containers.RepeatedCompositeFieldContainer[VolumeStall]
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ...) -> None: ...
 
 class PoolCondition(_message.Message):
     __slots__ = ("pool_id", "copysets_degraded", "copysets_at_risk", "copysets_without_leader")
@@ -339,7 +354,7 @@ class PoolCondition(_message.Message):
     def __init__(self, pool_id: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., copysets_without_leader: _Optional[int] = ...) -> None: ...
 
 class Chunkserver(_message.Message):
-    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings", "io_path", "features", "disk_class", "maintenance_until_ms", "reverted_at_ms", "contradicted_count", "endangered_count", "memory", "scrub_delay")
+    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings", "io_path", "features", "disk_class", "maintenance_until_ms", "reverted_at_ms", "contradicted_count", "endangered_count", "memory", "scrub_delay", "unfitness", "growth_obstacle")
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ADMIN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -371,6 +386,8 @@ class Chunkserver(_message.Message):
     ENDANGERED_COUNT_FIELD_NUMBER: _ClassVar[int]
     MEMORY_FIELD_NUMBER: _ClassVar[int]
     SCRUB_DELAY_FIELD_NUMBER: _ClassVar[int]
+    UNFITNESS_FIELD_NUMBER: _ClassVar[int]
+    GROWTH_OBSTACLE_FIELD_NUMBER: _ClassVar[int]
     store_id: bytes
     data_address: str
     admin_address: str
@@ -402,7 +419,9 @@ class Chunkserver(_message.Message):
     endangered_count: int
     memory: _common_pb2.StoreMemory
     scrub_delay: _common_pb2.ScrubDelay
-    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ..., reverted_at_ms: _Optional[int] = ..., contradicted_count: _Optional[int] = ..., endangered_count: _Optional[int] = ..., memory: _Optional[_Union[_common_pb2.StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[_common_pb2.ScrubDelay, _Mapping]] = ...) -> None: ...
+    unfitness: _common_pb2.Unfitness
+    growth_obstacle: str
+    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ..., reverted_at_ms: _Optional[int] = ..., contradicted_count: _Optional[int] = ..., endangered_count: _Optional[int] = ..., memory: _Optional[_Union[_common_pb2.StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[_common_pb2.ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[_common_pb2.Unfitness, _Mapping]] = ..., growth_obstacle: _Optional[str] = ...) -> None: ...
 
 class SetMaintenanceRequest(_message.Message):
     __slots__ = ("header", "store_ids", "off", "seconds")
@@ -429,14 +448,16 @@ class ScrubFindings(_message.Message):
     def __init__(self, damaged_sectors: _Optional[int] = ..., repairs_failed: _Optional[int] = ..., damaged_pages: _Optional[int] = ..., chunks_differ: _Optional[int] = ...) -> None: ...
 
 class DrainChunkserverRequest(_message.Message):
-    __slots__ = ("header", "store_id", "undrain")
+    __slots__ = ("header", "store_id", "undrain", "accept_risk")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     UNDRAIN_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_RISK_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     store_id: bytes
     undrain: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., undrain: _Optional[bool] = ...) -> None: ...
+    accept_risk: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., undrain: _Optional[bool] = ..., accept_risk: _Optional[bool] = ...) -> None: ...
 
 class RemoveChunkserverRequest(_message.Message):
     __slots__ = ("header", "store_id", "lost")
@@ -579,7 +600,7 @@ class ListChunkserversResponse(_message.Message):
     def __init__(self, chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ...) -> None: ...
 
 class Pool(_message.Message):
-    __slots__ = ("id", "name", "copyset_count", "replica_count", "state", "created_at_ms", "volume_count", "store_ids", "failure_domain", "copysets_sharing_server", "copysets_sharing_zone", "shared_servers", "shared_zones", "server_count", "zone_count", "auto_grow", "copysets_forming", "advised_copyset_count", "settings", "provisioned_bytes", "capacity_bytes", "provisionable_bytes", "trash_count", "trash_bytes", "replicas_misplaced")
+    __slots__ = ("id", "name", "copyset_count", "replica_count", "state", "created_at_ms", "volume_count", "store_ids", "failure_domain", "copysets_sharing_server", "copysets_sharing_zone", "shared_servers", "shared_zones", "server_count", "zone_count", "auto_grow", "copysets_forming", "advised_copyset_count", "settings", "provisioned_bytes", "capacity_bytes", "provisionable_bytes", "trash_count", "trash_bytes", "replicas_misplaced", "replicas_fewest", "replicas_most")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
@@ -605,6 +626,8 @@ class Pool(_message.Message):
     TRASH_COUNT_FIELD_NUMBER: _ClassVar[int]
     TRASH_BYTES_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_MISPLACED_FIELD_NUMBER: _ClassVar[int]
+    REPLICAS_FEWEST_FIELD_NUMBER: _ClassVar[int]
+    REPLICAS_MOST_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
     copyset_count: int
@@ -630,7 +653,9 @@ class Pool(_message.Message):
     trash_count: int
     trash_bytes: int
     replicas_misplaced: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., state: _Optional[_Union[PoolState, str]] = ..., created_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., failure_domain: _Optional[str] = ..., copysets_sharing_server: _Optional[int] = ..., copysets_sharing_zone: _Optional[int] = ..., shared_servers: _Optional[_Iterable[str]] = ..., shared_zones: _Optional[_Iterable[str]] = ..., server_count: _Optional[int] = ..., zone_count: _Optional[int] = ..., auto_grow: _Optional[bool] = ..., copysets_forming: _Optional[int] = ..., advised_copyset_count: _Optional[int] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., provisioned_bytes: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., provisionable_bytes: _Optional[int] = ..., trash_count: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., replicas_misplaced: _Optional[int] = ...) -> None: ...
+    replicas_fewest: int
+    replicas_most: int
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., copyset_count: _Optional[int] = ..., replica_count: _Optional[int] = ..., state: _Optional[_Union[PoolState, str]] = ..., created_at_ms: _Optional[int] = ..., volume_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., failure_domain: _Optional[str] = ..., copysets_sharing_server: _Optional[int] = ..., copysets_sharing_zone: _Optional[int] = ..., shared_servers: _Optional[_Iterable[str]] = ..., shared_zones: _Optional[_Iterable[str]] = ..., server_count: _Optional[int] = ..., zone_count: _Optional[int] = ..., auto_grow: _Optional[bool] = ..., copysets_forming: _Optional[int] = ..., advised_copyset_count: _Optional[int] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., provisioned_bytes: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., provisionable_bytes: _Optional[int] = ..., trash_count: _Optional[int] = ..., trash_bytes: _Optional[int] = ..., replicas_misplaced: _Optional[int] = ..., replicas_fewest: _Optional[int] = ..., replicas_most: _Optional[int] = ...) -> None: ...
 
 class PoolSettings(_message.Message):
     __slots__ = ("disk_class", "quota_bytes", "overcommit_percent", "trash_seconds")
@@ -645,14 +670,20 @@ class PoolSettings(_message.Message):
     def __init__(self, disk_class: _Optional[str] = ..., quota_bytes: _Optional[int] = ..., overcommit_percent: _Optional[int] = ..., trash_seconds: _Optional[int] = ...) -> None: ...
 
 class UpdatePoolRequest(_message.Message):
-    __slots__ = ("header", "name", "settings")
+    __slots__ = ("header", "name", "settings", "replica_count", "failure_domain", "accept_risk")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    REPLICA_COUNT_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_DOMAIN_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_RISK_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     settings: PoolSettings
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ...) -> None: ...
+    replica_count: int
+    failure_domain: str
+    accept_risk: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., settings: _Optional[_Union[PoolSettings, _Mapping]] = ..., replica_count: _Optional[int] = ..., failure_domain: _Optional[str] = ..., accept_risk: _Optional[bool] = ...) -> None: ...
 
 class DeletePoolRequest(_message.Message):
     __slots__ = ("header", "name")
@@ -1482,6 +1513,40 @@ class WatchVolumeMapRequest(_message.Message):
     epoch: int
     known_ticket_generation: int
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., known_map_version: _Optional[int] = ..., epoch: _Optional[int] = ..., known_ticket_generation: _Optional[int] = ...) -> None: ...
+
+class Stall(_message.Message):
+    __slots__ = ("waited_ms", "copyset_id", "store_id", "suspect")
+    WAITED_MS_FIELD_NUMBER: _ClassVar[int]
+    COPYSET_ID_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    SUSPECT_FIELD_NUMBER: _ClassVar[int]
+    waited_ms: int
+    copyset_id: int
+    store_id: bytes
+    suspect: StallSuspect
+    def __init__(self, waited_ms: _Optional[int] = ..., copyset_id: _Optional[int] = ..., store_id: _Optional[bytes] = ..., suspect: _Optional[_Union[StallSuspect, str]] = ...) -> None: ...
+
+class ReportStallRequest(_message.Message):
+    __slots__ = ("header", "volume_id", "epoch", "stall")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    STALL_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    volume_id: int
+    epoch: int
+    stall: Stall
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., epoch: _Optional[int] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ...) -> None: ...
+
+class VolumeStall(_message.Message):
+    __slots__ = ("volume_name", "holder", "stall")
+    VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    STALL_FIELD_NUMBER: _ClassVar[int]
+    volume_name: str
+    holder: str
+    stall: Stall
+    def __init__(self, volume_name: _Optional[str] = ..., holder: _Optional[str] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ...) -> None: ...
 
 class AttachmentLost(_message.Message):
     __slots__ = ("reason",)

@@ -273,6 +273,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.WatchVolumeMapRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.VolumeMapEvent.FromString,
                 _registered_method=True)
+        self.ReportStall = channel.unary_unary(
+                '/curve.v1.MetaService/ReportStall',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.ReportStallRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
         self.CreateSnapshots = channel.unary_unary(
                 '/curve.v1.MetaService/CreateSnapshots',
                 request_serializer=curve__py_dot_proto_dot_snapshot__pb2.CreateSnapshotsRequest.SerializeToString,
@@ -625,7 +630,7 @@ class MetaServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def UpdatePool(self, request, context):
-        """Changes the settings that the request names. NO_PLACEMENT: the new disk class has too few failure domains.
+        """Changes the settings that the request names. NO_PLACEMENT: there are too few failure domains for them.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -786,6 +791,13 @@ class MetaServiceServicer:
 
     def WatchVolumeMap(self, request, context):
         """First the map as it is, then every newer one; ends after `lost`.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReportStall(self, request, context):
+        """A client calls this every two seconds while a request waits, and once more when none does.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1305,6 +1317,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.WatchVolumeMap,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.WatchVolumeMapRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.VolumeMapEvent.SerializeToString,
+            ),
+            'ReportStall': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportStall,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.ReportStallRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
             'CreateSnapshots': grpc.unary_unary_rpc_method_handler(
                     servicer.CreateSnapshots,
@@ -2754,6 +2771,33 @@ class MetaService:
             '/curve.v1.MetaService/WatchVolumeMap',
             curve__py_dot_proto_dot_meta__pb2.WatchVolumeMapRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.VolumeMapEvent.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportStall(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ReportStall',
+            curve__py_dot_proto_dot_meta__pb2.ReportStallRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -101,8 +101,9 @@ EXPORTS = Undone(
 )
 POOLS = Undone(
     "pools",
-    "Later settings of pools are undone: trash, quota, overcommit, disk class and growth. A "
-    "recovered pool has none, and a pool whose deletion had not finished is back.",
+    "Later settings of pools are undone: trash, quota, overcommit, disk class, growth, failure "
+    "domain and a lower replica count. A recovered pool has none, and a pool whose deletion had "
+    "not finished is back.",
     "Check `curve pool list` before you delete a volume, because its trash may be off.",
 )
 SERVERS = Undone(

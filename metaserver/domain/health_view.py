@@ -35,6 +35,7 @@ class StoreView:
     # Copysets of which it holds a replica, as it reports itself.
     reported: Container[int] = frozenset()
     deaf: bool = False  # it is up and takes no orders
+    unfit: bool = False  # its peers do not hand leadership to it
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,6 +18,7 @@ from curve_py.proto.meta_pb2 import ScrubFindings
 from metaserver.domain.health_view import StoreState
 from metaserver.features.chunkservers.records import Silence
 from metaserver.features.pools.records import Copyset
+from metaserver.service.stalls import Stalls
 
 DOWN_AFTER_SECONDS = 5.0
 GONE_AFTER_SECONDS = 600.0
@@ -194,6 +195,7 @@ class Health:
         # Stores that have registered in an earlier state and sent no heartbeat since, each with the
         # copysets for whose sake it may not start (StoreMarks).
         self.reverted: dict[bytes, frozenset[int]] = {}
+        self.stalls = Stalls(now)
         self.disk_classes: dict[bytes, str] = {}  # as reported, which the state may not have yet
         self.in_maintenance: frozenset[bytes] = (
             frozenset()

@@ -250,3 +250,15 @@ def test_a_writer_that_was_replaced_while_it_was_cut_off(net: Net) -> None:
                     load.kill()
         net.servers.caught_up()
         cluster.volumes().delete("fenced")
+
+
+def test_health_names_the_volume_of_a_client_that_reaches_no_chunkserver(net):
+    def findings():
+        with net.servers.connect() as cluster:
+            return [each for each in cluster.health().findings if each.code.startswith("io_")]
+
+    with net.load("stalled"):
+        net.networks.cut(CLIENTS[:1], net.chunkservers)
+        [found] = eventually(findings, "a finding about the waiting request")
+        assert found.subject == "stalled"
+    eventually(lambda: not findings(), "the end of the finding")

@@ -8,7 +8,7 @@ import typer
 
 from curve_py.cli.chunkserver.find import HELP, find_chunkserver
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
@@ -16,15 +16,19 @@ from curve_py.client.directory import ClusterDirectory
 
 def run(
     chunkserver: Annotated[str, typer.Argument(metavar="ID", help=HELP)],
+    accept_risk: AcceptRiskOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Empty a chunkserver: its replicas move to others, one by one, at full replication."""
+    """Empty a chunkserver: its replicas move to others, one by one, at full replication.
+
+    It is refused if two replicas of a copyset would then share a failure domain.
+    """
     output = Output(json)
     directory = ClusterDirectory(dir)
     with Cluster.connect(directory.path) as cluster:
         found = find_chunkserver(cluster, directory, chunkserver)
-        changed = cluster.drain_chunkserver(found.store_id)
+        changed = cluster.drain_chunkserver(found.store_id, accept_risk=accept_risk)
     names = Names(directory)
     output.result(
         {"chunkserver": names.fields(changed)},

@@ -23,7 +23,9 @@ def find_chunkserver(cluster: Cluster, directory: ClusterDirectory, text: str) -
     if not found and len(text) >= _PREFIX_CHARACTERS_MIN:
         found = [c for c in known if c.store_id.startswith(text.lower())]
     if not found:
-        found = [c for c in known if text and text == c.hostname and c.life != "removed"]
+        found = [
+            c for c in known if text and text in (c.server, c.hostname) and c.life != "removed"
+        ]
     if not found:
         raise NotFoundError(f"There is no chunkserver '{text}'.", "See: curve chunkserver list")
     if len(found) > 1:

@@ -54,6 +54,12 @@ def settings_sentences(pool: PoolInfo) -> list[str]:
         )
     if pool.trash_count:
         sentences.append(f"Its trash holds {format_size(pool.trash_bytes)} of volumes.")
+    if not pool.replicas_fewest == pool.replicas_most == pool.replica_count:
+        counts = " to ".join(map(str, sorted({pool.replicas_fewest, pool.replicas_most})))
+        sentences.append(
+            f"Its replica count changes to {pool.replica_count}, and its copysets have {counts} "
+            "so far. See: curve task list --follow"
+        )
     if pool.replicas_misplaced:
         sentences.append(f"{pool.replicas_misplaced} replicas have yet to move to its disk class.")
     return sentences

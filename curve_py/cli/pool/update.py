@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.pool.settings import (
     DiskClassOption,
@@ -21,6 +21,14 @@ from curve_py.client import Cluster
 
 def run(
     name: Annotated[str, typer.Argument(help="Name of the pool.")] = "default",
+    replicas: Annotated[
+        int | None, typer.Option(metavar="N", help="Replicas of each copyset, 1 to 6.")
+    ] = None,
+    failure_domain: Annotated[
+        str,
+        typer.Option(metavar="LEVEL", help="Keep replicas apart by zone, server or chunkserver."),
+    ] = "",
+    accept_risk: AcceptRiskOption = False,
     disk_class: DiskClassOption = None,
     quota: QuotaOption = None,
     overcommit: OvercommitOption = None,
@@ -28,13 +36,21 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Change a pool's disk class, limits or trash time.
+    """Change a pool's replica count, failure domain, disk class, limits or trash time.
 
-    A setting that is left out stays, and the value `none` removes one.
+    A setting that is left out stays, and the value `none` removes one. Replicas follow in the
+    background, while the volumes stay in use.
     """
     with Cluster.connect(dir) as cluster:
         pool = cluster.update_pool(
-            name, disk_class=disk_class, quota=quota, overcommit=overcommit, trash_time=trash_time
+            name,
+            disk_class=disk_class,
+            quota=quota,
+            overcommit=overcommit,
+            trash_time=trash_time,
+            replica_count=replicas,
+            failure_domain=failure_domain,
+            accept_risk=accept_risk,
         )
     Output(json).result(
         {"pool": asdict(pool)}, f"Pool '{pool.name}' is updated.", *settings_sentences(pool)

@@ -60,8 +60,8 @@ def _row(task: TaskInfo) -> tuple[str, ...]:
     left = format_seconds(task.seconds_left) if task.step == "fill" else ""
     return (
         task.copyset,
-        task.source_address,
-        task.target_address,
+        task.source_address or "-",
+        task.target_address or "-",
         task.step,
         format_size(task.done_bytes),
         format_size(task.size_bytes),

@@ -35,7 +35,12 @@ def progress_sentence(progress: RecoveryInfo) -> str:
 
 def task_sentence(task: TaskInfo) -> str:
     """An ended one."""
-    what = f"copyset {task.copyset}: {task.source_address} to {task.target_address}"
+    way = f"{task.source_address} to {task.target_address}"
+    if not task.source_address:
+        way = f"adding {task.target_address}"
+    elif not task.target_address:
+        way = f"dropping {task.source_address}"
+    what = f"copyset {task.copyset}: {way}"
     if task.cancelled:
         return f"{what} given up: {task.cancelled}"
     seconds = max(0, task.ended_at_ms - task.started_at_ms) / 1000

@@ -10,6 +10,7 @@ from curve_py.access.key import Role
 from curve_py.access.keyring import Adoption, Keyring
 from curve_py.errors import FencedError, InvalidError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.gateway_pb2 import HostAccess
 from curve_py.service.callers import caller
 from metaserver.api.conditions import as_own_node
@@ -44,7 +45,7 @@ from metaserver.features.attachments.commands.publications import (
     node_to_forget,
 )
 from metaserver.features.attachments.maps import EncodedMap
-from metaserver.features.attachments.records import Node
+from metaserver.features.attachments.records import Attachment, Node
 from metaserver.features.volumes.records import VolumeContent
 from metaserver.service.acting_key import own_request_id
 from metaserver.service.metaserver import now_ms
@@ -62,6 +63,18 @@ def own_attachment(state: MetaState, key: KeyRecord, request: Any) -> None:
     found = key_scope.named_attachment(state, request)
     if found and not holds(state, key, found):
         forbid(key, "get the map of another client's attachment")
+
+
+def _stalled(state: MetaState, request: pb.ReportStallRequest) -> Attachment | None:
+    volume = state.volumes.get(request.volume_id)
+    attachments = volume.attachments if volume else ()
+    return next((each for each in attachments if each.epoch == request.epoch), None)
+
+
+def own_stall(state: MetaState, key: KeyRecord, request: Any) -> None:
+    found = _stalled(state, request)
+    if found and not holds(state, key, found):
+        forbid(key, "report for another client's attachment")
 
 
 def attachable(state: MetaState, key: KeyRecord, request: Any) -> None:
@@ -220,6 +233,19 @@ class AttachmentCalls(Calls):
                 request.volume_id, request.attachment_id, request.epoch, issuer
             )
         )
+
+    @rpc(to(Role.ADMIN, *CLIENTS, when=own_stall), VOLUME_ID)
+    async def ReportStall(self, request: pb.ReportStallRequest, _: Any) -> Empty:
+        self._replicator.require_leader()
+        report = None
+        if (attachment := _stalled(self._state, request)) and request.HasField("stall"):
+            if len(request.stall.store_id) not in (0, 16):
+                raise InvalidError("A store id has 16 bytes.")
+            request.stall.DiscardUnknownFields()
+            name = self._state.volumes[request.volume_id].name
+            report = pb.VolumeStall(volume_name=name, holder=attachment.holder, stall=request.stall)
+        self._meta.health.stalls.note(request.volume_id, request.epoch, report)
+        return Empty()
 
     @rpc(to(Role.ADMIN, *CLIENTS, when=own_attachment), VOLUME_ID)
     async def WatchVolumeMap(

@@ -69,6 +69,9 @@ def chunkserver_message(
         message.damaged_count = sum(replica.damaged for replica in replicas)
         message.contradicted_count = sum(replica.contradicted for replica in replicas)
         message.reverted_at_ms = heartbeat.report.reverted_at_ms
+        message.growth_obstacle = heartbeat.report.growth_obstacle
+        if heartbeat.report.HasField("unfitness"):
+            message.unfitness.CopyFrom(heartbeat.report.unfitness)
         if heartbeat.report.HasField("memory"):
             message.memory.CopyFrom(heartbeat.report.memory)
         if heartbeat.report.HasField("scrub_delay"):

@@ -54,9 +54,13 @@ async def list_chunkservers(
 
 @router.post("/chunkservers/{store_id}/drain")
 @needs("DrainChunkserver")
-async def drain_chunkserver(cluster: Cluster, store_id: PathName) -> Chunkserver:
-    """Starts to move its replicas to other chunkservers."""
-    drain = operations.drain_chunkserver(store_id, undrain=False)
+async def drain_chunkserver(
+    cluster: Cluster, store_id: PathName, accept_risk: bool = False
+) -> Chunkserver:
+    """Starts to move its replicas to other chunkservers. It needs `accept_risk` if two replicas of
+    a copyset would then share a failure domain.
+    """
+    drain = operations.drain_chunkserver(store_id, undrain=False, accept_risk=accept_risk)
     return extended(Chunkserver, await cluster.run(drain))
 
 

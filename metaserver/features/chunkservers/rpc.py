@@ -24,6 +24,7 @@ from metaserver.features.chunkservers.commands.lives import (
     DrainChunkserver,
     RegisterChunkserver,
     RemoveChunkserver,
+    drain_risk,
 )
 from metaserver.features.chunkservers.commands.maintenance import SetMaintenance
 from metaserver.features.chunkservers.convert import (
@@ -195,6 +196,12 @@ class ChunkserverCalls(Calls):
 
     @rpc(CLUSTER_ADMINS)
     async def DrainChunkserver(self, request: pb.DrainChunkserverRequest, _: Any) -> pb.Chunkserver:
+        if not (request.undrain or request.accept_risk):
+            state = await self._replicator.read_barrier()
+            known = state.chunkservers.get(request.store_id)
+            if known and (risk := drain_risk(state, known)):
+                remedy = "Add a chunkserver there or elsewhere first, or give --accept-risk."
+                raise ConflictError(risk, remedy)
         return await self._change_life(
             DrainChunkserver(request_id_of(request.header), request.store_id, not request.undrain)
         )

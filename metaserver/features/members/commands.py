@@ -4,16 +4,18 @@ Invariants (R1), checked by test_roster.py:
 1. Rosters form one sequence: each replaces exactly the version that it was planned from.
 2. The id of a former metaserver never returns, because its votes may be forgotten.
 3. A change begins only if a majority of the metaservers that remain is up.
-4. A file that holds an earlier list changes nothing.
+4. A file that holds an earlier list, or an address that a metaserver has left, changes nothing.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
+from curve_py.addresses import parse_address
 from curve_py.types import uuid_text
+from curve_py.volume_map import split_address
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, joined
@@ -66,12 +68,20 @@ def staying_ids(members: Sequence[Member]) -> set[bytes]:
 
 
 def next_roster(
-    known: Roster | None, before: Sequence[Member], after: Sequence[Member], now_ms: int
+    known: Roster | None,
+    before: Sequence[Member],
+    after: Sequence[Member],
+    now_ms: int,
+    left: Sequence[Member] = (),
 ) -> Roster:
+    """`left` has the places that metaservers have moved away from."""
     known = known or Roster(0, ())
     added_at = {member.node_id: member.added_at_ms for member in before}
     dropped = sorted(added_at.keys() - {member.node_id for member in after})
     digests = dict.fromkeys((*known.list_digests, _digest(before), _digest(after)))
+    digests |= dict.fromkeys(map(_place, left))
+    for member in after:
+        digests.pop(_place(member), None)
     return Roster(
         max(known.version + 1, now_ms),
         tuple(replace(m, added_at_ms=added_at.get(m.node_id, now_ms)) for m in after),
@@ -106,6 +116,21 @@ def plan_change(group: Group, new: Member | None, old_id: bytes) -> list[Member]
     return members
 
 
+def moved(member: Member, hosts: Mapping[str, str]) -> Member:
+    def address(given: str) -> str:
+        host, port = split_address(given)
+        return parse_address(f"{hosts[host]}:{port}") if host in hosts else given
+
+    return replace(
+        member, peer_address=address(member.peer_address), grpc_address=address(member.grpc_address)
+    )
+
+
+def has_left_place(roster: Roster, configured: Member) -> bool:
+    """Whether a file names the addresses that this metaserver has moved away from."""
+    return _place(configured) in roster.list_digests
+
+
 def is_edited(roster: Roster, configured: Sequence[Member]) -> bool:
     """Whether the `members` of a file ask for something that no roster has had."""
     staying = staying_ids(roster.members)
@@ -134,6 +159,11 @@ def plan_edit(group: Group, configured: Sequence[Member], agreeing: Set[bytes]) 
 
 def _digest(members: Sequence[Member]) -> bytes:
     return hashlib.sha256(b"".join(sorted(staying_ids(members)))).digest()[:8]
+
+
+def _place(member: Member) -> bytes:
+    addresses = f" {member.peer_address} {member.grpc_address}".encode()
+    return hashlib.sha256(member.node_id + addresses).digest()[:8]
 
 
 def _used_id(node_id: bytes) -> RefusedError:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from curve_py.errors import BusyError
@@ -63,6 +63,28 @@ class Membership:
             await self._commit(survey.roster, survey.group.members, members)
         return set(survey.views)
 
+    async def move(
+        self, hosts: Mapping[str, str], require: Callable[[], Awaitable[None]]
+    ) -> set[bytes]:
+        """Commits the new addresses of those that answer there. Returns as `find_up` does.
+
+        `require` is awaited first if files may still have an old address, which a metaserver of
+        release 0.2.0 would prefer.
+        """
+        survey = await self._survey()
+        before = survey.group.members
+        wanted = [rules.moved(member, hosts) for member in before]
+        arrived = await self._ask([new for new in wanted if new not in before] or wanted)
+        after = [
+            new if new.node_id in arrived else old for old, new in zip(before, wanted, strict=True)
+        ]
+        logged = survey.roster.members if survey.roster else ()
+        left = [m for m in (*before, *logged) if m not in after and rules.moved(m, hosts) in after]
+        if left:
+            await require()
+            await self._commit(survey.roster, before, after, left)
+        return {*survey.views, *arrived}
+
     async def _survey(self) -> _Survey:
         roster = (await self._replicator.read_barrier()).roster
         self._listed.adopt(roster)
@@ -73,9 +95,13 @@ class Membership:
         return _Survey(roster, rules.Group(members, voters, set(views), former_ids), views)
 
     async def _commit(
-        self, known: Roster | None, before: Sequence[Member], after: Sequence[Member]
+        self,
+        known: Roster | None,
+        before: Sequence[Member],
+        after: Sequence[Member],
+        left: Sequence[Member] = (),
     ) -> None:
-        roster = rules.next_roster(known, before, after, time.time_ns() // 1_000_000)
+        roster = rules.next_roster(known, before, after, time.time_ns() // 1_000_000, left)
         staying = rules.staying_ids(after)
         leaving = [member.grpc_address for member in before if member.node_id not in staying]
         command = SetRoster(roster, known.version if known else 0)

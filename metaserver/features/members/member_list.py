@@ -15,6 +15,7 @@ from dataclasses import replace
 
 from curve_py.service.known_metaservers import NOTICE_SECONDS
 from metaserver.domain.ports import RaftNode
+from metaserver.features.members.commands import has_left_place
 from metaserver.features.members.records import Member, Roster
 from metaserver.service.passes import Pace, on_change, repeat
 from metaserver.service.replicator import Replicator
@@ -40,7 +41,7 @@ class MemberList:
             return  # it is from before this metaserver joined
         self.roster = roster
         # The file's addresses win, so that metaservers can move while they have no leader.
-        in_file = {member.node_id: member for member in self.configured}
+        in_file = {m.node_id: m for m in self.configured if not has_left_place(roster, m)}
         self._put(
             [
                 replace(in_file.get(m.node_id, m), leaving=m.leaving, added_at_ms=m.added_at_ms)

@@ -44,7 +44,7 @@ class Roster:
     version: int  # at least the time in ms, so that it also rises across a restore
     members: tuple[Member, ...]
     former_ids: tuple[bytes, ...] = ()  # never admitted again (R1)
-    list_digests: tuple[bytes, ...] = ()  # of this list and earlier ones, to recognise stale files
+    list_digests: tuple[bytes, ...] = ()  # of all lists and of former addresses, for stale files
 
 
 class MemberView(NamedTuple):

@@ -51,6 +51,12 @@ class MemberCalls(Calls):
     async def ChangeMetaservers(
         self, request: pb.ChangeMetaserversRequest, _: Any
     ) -> pb.MetaserverList:
+        if hosts := dict(request.moved_hosts):
+            for host in (*hosts, *hosts.values()):
+                check_numeric_address(parse_address(f"{host}:1"))
+            return self._list(
+                await self._membership.move(hosts, self._meta.features.require_guards)
+            )
         for node_id in filter(None, (request.add_id, request.remove_id)):
             if len(node_id) != 16 or not any(node_id):
                 raise InvalidError("A node id has 16 bytes, which are not all zero.")

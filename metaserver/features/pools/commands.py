@@ -17,7 +17,7 @@ from metaserver.domain import fates, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, changes, joined
 from metaserver.domain.limits import check_name, check_pool_settings
-from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
 from metaserver.domain.placement import ImpossiblePlacementError, choose_domain
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
@@ -199,6 +199,7 @@ def confirm_formed(state: MetaState, command: ConfirmFormed) -> Done:
     return Done(changed=True)
 
 
+@since(LOG_0_3, "replica_count", "failure_domain")
 @since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class UpdatePool(Command[Pool]):
@@ -206,26 +207,58 @@ class UpdatePool(Command[Pool]):
     name: str
     settings: PoolSettings
     changed: tuple[str, ...]  # the fields of `settings` to set
+    replica_count: int = 0  # 0: it stays
+    failure_domain: str = ""  # a FailureDomain; empty: it stays
 
 
 def _updated(_: MetaState, command: UpdatePool) -> Text:
-    return Text("pool.update", command.name, changes(command.settings, command.changed))
+    detail = joined(
+        changes(command.settings, command.changed),
+        f"replica count {command.replica_count}" * bool(command.replica_count),
+        f"failure domain {command.failure_domain}" * bool(command.failure_domain),
+    )
+    return Text("pool.update", command.name, detail)
 
 
 @handles(UpdatePool, NOTHING, fates.POOLS, _updated)
 def update_pool(state: MetaState, command: UpdatePool) -> Pool:
+    pool = updated_pool(state, command)
+    state.pools[pool.pool_id] = pool  # with the same version: no volume's map changes
+    state.next_version()
+    return pool
+
+
+def updated_pool(state: MetaState, command: UpdatePool) -> Pool:
+    """What the command would make of the pool. Raises RefusedError."""
     before = _need_pool(state, command.name)
     changes = {k: v for k, v in asdict(command.settings).items() if k in command.changed}
-    pool = replace(before, settings=replace(before.settings, **changes))
+    pool = replace(
+        before,
+        settings=replace(before.settings, **changes),
+        replica_count=command.replica_count or before.replica_count,
+        failure_domain=FailureDomain(command.failure_domain or before.failure_domain),
+    )
     refuse_invalid(check_pool_settings(pool.settings))
-    if pool.settings.disk_class not in ("", before.settings.disk_class):
+    if pool.replica_count != before.replica_count and pool.unformed:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"The replica count of pool '{pool.name}' cannot change while copysets are formed.",
+            "Wait and try again. If it lasts, `curve health` names the chunkservers that are down.",
+        )
+    disk_class = pool.settings.disk_class
+    if (
+        disk_class not in ("", before.settings.disk_class)
+        or pool.replica_count > before.replica_count
+        or pool.failure_domain.is_wider_than(before.failure_domain)
+    ):
         try:
             choose_domain(state.disks_for(pool), pool.replica_count, pool.failure_domain)
         except ImpossiblePlacementError as error:
-            message = f"With the disk class '{pool.settings.disk_class}', {error}"
-            raise RefusedError(Reason.NO_PLACEMENT, message, CLASS_REMEDY) from None
-    state.pools[pool.pool_id] = pool  # with the same version: no volume's map changes
-    state.next_version()
+            if disk_class:
+                message = f"With the disk class '{disk_class}', {error}"
+                raise RefusedError(Reason.NO_PLACEMENT, message, CLASS_REMEDY) from None
+            remedy = "Add chunkservers first, or ask for a narrower failure domain."
+            raise RefusedError(Reason.NO_PLACEMENT, str(error), remedy) from None
     return pool
 
 

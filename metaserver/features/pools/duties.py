@@ -17,7 +17,7 @@ from functools import partial
 from typing import Any
 
 from curve_py.errors import ConflictError, CurveError, InvalidError, NoPlacementError, NotFoundError
-from curve_py.types import COPYSETS_MAX, REPLICAS_MAX
+from curve_py.types import COPYSETS_MAX
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.log_version import LOG_0_2, declared_version
 from metaserver.domain.placement import ImpossiblePlacementError, Placement, place
@@ -28,6 +28,7 @@ from metaserver.features.chunkservers.peers import Peers
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.pools.commands import CLASS_REMEDY, ConfirmFormed, CreatePool, GrowPool
 from metaserver.features.pools.growth import advised_count, growth_of, implied_growth, neighbours
+from metaserver.features.pools.protection import check_replica_count
 from metaserver.features.pools.records import FailureDomain, Growth, Pool, PoolSettings
 from metaserver.service.metaserver import Metaserver, now_ms
 from metaserver.service.passes import Pace, every, on_change, repeat, soon
@@ -74,9 +75,7 @@ class Pools:
         """Places `count` copysets (0: the advised count) and commits `wanted` with them."""
         if count:
             _check_count(count)
-        # One place is kept for a replica on its way: the old one leaves after the new one votes.
-        if not 1 <= wanted.replica_count < REPLICAS_MAX:
-            raise InvalidError(f"The number of replicas is 1 to {REPLICAS_MAX - 1}.")
+        check_replica_count(wanted.replica_count)
         return await self._once(wanted.request_id, partial(self._create, wanted, count, domain))
 
     async def _create(self, wanted: CreatePool, count: int, domain: FailureDomain | None) -> Pool:

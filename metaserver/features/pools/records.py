@@ -13,6 +13,10 @@ class FailureDomain(StrEnum):
     SERVER = "server"
     CHUNKSERVER = "chunkserver"
 
+    def is_wider_than(self, other: FailureDomain) -> bool:
+        levels = list(FailureDomain)
+        return levels.index(self) < levels.index(other)
+
 
 class Growth(StrEnum):
     """Whether a pool gains copysets by itself when disks are added."""
@@ -51,7 +55,7 @@ class Pool:
     pool_id: int
     name: str
     copyset_count: int  # power of two
-    replica_count: int
+    replica_count: int  # a goal: after a change, its copysets follow one replica at a time
     failure_domain: FailureDomain
     created_at_ms: int
     version: int
@@ -92,7 +96,7 @@ class VolumeIds:
 @dataclass(frozen=True, slots=True)
 class Copyset:
     copyset_id: int  # pool id << 32 | index
-    replicas: tuple[bytes, ...]  # store ids: full members, as many as the pool has replicas
+    replicas: tuple[bytes, ...]  # store ids of the full members
     preferred_leader: bytes
     version: int
     preference_told: bool = True  # its configuration has `preferred_leader`

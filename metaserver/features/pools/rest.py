@@ -32,6 +32,14 @@ class PoolSettings(shapes.Body):
     trash_time: shapes.Duration | None = None
 
 
+class PoolChange(PoolSettings):
+    """Fewer than three replicas, or a narrower failure domain, need `accept_risk`."""
+
+    replica_count: shapes.Count | None = None
+    failure_domain: Literal["", "zone", "server", "chunkserver"] = ""
+    accept_risk: bool = False
+
+
 class NewPool(PoolSettings):
     name: shapes.Name
     replica_count: shapes.Count = 3
@@ -57,8 +65,10 @@ async def create_pool(cluster: Cluster, body: NewPool) -> records.PoolInfo:
 
 @router.patch("/pools/{name}")
 @needs("UpdatePool")
-async def update_pool(cluster: Cluster, name: PathName, body: PoolSettings) -> records.PoolInfo:
-    return await cluster.run(operations.update_pool(name, pool_settings(**body.model_dump())))
+async def update_pool(cluster: Cluster, name: PathName, body: PoolChange) -> records.PoolInfo:
+    change = body.model_dump()
+    settings = pool_settings(**{key: change.pop(key) for key in PoolSettings.model_fields})
+    return await cluster.run(operations.update_pool(name, settings, **change))
 
 
 @router.delete("/pools/{name}", status_code=204)

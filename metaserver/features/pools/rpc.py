@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from curve_py.errors import InvalidError
@@ -14,17 +14,25 @@ from metaserver.domain import key_scope, quotas
 from metaserver.domain.key_scope import forbid
 from metaserver.domain.limits import QUOTA_BYTES_MAX, check_pool_settings
 from metaserver.domain.placement import Sharing, count_domains, find_sharing
+from metaserver.domain.results import RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.chunkservers.disk_classes import record_disk_classes
-from metaserver.features.pools.commands import CreatePool, DeletePool, UpdatePool
+from metaserver.features.pools import commands
+from metaserver.features.pools.commands import CreatePool, DeletePool, UpdatePool, updated_pool
 from metaserver.features.pools.duties import Pools
 from metaserver.features.pools.growth import advised_count, growth_of, neighbours
 from metaserver.features.pools.headroom import Headroom
+from metaserver.features.pools.protection import (
+    check_no_risk,
+    check_replica_count,
+    check_space,
+    implied_domain,
+)
 from metaserver.features.pools.records import FailureDomain, Growth, Pool, PoolSettings
 from metaserver.service.acting_key import own_pool
-from metaserver.service.metaserver import DEFAULT_POOL, now_ms
+from metaserver.service.metaserver import DEFAULT_POOL, error_of, now_ms
 from metaserver.service.passes import until
 
 _FORMING_SECONDS = 2.0  # that GrowPool waits for the new copysets
@@ -105,8 +113,35 @@ class PoolCalls(Calls):
             tuple(field.name for field, _ in request.settings.ListFields()),
         )
         await self._prepare(command.settings)
+        if request.replica_count or request.failure_domain:
+            command = await self._with_protection(command, request)
         pool = await self._meta.change(command)
         return self._pool_message(pool.pool_id)
+
+    async def _with_protection(
+        self, command: commands.UpdatePool, request: pb.UpdatePoolRequest
+    ) -> commands.UpdatePool:
+        if request.replica_count:
+            check_replica_count(request.replica_count)
+        state = await self._replicator.read_barrier()
+        domain = failure_domain_of(request.failure_domain) or implied_domain(state, command.name)
+        changed = replace(command, replica_count=request.replica_count, failure_domain=domain or "")
+        try:
+            after = updated_pool(state, changed)
+        except RefusedError as error:
+            raise error_of(error.refusal) from None
+        before = state.pools[after.pool_id]
+        if replace(after, settings=before.settings) == before:
+            return command
+        if not request.accept_risk:
+            check_no_risk(before, after)
+        if after.replica_count > before.replica_count or after.failure_domain.is_wider_than(
+            before.failure_domain
+        ):
+            self._meta.health.check_heard(disk.store_id for disk in state.disks_for(after))
+            check_space(state, self._meta.health.live(), after)
+        await self._meta.features.require_guards()
+        return changed
 
     async def _prepare(self, settings: PoolSettings) -> None:
         if settings.disk_class:  # a new leader must first hear the classes that are not recorded
@@ -150,6 +185,7 @@ def pool_message(state: MetaState, pool: Pool) -> pb.Pool:
     disks = state.disks_for(pool)
     others = neighbours(state, pool.settings, pool.pool_id)
     trash = [v for i in state.trash if (v := state.volumes[i]).pool_id == pool.pool_id]
+    counts = {len(copyset.replicas) for copyset in state.copysets_of(pool)}
     provisionable = quotas.provisionable_bytes(state, pool)
     return pb.Pool(
         id=pool.pool_id,
@@ -176,6 +212,8 @@ def pool_message(state: MetaState, pool: Pool) -> pb.Pool:
         provisionable_bytes=provisionable and min(provisionable, QUOTA_BYTES_MAX),
         trash_count=len(trash),
         trash_bytes=min(sum(volume.size_bytes for volume in trash), QUOTA_BYTES_MAX),
+        replicas_fewest=min(counts),
+        replicas_most=max(counts),
         replicas_misplaced=sum(
             n for i, n in held.items() if not pool.settings.accepts(chunkservers[i])
         ),

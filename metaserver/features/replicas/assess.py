@@ -85,6 +85,7 @@ def is_same(tables: Tables, now: Heard, before: Heard) -> bool:
             and heartbeat.incarnation == before.heartbeats[store_id].incarnation
             and heartbeat.report.usage == before.heartbeats[store_id].report.usage
             and heartbeat.report.failure == before.heartbeats[store_id].report.failure
+            and heartbeat.report.unfitness == before.heartbeats[store_id].report.unfitness
             for store_id, heartbeat in now.heartbeats.items()
         )
         and _standing(now, tables.chunkservers) == _standing(before, tables.chunkservers)
@@ -124,6 +125,7 @@ def _store_view(tables: Tables, heard: Heard, store_id: bytes) -> StoreView:
         max(0, used_bytes - _returning_bytes(tables, heartbeat, store_id)),
         heartbeat.replicas.keys(),
         heard.is_deaf(store_id),
+        heartbeat.report.HasField("unfitness"),
     )
 
 

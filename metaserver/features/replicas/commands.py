@@ -1,8 +1,8 @@
 """The commands that move replicas, choose preferred leaders and force a reconfiguration.
 
-Invariants: a copyset always has as many replicas in its table as its pool has; a copyset has at
-most one move; a target gets into the table of clients before it can lead, and a source leaves it
-only after it is out of the committed configuration.
+Invariants: the number of replicas in a copyset's table changes only towards that of its pool, by
+one at a time; a copyset has at most one move; a target gets into the table of clients before it
+can lead, and a source leaves it only after it is out of the committed configuration.
 """
 
 from __future__ import annotations
@@ -93,6 +93,7 @@ def end_write_off(state: MetaState, command: EndWriteOff) -> Done:
 # --- Moves --------------------------------------------------------------------------------------
 
 
+@since(LOG_0_3, "changes_count")
 @dataclass(frozen=True, slots=True)
 class StartMove(Command[Move]):
     copyset_id: int
@@ -105,10 +106,12 @@ class StartMove(Command[Move]):
     request_id: bytes = b""
     unformed: bool = False  # the pool may be, if the target and the other replicas are formed
     without_removed: bool = False  # those on removed chunkservers never will be: they do not count
+    changes_count: bool = False  # `source` or `target` is empty
 
 
 def _way(state: MetaState, move: StartMove | Move) -> str:
-    return f"from {store_names(state, move.source)} to {store_names(state, move.target)}"
+    ends = (("from", move.source), ("to", move.target))
+    return " ".join(f"{word} {store_names(state, store)}" for word, store in ends if store)
 
 
 @handles(
@@ -132,9 +135,12 @@ def start_move(state: MetaState, command: StartMove) -> Move:
         raise RefusedError(Reason.CONFLICT, f"A replica of copyset {name} is on its way already.")
     if copyset.copyset_id in state.write_offs:  # R12: who joins now might let clients in
         raise RefusedError(Reason.CONFLICT, f"Copyset {name} goes on without its majority first.")
-    if command.source not in copyset.replicas or command.target in copyset.replicas:
+    missing = state.pools[copyset.copyset_id >> 32].replica_count - len(copyset.replicas)
+    adds = command.changes_count and not command.source and missing > 0
+    drops = command.changes_count and not command.target and missing < 0
+    if not (adds or command.source in copyset.replicas) or command.target in copyset.replicas:
         raise RefusedError(Reason.CONFLICT, f"The replicas of copyset {name} are others by now.")
-    if target is None or target.life is not ChunkserverLife.IN_SERVICE:
+    if not drops and (target is None or target.life is not ChunkserverLife.IN_SERVICE):
         raise RefusedError(Reason.CONFLICT, "The target is not in service.")
     move = Move(
         move_id=state.next_version(),
@@ -145,6 +151,7 @@ def start_move(state: MetaState, command: StartMove) -> Move:
         why=command.why,
         size_bytes=command.size_bytes,
         started_at_ms=command.at_ms,
+        step=MoveStep.REMOVE if drops else MoveStep.JOIN,
     )
     state.moves[copyset.copyset_id] = move
     state.changes.moves = True
@@ -189,7 +196,9 @@ def advance_move(state: MetaState, command: AdvanceMove) -> Done:
 
 def _let_another_go(state: MetaState, move: Move | None, command: AdvanceMove) -> Done:
     """Until one is out, it may be any of the replicas, or the target."""
-    if move is None or move.step not in (MoveStep.REMOVE, MoveStep.CANCEL) or not move.listed:
+    if move is None or move.step not in (MoveStep.REMOVE, MoveStep.CANCEL):
+        return Done(changed=False)
+    if move.target and not move.listed:
         return Done(changed=False)
     if command.step is MoveStep.CANCEL:
         changed = replace(move, step=MoveStep.CANCEL, cancelled=command.why)
@@ -277,12 +286,12 @@ def end_move(state: MetaState, command: EndMove) -> Done:
     del state.moves[move.copyset_id]
     if move.step is MoveStep.REMOVE:
         kept = [store for store in copyset.replicas if store != move.source]
-        copyset = replace(copyset, replicas=tuple(sorted((*kept, move.target))))
+        copyset = replace(copyset, replicas=tuple(sorted(filter(None, (*kept, move.target)))))
         if copyset.preferred_leader not in copyset.replicas:
-            wanted = command.preferred_leader
+            wishes = (command.preferred_leader, move.target, *kept)
             copyset = replace(
                 copyset,
-                preferred_leader=wanted if wanted in copyset.replicas else move.target,
+                preferred_leader=next(store for store in wishes if store in copyset.replicas),
                 preference_told=False,
             )
     _put_copyset(state, copyset)

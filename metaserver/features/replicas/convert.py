@@ -12,6 +12,7 @@ from metaserver.features.replicas.records import FinishedMove, Move, MoveReason,
 _REASONS = {
     MoveReason.REPLACE: pb.MOVE_REASON_REPLACE,
     MoveReason.DRAIN: pb.MOVE_REASON_DRAIN,
+    MoveReason.COUNT: pb.MOVE_REASON_COUNT,
     MoveReason.SPACE: pb.MOVE_REASON_SPACE,
     MoveReason.CLASS: pb.MOVE_REASON_CLASS,
     MoveReason.DOMAIN: pb.MOVE_REASON_DOMAIN,
@@ -60,7 +61,10 @@ def progress_message(progress: Progress) -> pb.RecoveryProgress:
 
 
 def _task(state: MetaState, move: Move | FinishedMove) -> pb.Task:
-    addresses = [state.chunkservers[store].data_address for store in (move.source, move.target)]
+    addresses = [
+        state.chunkservers[store].data_address if store else ""
+        for store in (move.source, move.target)
+    ]
     return pb.Task(
         id=move.move_id,
         copyset_id=move.copyset_id,

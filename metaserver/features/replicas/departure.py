@@ -26,11 +26,13 @@ def who_goes(
     `voters`: as the leader said when it was last to remove one; empty: it was not.
     """
     members = [*copyset.replicas]
+    if not move.leaving:
+        return b""  # a replica is added
     if move.step in (MoveStep.REMOVE, MoveStep.CANCEL):
         if move.step is MoveStep.CANCEL and move.target not in voters:
             return move.target  # who does not vote may always go
-        members.append(move.target)
-        if voters and len(voters) <= len(copyset.replicas):
+        members += filter(None, [move.target])
+        if voters and len(voters) < len(members):
             # One is out, by an order whose answer was lost, and no second one can go.
             # After a write-off several are: the lost ones are replaced later, no other would be.
             out = (store for store in members if store not in voters)

@@ -4,8 +4,9 @@ Owns: starting, carrying out and ending moves, preferred leaders, leftovers, lim
 idempotent and every step is a command (docs/formats/metaserver-log.md), so that a new leader goes
 on where an old one stopped.
 Invariants: R1: the target joins without a vote before it is added; a source is removed only while
-as many voters as the pool has replicas remain; a target is in the table of clients before it is
-promoted. Thread: the asyncio loop; passes run in a worker thread on shallow copies.
+as many voters remain as the copyset has replicas after the move; a target is in the table of
+clients before it is promoted.
+Thread: the asyncio loop; passes run in a worker thread on shallow copies.
 """
 
 from __future__ import annotations
@@ -243,6 +244,8 @@ class Recovery:
                 if not await self._change(move.copyset_id, MemberChange.PROMOTE, move.target):
                     return False
                 await self._replicator.submit(self._voting(move, source))
+            case MoveStep.REMOVE if not move.source:
+                await self._end(move)
             case MoveStep.REMOVE | MoveStep.CANCEL:
                 if move.step is MoveStep.REMOVE:
                     await self._keep_joined(move)
@@ -276,10 +279,17 @@ class Recovery:
     async def _release(self, move: Move) -> bool:
         """Who is to leave goes, after it has handed over. True once that is committed."""
         copyset = self._state.copysets[move.copyset_id]
-        heir = move.source if move.step is MoveStep.CANCEL else move.target
+        heir = self._heir(move)
         if copyset.preferred_leader == move.leaving:  # a wish: the heir may have no vote any more
             await self._change(move.copyset_id, MemberChange.PREFER, heir)
         return await self._change(move.copyset_id, MemberChange.REMOVE, move.leaving, heir)
+
+    def _heir(self, move: Move) -> bytes:
+        """Who is to lead in place of the one that leaves."""
+        staying = [s for s in self._state.copysets[move.copyset_id].replicas if s != move.leaving]
+        turn = move.copyset_id % max(len(staying), 1)
+        other_end = move.source if move.step is MoveStep.CANCEL else move.target
+        return other_end or [*self._not_silent(staying[turn:] + staying[:turn]), *staying][0]
 
     def _who_goes(self, move: Move) -> bytes | None:
         voters = self._voters.get(move.copyset_id, ())
@@ -326,7 +336,7 @@ class Recovery:
             EndMove(
                 move.copyset_id,
                 move.move_id,
-                move.target,
+                self._heir(move),
                 size_bytes,
                 time.time_ns() // 1_000_000,
                 out=move.leaving if move.copyset_id in self._reconsidered else b"",
@@ -399,12 +409,12 @@ class Recovery:
     async def _ask(
         self, store_id: bytes, copyset_id: int, change: tuple[MemberChange, bytes]
     ) -> ChangeOutcome:
+        # The table stays as it is while a move runs, whereas the pool's count may change.
+        move = self._state.moves.get(copyset_id)
+        drops = move is not None and not move.target and change[1] == move.source
+        voters_min = len(self._state.copysets[copyset_id].replicas) - drops
         return await self._gateway.change_members(
-            self._admin_address(store_id),
-            store_id,
-            copyset_id,
-            change,
-            self._state.pools[copyset_id >> 32].replica_count,
+            self._admin_address(store_id), store_id, copyset_id, change, voters_min
         )
 
     async def _hand_over(self, store_id: bytes, copyset_id: int, heir: bytes) -> ChangeOutcome:

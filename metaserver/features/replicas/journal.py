@@ -164,6 +164,10 @@ def describe(decision: Decision, chunkservers: Mapping[bytes, Chunkserver]) -> s
 
     copyset = f"copyset {copyset_text(decision.copyset_id)}"
     match decision:
+        case StartMove(source=b"", target=target, why=why):
+            return f"{copyset}: a replica is added on {name(target)}: {why}."
+        case StartMove(source=source, target=b"", why=why):
+            return f"{copyset}: the replica on {name(source)} is dropped: {why}."
         case StartMove(source=source, target=target, why=why):
             return f"{copyset}: a replica goes from {name(source)} to {name(target)}: {why}."
         case CancelMove(why=why):

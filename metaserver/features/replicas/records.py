@@ -11,6 +11,7 @@ class MoveReason(StrEnum):
 
     REPLACE = "replace"  # its chunkserver is gone or has failed
     DRAIN = "drain"
+    COUNT = "count"  # its copyset has fewer or more replicas than its pool wants
     SPACE = "space"  # its store gets full
     CLASS = "class"  # its store lacks the disk class of its pool
     DOMAIN = "domain"  # two replicas are in one failure domain, and need not be
@@ -31,7 +32,10 @@ class Move:
     """A replica on its way from one chunkserver to another; one at a time per copyset.
 
     Invariant: the source counts as a replica until the target votes and the source is out of the
-    committed configuration, so that there are never fewer voters than the pool has replicas.
+    committed configuration, so that there are never fewer voters than the copyset has replicas.
+
+    A move without a source adds a replica, and ends when its target votes. One without a target
+    drops a replica, and begins at the step REMOVE.
     """
 
     move_id: int  # never used twice

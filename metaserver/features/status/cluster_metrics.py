@@ -2,7 +2,7 @@
 
 Only the leader receives heartbeats, so only the leader exports them. A new leader exports nothing
 until the chunkservers have had time to find it, because until then every copyset looks leaderless.
-Invariant: the number of series depends on the number of pools alone.
+Invariant: the number of series depends only on the pools, and on the hosts in maintenance.
 Thread: the asyncio loop; the pass over the copysets runs in a worker thread, on shallow copies.
 """
 
@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
 
 from prometheus_client.metrics_core import Metric
@@ -20,14 +20,15 @@ from prometheus_client.registry import Collector
 from curve_py.memory_budget import tightest_budgets
 from curve_py.proto.meta_pb2 import ScrubFindings
 from curve_py.service.metric_spec import MetricSpec, declare
+from curve_py.volume_map import split_address
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.placement import find_sharing
 from metaserver.domain.tables import Tables
-from metaserver.features.chunkservers.records import ChunkserverLife
+from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.pools.records import FailureDomain, Pool
 from metaserver.features.replicas.duties import shortest_rest
 from metaserver.features.replicas.journal import Journal, Progress
-from metaserver.features.status.copyset_condition import count_by_pool
+from metaserver.features.status.copyset_condition import count_by_pool, count_planned
 from metaserver.features.status.pool_space import space_by_pool
 from metaserver.features.volumes.records import Volume
 from metaserver.service.health import OWN_SILENCE_SECONDS, Health, Heard
@@ -41,6 +42,28 @@ _CHUNKSERVERS = MetricSpec(
 )
 _DRAINING = MetricSpec(
     "curve_cluster_chunkservers_draining", "gauge", "Chunkservers that are being drained."
+)
+_RESTING = MetricSpec(
+    "curve_cluster_chunkservers_in_maintenance",
+    "gauge",
+    "Those of `curve_cluster_chunkservers` that are in maintenance.",
+    ("state",),
+)
+_RESTING_HOSTS = MetricSpec(
+    "curve_cluster_host_in_maintenance",
+    "gauge",
+    "1 for the name and for the address of each host whose chunkservers are all in maintenance.",
+    ("host",),
+)
+_UNFIT = MetricSpec(
+    "curve_cluster_chunkservers_unfit",
+    "gauge",
+    "Chunkservers that avoid leading: the findings `disk_slow` and `link_bad`.",
+)
+_STALL = MetricSpec(
+    "curve_cluster_longest_stall_seconds",
+    "gauge",
+    "The longest wait of a request that a client reports: the findings `io_slow` and `io_hangs`.",
 )
 _MEMORY_LOW = MetricSpec(
     "curve_cluster_chunkservers_memory_low",
@@ -61,6 +84,8 @@ _POOL = declare(
     copysets="Copysets of the pool.",
     copysets_degraded="Copysets with a replica that is down, corrupt or catching up, or without "
     "a leader.",
+    copysets_in_maintenance="Degraded copysets that have a leader, and lack only replicas that "
+    "are in maintenance.",
     copysets_at_risk="Degraded copysets that one more failure would stop, or that have stopped.",
     copysets_without_leader="Copysets without a leader. Their I/O waits.",
     copysets_sharing_server="Copysets with two replicas on one server.",
@@ -86,7 +111,12 @@ _RECOVERY = declare(
     left_bytes="Bytes that running and queued moves still have to copy.",
     bytes_per_second="Rate at which moves have copied data in the last 30 seconds.",
 )
-METRICS = (_CHUNKSERVERS, _DRAINING, _MEMORY_LOW, _FINDINGS, *_POOL.values(), *_RECOVERY.values())
+METRICS = (
+    *(_CHUNKSERVERS, _RESTING, _RESTING_HOSTS, _DRAINING, _UNFIT, _MEMORY_LOW, _FINDINGS),
+    *_POOL.values(),
+    *_RECOVERY.values(),
+    _STALL,
+)
 
 
 class ClusterMetrics(Collector):
@@ -121,6 +151,8 @@ class ClusterMetrics(Collector):
                 return
             volumes, progress = list(state.volumes.values()), self._journal.progress()
             metrics = await asyncio.to_thread(list, measure(tables, heard, volumes, progress))
+            waits = (each.stall.waited_ms for _, each in self._health.stalls.current())
+            metrics.append(_STALL.single(max(waits, default=0) / 1000))
             if self._leadership is leadership:
                 now = time.monotonic()
                 self._metrics = metrics
@@ -146,11 +178,21 @@ def _has_listened_enough(tables: Tables, heard: Heard) -> bool:
 def measure(
     tables: Tables, heard: Heard, volumes: Sequence[Volume], progress: Progress
 ) -> Iterator[Metric]:
-    """Every metric of METRICS. Pure; it looks at each copyset and volume."""
+    """The metrics but that of stalls. Pure; it looks at each copyset and volume."""
     servers = [server for server in tables.chunkservers.values() if not server.is_removed]
-    states = Counter(heard.state_of(server.store_id) for server in servers)
-    yield _CHUNKSERVERS.family(
-        ([state.value], states[state]) for state in StoreState if state is not StoreState.UNKNOWN
+    resting = [server for server in servers if server.maintenance_until_ms]
+    for spec, counted in ((_CHUNKSERVERS, servers), (_RESTING, resting)):
+        states = Counter(heard.state_of(server.store_id) for server in counted)
+        yield spec.family(
+            ([each.value], states[each]) for each in StoreState if each is not StoreState.UNKNOWN
+        )
+    hosts = _hosts(resting) - _hosts(each for each in servers if not each.maintenance_until_ms)
+    yield _RESTING_HOSTS.family(([host], 1) for host in sorted(hosts))
+    yield _UNFIT.single(
+        sum(
+            heartbeat.report.HasField("unfitness") and heard.state_of(store_id) is StoreState.UP
+            for store_id, heartbeat in heard.heartbeats.items()
+        )
     )
     yield _DRAINING.single(sum(server.life is ChunkserverLife.DRAINING for server in servers))
     memories = {
@@ -178,6 +220,10 @@ def measure(
     yield _RECOVERY["bytes_per_second"].single(progress.bytes_per_second)
 
 
+def _hosts(servers: Iterable[Chunkserver]) -> set[str]:
+    return {name for each in servers for name in (each.server, split_address(each.data_address)[0])}
+
+
 def _pool_values(
     tables: Tables, heard: Heard, volumes: Sequence[Volume]
 ) -> Iterator[tuple[str, dict[str, float]]]:
@@ -188,6 +234,7 @@ def _pool_values(
     for volume in volumes:
         volume_bytes[volume.pool_id] += volume.size_bytes
     conditions = count_by_pool(tables, heard)
+    planned = count_planned(tables, heard)
     spaces = space_by_pool(tables, heard, volume_bytes)
     for pool_id, pool in tables.pools.items():
         counts = conditions[pool_id]
@@ -195,6 +242,7 @@ def _pool_values(
         values = asdict(spaces[pool_id]) | {
             "copysets": counts.total,
             "copysets_degraded": counts.degraded,
+            "copysets_in_maintenance": planned[pool_id],
             "copysets_at_risk": counts.at_risk,
             "copysets_without_leader": counts.without_leader,
             "copysets_sharing_server": _sharing(tables, pool, FailureDomain.SERVER),

@@ -46,6 +46,21 @@ def classify(wanted: int, healthy: int, has_leader: bool, count: int = 1) -> Cop
     return CopysetCounts(count, count * degraded, count * at_risk, count * (not has_leader))
 
 
+def count_planned(tables: Tables, heard: Heard) -> Counter[int]:
+    """By pool: the copysets that are led, and lack only replicas that are in maintenance."""
+    resting = {i for i, store in tables.chunkservers.items() if store.maintenance_until_ms}
+    if not resting:
+        return Counter()
+    view = assess(tables, heard)
+    return Counter(
+        copyset_id >> 32
+        for copyset_id in {each for store_id in resting for each in tables.held[store_id]}
+        if (seen := view.copyset(copyset_id)).leader is not None
+        and (missing := {*tables.copysets[copyset_id].replicas} - seen.healthy)
+        and missing <= resting
+    )
+
+
 def count_by_pool(tables: Tables, heard: Heard) -> dict[int, CopysetCounts]:
     """The counts of each pool, by pool id. `sum(counts.values(), CopysetCounts())` is the total.
 

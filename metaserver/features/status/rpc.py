@@ -93,6 +93,7 @@ class StatusCalls(Calls):
             count_by_pool, Tables.of(state), self._meta.health.heard()
         )
         counts = sum(by_pool.values(), CopysetCounts())
+        stalls = (each for i, each in self._meta.health.stalls.current() if is_visible(state, i))
         answer = pb.ClusterStatus(
             cluster=self._cluster_info(),
             leader=self._node_status(),
@@ -121,6 +122,7 @@ class StatusCalls(Calls):
             features_enabled=state.agreement.enabled,
             features_automatic=automatic_features(state),
             copies=list(islice(self._meta.instances.copies(), _COPIES_MAX)),
+            stalls=islice(stalls, _TROUBLES_MAX),
         )
         _narrow_status(state, answer)
         return answer

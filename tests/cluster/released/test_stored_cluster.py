@@ -158,6 +158,28 @@ def test_its_pool_grows_and_a_resize_replaces_its_fences(old):
             assert volume.read(0, MIB) == head
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("old", ["0.1.0", "0.2.0"], indirect=True)
+def test_its_stores_grow_once_the_feature_is_enabled(old, tmp_path):
+    _, expected = prepare(old, tmp_path)
+    expected = {key: data for key, data in expected.items() if key[0] in ("plain", "striped")}
+    for number in (1, 2, 3):
+        old.configure(f"chunkserver-{number}", data_bytes="1GiB")
+    old.curve("up")
+    assert "store_not_grown" in old.run("health").stdout
+    old.curve("feature", "enable")
+    old.curve("down")
+    old.curve("up")
+    with old.connect() as cluster:
+        assert all(each.capacity_bytes > 900 * MIB for each in cluster.chunkservers())
+        check_content(cluster.volumes(), expected)
+        cluster.volumes().create("large", 512 * MIB)
+        expected["large", 0] = bytearray(os.urandom(MIB) * 400)
+        with cluster.volumes().open("large") as volume:
+            volume.write(0, expected["large", 0])
+    check_after_a_checkpoint(old, expected)
+
+
 def check_access(old, cluster):
     """The directory was moved, and must be as strict as it was."""
     security = cluster.security().status()

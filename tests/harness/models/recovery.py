@@ -99,6 +99,8 @@ class World:
         self.deleted_pools: set[int] = set()
         self.violations: list[str] = []
         self.table: Callable[[int], tuple[bytes, ...]] = lambda copyset: ()
+        # How many voters a copyset has before and after its move.
+        self.counts: Callable[[int], tuple[int, int]] = lambda copyset: (VOTERS, VOTERS)
         self.is_deleted: Callable[[int], bool] = lambda volume: False
         self.fences = VolumeFences(self.wrong)
         self.peers: dict[bytes, int] = {}  # versions of the tables that stores have
@@ -180,11 +182,12 @@ class World:
         self, copyset: int, group: Group, kind: MemberChange, subject: bytes, voters_min: int
     ) -> str:
         members = group.voters | group.learners
-        if voters_min != VOTERS:
-            self.wrong("R1: another number of voters than its pool has")
+        before, after = self.counts(copyset)
+        if voters_min not in (before, min(before, after)):
+            self.wrong("R1: another number of voters than its table has")
         match kind:
             case MemberChange.ADD_LEARNER if subject not in members:
-                if len(members) > VOTERS + 1:
+                if len(members) > before + 1:
                     self.wrong("more than two members too many")
                 if (subject, copyset) not in self._joined:
                     self.wrong("R1: added before it joined")
@@ -194,7 +197,7 @@ class World:
                     return "it is no learner"
                 if subject not in group.filled:
                     return "it is not filled yet"
-                if len(group.voters) > VOTERS:
+                if len(group.voters) > before:
                     self.wrong("two voters too many")
                 if subject not in self.table(copyset):
                     self.wrong("promoted before clients can know it")
@@ -479,11 +482,16 @@ class Setup:
             )
         )
         self.world.table = lambda copyset: self.state.members_of(self.state.copysets[copyset])
+        self.world.counts = self._counts
         self.world.is_deleted = lambda volume: any(
             volume not in each.state.volumes for each in self.replicators
         )
         await self.run_until(lambda: not self.state.pools[1].unformed)
         self._tasks.append(asyncio.create_task(self._beat()))
+
+    def _counts(self, copyset: int) -> tuple[int, int]:
+        count, move = len(self.state.copysets[copyset].replicas), self.state.moves.get(copyset)
+        return count, count + (bool(move.target) - bool(move.source) if move else 0)
 
     def lead(self, number: int) -> None:
         self.number = number

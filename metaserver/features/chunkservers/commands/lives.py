@@ -14,6 +14,7 @@ from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, store_names
 from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
+from metaserver.domain.placement import count_domains
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
@@ -23,7 +24,7 @@ from metaserver.features.chunkservers.records import (
     Silence,
     StoreMark,
 )
-from metaserver.features.pools.records import Copyset
+from metaserver.features.pools.records import Copyset, Pool
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,10 +123,33 @@ def drain_chunkserver(state: MetaState, command: DrainChunkserver) -> Chunkserve
     return _set_life(state, chunkserver, life)
 
 
+def _pools_on(state: MetaState, chunkserver: Chunkserver) -> list[Pool]:
+    held = {c.copyset_id >> 32 for c in state.copysets.values() if _holds(state, chunkserver, c)}
+    return sorted((state.pools[i] for i in sorted(held)), key=lambda p: -p.replica_count)
+
+
+def drain_risk(state: MetaState, chunkserver: Chunkserver) -> str:
+    """A sentence if its drain would leave a pool too few failure domains. The leader asks before
+    it proposes the drain, because older logs have such drains.
+    """
+    for pool in _pools_on(state, chunkserver):
+        disks, level = state.disks_for(pool), pool.failure_domain
+        others = [disk for disk in disks if disk.store_id != chunkserver.store_id]
+        left = count_domains(others, level)
+        if left < min(pool.replica_count, count_domains(disks, level)) and (
+            len(others) >= pool.replica_count  # otherwise the command refuses it
+        ):
+            return (
+                f"Pool '{pool.name}' keeps its {pool.replica_count} replicas in different "
+                f"{level}s, and only {left} would be left. After this drain, the loss of one "
+                f"{level} could stop I/O."
+            )
+    return ""
+
+
 def _check_others_suffice(state: MetaState, chunkserver: Chunkserver) -> None:
     """Without it there must be a chunkserver for each replica of a copyset."""
-    held = {c.copyset_id >> 32 for c in state.copysets.values() if _holds(state, chunkserver, c)}
-    for pool in sorted((state.pools[i] for i in sorted(held)), key=lambda p: -p.replica_count):
+    for pool in _pools_on(state, chunkserver):
         others = sum(disk.store_id != chunkserver.store_id for disk in state.disks_for(pool))
         if others < pool.replica_count:
             disk_class = pool.settings.disk_class

@@ -101,7 +101,7 @@ def check_majority(
     serving_count = len(others) - len(causes)
     if 2 * serving_count > len(voters):
         return
-    if pool.replica_count < 3:
+    if len(voters) < 3:
         remedy = "A pool with fewer than 3 replicas needs all of them. Drain the chunkserver."
     elif 2 * len(others) <= len(voters):
         remedy = f"Take one {pool.failure_domain} at a time."

@@ -70,7 +70,7 @@ class Store:
 
 
 class Board:
-    """Invariant: `members[c]` has as many stores as copyset c has replicas, all different."""
+    """Invariant: `members[c]` has as many stores as copyset c will have replicas, all different."""
 
     def __init__(
         self,
@@ -115,9 +115,8 @@ class Board:
         if move.step is MoveStep.CANCEL:
             return
         there = self.health.filled_bytes.get(move.copyset_id, 0)
-        self._exchange(move.copyset_id, move.source, move.target)
-        self.stores[move.source].used_bytes -= move.size_bytes
-        self.stores[move.target].used_bytes += max(0, move.size_bytes - there)
+        self._leave(move.copyset_id, move.source, move.size_bytes)
+        self._enter(move.copyset_id, move.target, max(0, move.size_bytes - there))
         if move.step is not MoveStep.REMOVE and not self.is_halted(move):
             self.occupy(move.copyset_id, move.target)
 
@@ -125,9 +124,8 @@ class Board:
         """One that has just been decided, whether it may start now or has to wait."""
         self.moving.add(copyset_id)
         size = self.size_of(copyset_id)
-        self._exchange(copyset_id, source, target)
-        self.stores[source].used_bytes -= size
-        self.stores[target].used_bytes += size
+        self._leave(copyset_id, source, size)
+        self._enter(copyset_id, target, size)
 
     def occupy(self, copyset_id: int, target: bytes) -> None:
         """Somebody is being filled, from the copyset's leader."""
@@ -136,12 +134,19 @@ class Board:
         if sender is not None:
             sender.sending += 1
 
-    def _exchange(self, copyset_id: int, source: bytes, target: bytes) -> None:
-        self.members[copyset_id] = (*self._rest(copyset_id, source), target)
-        del self.held[source][copyset_id]
-        self.held[target][copyset_id] = None
-        self.stores[source].load -= 1
-        self.stores[target].load += 1
+    def _leave(self, copyset_id: int, source: bytes, size_bytes: int) -> None:
+        if source:
+            self.members[copyset_id] = tuple(self._rest(copyset_id, source))
+            del self.held[source][copyset_id]
+            self.stores[source].load -= 1
+            self.stores[source].used_bytes -= size_bytes
+
+    def _enter(self, copyset_id: int, target: bytes, size_bytes: int) -> None:
+        if target:
+            self.members[copyset_id] = (*self.members[copyset_id], target)
+            self.held[target][copyset_id] = None
+            self.stores[target].load += 1
+            self.stores[target].used_bytes += size_bytes
 
     # --- Looking --------------------------------------------------------------------------------
 
@@ -174,7 +179,7 @@ class Board:
         """
         return self.sender(move.copyset_id) is None and all(
             self.stores[store_id].view.state is not StoreState.UNKNOWN
-            for store_id in {move.source, *self.members[move.copyset_id]}
+            for store_id in filter(None, {move.source, *self.members[move.copyset_id]})
         )
 
     def is_whole(self, copyset_id: int) -> bool:
@@ -231,6 +236,14 @@ class Board:
         members = self.members[copyset_id]
         domains = {domain_of(self.stores[store].chunkserver, level) for store in members}
         return len(domains) < len(members)
+
+    def apart(
+        self, copyset_id: int, source: bytes, stores: Iterable[Store], level: FailureDomain
+    ) -> list[Store]:
+        """Those of `stores` whose domain has no replica of the copyset but that of `source`."""
+        rest = (self.stores[store_id] for store_id in self._rest(copyset_id, source))
+        taken = {domain_of(store.chunkserver, level) for store in rest}
+        return [store for store in stores if domain_of(store.chunkserver, level) not in taken]
 
     def candidates(self, copyset_id: int, percent_max: float) -> list[Store]:
         """Who could get a replica: usable, no member, nothing left of an earlier one, has room, was

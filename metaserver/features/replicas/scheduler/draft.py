@@ -52,24 +52,32 @@ class Draft:
         return self.tables.chunkservers[store_id].is_removed
 
     def start(
-        self, copyset_id: int, source: Store, target: Store, reason: MoveReason, why: str
+        self,
+        copyset_id: int,
+        source: Store | None,
+        target: Store | None,
+        reason: MoveReason,
+        why: str,
     ) -> None:
-        """Now if the limits allow it, else later."""
+        """Now if the limits allow it, else later. Without a source it adds a replica, and without a
+        target it drops one.
+        """
         per_store = self.per_store_max(reason)
         sender = self.board.sender(copyset_id)
-        size = self.board.size_of(copyset_id)
-        self.board.move(copyset_id, source.store_id, target.store_id)
-        if (
-            self.running >= self.running_max(reason)
-            or target.filling >= per_store
-            or (sender is not None and sender.sending >= per_store)
-        ):
+        size = self.board.size_of(copyset_id) if target else 0
+        source_id, target_id = (store.store_id if store else b"" for store in (source, target))
+        self.board.move(copyset_id, source_id, target_id)
+        is_crowded = target is not None and (
+            target.filling >= per_store or (sender is not None and sender.sending >= per_store)
+        )
+        if self.running >= self.running_max(reason) or is_crowded:
             self.queue(1, size)
             return
-        self.board.occupy(copyset_id, target.store_id)
         self.running += 1
         pool = self.tables.pools[copyset_id >> 32]
-        if self.board.shares_domain(copyset_id, pool.failure_domain):
+        if target:
+            self.board.occupy(copyset_id, target_id)
+        if source and target and self.board.shares_domain(copyset_id, pool.failure_domain):
             why += (
                 f"; two of its replicas are then in one {pool.failure_domain.value}, because no "
                 "chunkserver elsewhere can take it"
@@ -79,15 +87,22 @@ class Draft:
         self.decisions.append(
             StartMove(
                 copyset_id,
-                source.store_id,
-                target.store_id,
+                source_id,
+                target_id,
                 reason,
                 why,
                 size,
                 self.now_ms,
                 unformed=bool(unformed),
                 without_removed=bool(others),
+                changes_count=not (source and target),
             )
+        )
+
+    def missing(self, copyset_id: int) -> int:
+        """How many replicas it lacks of its pool's count; negative if it has more."""
+        return self.tables.pools[copyset_id >> 32].replica_count - len(
+            self.board.members[copyset_id]
         )
 
     def running_max(self, reason: MoveReason) -> int:

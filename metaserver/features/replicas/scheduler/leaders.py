@@ -15,12 +15,13 @@ def move_leaders_away(draft: Draft) -> None:
     resting = {i for i, store in board.stores.items() if store.is_in_maintenance}
     if not resting:
         return
+    unfit = {i for i, store in board.stores.items() if store.view.unfit}
     led = Counter(copyset.preferred_leader for copyset in draft.tables.copysets.values())
     for copyset_id in sorted({c for store_id in resting for c in draft.tables.held[store_id]}):
         view = draft.health.copyset(copyset_id)
         preferred = draft.tables.copysets[copyset_id].preferred_leader
         leaving = preferred if preferred in resting else view.leader
-        heirs = view.healthy - resting
+        heirs = (view.healthy - resting - unfit) or view.healthy - resting
         if leaving is None or leaving not in resting or preferred in heirs:
             continue
         why = f"{board.stores[leaving].name} is in maintenance"

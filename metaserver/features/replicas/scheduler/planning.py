@@ -2,7 +2,8 @@
 
 It only returns decisions, and is deterministic given the seed. Any thread.
 
-It converges: lost and drained replicas only leave; a move for a failure domain makes the spread
+It converges: lost and drained replicas only leave; a count only nears that of its pool;
+a move for a failure domain makes the spread
 wider, and every other one keeps it; a move for space lowers the fullest store, and no move for
 balance goes to a store above `fill_percent`; after a move for balance or a change of leader, the
 giver still has no smaller share than the receiver, so the sum of the squares has fallen. A target
@@ -13,6 +14,7 @@ from __future__ import annotations
 
 from metaserver.domain.health_view import HealthView
 from metaserver.domain.tables import Tables
+from metaserver.features.replicas.scheduler.counts import add_replicas, drop_replicas
 from metaserver.features.replicas.scheduler.decisions import Limits, Plan
 from metaserver.features.replicas.scheduler.draft import Draft
 from metaserver.features.replicas.scheduler.leaders import balance_leaders, move_leaders_away
@@ -37,6 +39,9 @@ def plan(tables: Tables, health: HealthView, limits: Limits, seed: int, now_ms: 
     drain(draft)
     if any(pool.unformed for pool in tables.pools.values()):
         draft.board.moving.update(filter(tables.unformed_for, tables.copysets))
+    add_replicas(draft)
+    if is_calm(draft):
+        drop_replicas(draft)
     make_room(draft)
     if is_calm(draft):
         follow_classes(draft)

@@ -103,7 +103,11 @@ def drain(draft: Draft) -> None:
 
 
 def _rebuild(draft: Draft, copyset_id: int, source: Store, reason: MoveReason, why: str) -> None:
-    """Elsewhere, in as different a place as there is."""
+    """Elsewhere, in as different a place as there is, unless the copyset has too many."""
+    if draft.missing(copyset_id) < 0:
+        draft.urgent = True
+        draft.start(copyset_id, source, None, reason, why)
+        return
     if draft.looks >= LOOKS_MAX:
         draft.urgent = True
         draft.queue(1, draft.board.size_of(copyset_id))
@@ -117,8 +121,33 @@ def _rebuild(draft: Draft, copyset_id: int, source: Store, reason: MoveReason, w
         rest = "the pool is not formed yet" if candidates else _why_nowhere(draft, copyset_id)
         draft.note(f"{why}, and {rest}", copyset_id)
         return
+    if reason is MoveReason.DRAIN and _should_wait(draft, copyset_id, source, target):
+        level = draft.tables.pools[copyset_id >> 32].failure_domain
+        draft.note(
+            f"{why}, which waits for a chunkserver in a {level} without a replica to be up and "
+            "have free space",
+            copyset_id,
+        )
+        return
     draft.urgent = True
     draft.start(copyset_id, source, target, reason, why)
+
+
+def _should_wait(draft: Draft, copyset_id: int, source: Store, target: Store) -> bool:
+    """A drained replica is intact. It joins another one in a failure domain only if the cluster has
+    no domain left for it, which the operator has accepted with the drain.
+    """
+    board, level = draft.board, draft.tables.pools[copyset_id >> 32].failure_domain
+    if board.apart(copyset_id, source.store_id, [target], level):
+        return False
+    in_service = (
+        store
+        for store in board.stores.values()
+        if store.chunkserver.life is ChunkserverLife.IN_SERVICE
+        and board.has_class(copyset_id, store)
+    )
+    was_apart = board.apart(copyset_id, source.store_id, [source], level)
+    return bool(was_apart and board.apart(copyset_id, source.store_id, in_service, level))
 
 
 def _why_nowhere(draft: Draft, copyset_id: int) -> str:

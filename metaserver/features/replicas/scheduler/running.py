@@ -32,7 +32,7 @@ def review_moves(draft: Draft) -> None:
 
 def _why_cancel(draft: Draft, move: Move) -> str:
     """Empty: it goes on."""
-    source, target = draft.board.stores[move.source], draft.board.stores[move.target]
+    source, target = draft.board.stores.get(move.source), draft.board.stores[move.target]
     if target.view.state.is_lost or target.view.stalled:
         return f"{target.name} {target.view.why}"
     if target.chunkserver.life is not ChunkserverLife.IN_SERVICE:
@@ -44,6 +44,8 @@ def _why_cancel(draft: Draft, move: Move) -> str:
     resting = draft.board.member_in_maintenance(move.copyset_id)
     if resting and move.reason is not MoveReason.REPLACE:
         return f"{resting.name} is in maintenance"
+    if source is None:
+        return "" if draft.missing(move.copyset_id) > 0 else "the pool's replica count was lowered"
     healthy = draft.health.copyset(move.copyset_id).healthy
     in_service = source.chunkserver.life is ChunkserverLife.IN_SERVICE
     filled = draft.health.filled_bytes.get(move.copyset_id, 0)

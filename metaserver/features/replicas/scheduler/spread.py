@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from metaserver.domain.health_view import StoreState
-from metaserver.domain.placement import domain_of
 from metaserver.features.pools.records import FailureDomain
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.balance import Balance
@@ -42,16 +41,8 @@ def _move_to_class(draft: Draft, copyset_id: int, source: Store) -> None:
     """The replica is intact, so it waits rather than share a failure domain with another."""
     board, pool = draft.board, draft.tables.pools[copyset_id >> 32]
     draft.looks += len(board.usable)
-    taken = {
-        domain_of(draft.tables.chunkservers[store_id], pool.failure_domain)
-        for store_id in board.members[copyset_id]
-        if store_id != source.store_id
-    }
-    fitting = (
-        store
-        for store in board.candidates(copyset_id, draft.limits.full_percent)
-        if not store.doubted and domain_of(store.chunkserver, pool.failure_domain) not in taken
-    )
+    trusted = (s for s in board.candidates(copyset_id, draft.limits.full_percent) if not s.doubted)
+    fitting = board.apart(copyset_id, source.store_id, trusted, pool.failure_domain)
     target = board.best_target(copyset_id, source.store_id, fitting, draft.limits.full_percent)
     why = f"pool '{pool.name}' is limited to the disk class '{pool.settings.disk_class}'"
     if target is None:

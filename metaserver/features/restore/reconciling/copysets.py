@@ -114,7 +114,13 @@ class CopysetReconciler:
             text = f"Pool '{pool.name}' has grown to {count} copysets."
             yield Difference("pool_grown", pool.name, text)
         pool = replace(pool, version=self._state.counters.version, unformed=self._unformed(pool))
-        yield from self._reconcile_copysets(pool, ids)
+        rows = filter(None, map(self._state.copysets.get, ids))
+        is_changing = any(len(row.replicas) != pool.replica_count for row in rows)
+        if (raised := self._raised_count(pool, ids)) > pool.replica_count:
+            pool, is_changing = replace(pool, replica_count=raised), True
+            text = f"The replica count of pool '{pool.name}' was raised, to at least {raised}."
+            yield Difference("replica_count_raised", pool.name, text)
+        yield from self._reconcile_copysets(pool, ids, is_changing)
         if known is None:
             pool = replace(pool, failure_domain=self._widest_domain(pool))
             text = f"A pool with {count} copysets was created. Its name is now '{pool.name}'."
@@ -132,6 +138,22 @@ class CopysetReconciler:
         if sum(i in contents for i in seen) < count:
             count = covering([i for i in seen if i in contents and contents[i].volume_ids])
         return max(count, known.copyset_count if known else 0)
+
+    def _raised_count(self, pool: Pool, ids: range) -> int:
+        """The count that the voters prove, or 0. A restore must not drop replicas that were added
+        after the backup. A few copysets with one voter more are only in the last step of a move.
+        """
+        sizes: Counter[int] = Counter()
+        for copyset_id in ids:
+            old, size = self._state.copysets.get(copyset_id), len(self._survey.voters(copyset_id))
+            if size > max(pool.replica_count, len(old.replicas) if old else 0):
+                sizes[size] += 1
+        largest = max(sizes, default=0)
+        if sizes[largest] > max(1, len(ids) // 2):
+            return largest
+        if largest <= pool.replica_count + 1:
+            return 0
+        return largest - (sizes[largest - 1] > len(ids) // 2)
 
     def _new_pool(self, pool_id: int, ids: range) -> Pool:
         sizes = Counter(len(voters) for i in ids if (voters := self._survey.voters(i)))
@@ -175,13 +197,22 @@ class CopysetReconciler:
 
     # --- Copysets -------------------------------------------------------------------------------
 
-    def _reconcile_copysets(self, pool: Pool, ids: range) -> Iterator[Difference]:
+    def _reconcile_copysets(
+        self, pool: Pool, ids: range, is_changing: bool
+    ) -> Iterator[Difference]:
+        """While the replica count changes, each copyset keeps as many replicas as it has voters."""
         state, survey = self._state, self._survey
         moved_count = 0
         for copyset_id in ids:
             old = state.copysets.get(copyset_id)
-            voters = survey.voters(copyset_id) or self._likely_voters(pool, copyset_id, old)
-            replicas = self._replicas(pool, copyset_id, voters, old)
+            voters: Sequence[bytes] = survey.voters(copyset_id)
+            as_seen = pool
+            if is_changing:
+                holders = survey.holders.get(copyset_id, {}).values()
+                likely = max(sum(h.can_vote for h in holders), len(old.replicas) if old else 0)
+                as_seen = replace(pool, replica_count=len(voters) or likely or pool.replica_count)
+            voters = voters or self._likely_voters(as_seen, copyset_id, old)
+            replicas = self._replicas(as_seen, copyset_id, voters, old)
             leader = survey.leaders.get(copyset_id, b"")
             wanted = old.preferred_leader if old else b""
             preferred = next(s for s in (leader, wanted, *replicas) if s in replicas)

@@ -20,6 +20,7 @@ from metaserver.features.members.commands import (
     Group,
     SetRoster,
     is_edited,
+    moved,
     next_roster,
     plan_change,
     plan_edit,
@@ -150,3 +151,13 @@ def test_a_stale_file_may_name_a_removed_host_that_no_longer_resolves(tmp_path, 
         settings.MetaserverSettings(**given)
     save_roster(tmp_path, next_roster(None, [A, B, C], [A, B], 1))
     assert len(settings.MetaserverSettings(**given).members) == 3
+
+
+def test_a_file_loses_only_against_the_address_that_a_metaserver_has_left():
+    there, elsewhere = (moved(B, {"127.0.0.2": host}) for host in ("10.0.0.2", "fd00::2"))
+    roster = next_roster(None, [A, B], [A, there], 7, left=[B])
+    assert MemberList(A.node_id, [A, B], roster).address_of[B.node_id] == "10.0.0.2:7101"
+    assert MemberList(A.node_id, [A, elsewhere], roster).address_of[B.node_id] == "[fd00::2]:7101"
+    assert not is_edited(roster, [A, B])
+    back = next_roster(roster, [A, there], [A, B], 8, left=[there])
+    assert MemberList(A.node_id, [A, there], back).address_of[B.node_id] == B.grpc_address

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import random
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -16,6 +17,8 @@ from hypothesis import strategies as st
 
 from metaserver.features.attachments.commands.attaching import AttachVolume, DetachVolume
 from metaserver.features.attachments.records import AttachMode
+from metaserver.features.pools.commands import UpdatePool
+from metaserver.features.pools.records import PoolSettings
 from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
 
 pytestmark = pytest.mark.usefixtures("hurry")
@@ -29,6 +32,7 @@ class Story:
     def __init__(self, setup: Setup) -> None:
         self.setup, self.world = setup, setup.world
         self.drained: set[bytes] = set()
+        self.replica_count = VOTERS
         self._ids = itertools.count(1000)
 
     def _id(self) -> bytes:
@@ -54,6 +58,17 @@ class Story:
         if store in self.drained or len(self.drained) < 2:  # one more may die for good
             self.drained ^= {store}
             await self.setup.drain(store, store in self.drained)
+
+    async def recounted(self, number: int) -> None:
+        self.replica_count = (1, 2, 3, 3, 4, 5)[number]
+        update = UpdatePool(self._id(), "default", PoolSettings(), (), self.replica_count)
+        await self.setup.leader.submit(update)
+
+    async def is_down_for_long(self, number: int) -> None:
+        await self.dies(number)
+        until = self.setup.clock + 25
+        await self.setup.run_until(lambda: self.setup.clock >= until)
+        await self.returns(number)
 
     async def elected(self, number: int) -> None:
         self.setup.lead((self.setup.number + 1 + number % 2) % METASERVERS)  # another one
@@ -110,7 +125,8 @@ class Story:
         return (
             self.setup.is_whole()
             and all(
-                len(copyset.replicas) == VOTERS and not out.intersection(copyset.replicas)
+                len(copyset.replicas) == self.replica_count
+                and not out.intersection(copyset.replicas)
                 for copyset in state.copysets.values()
             )
             and not state.unfenced_volumes()
@@ -166,4 +182,14 @@ STORY = st.tuples(st.integers(0, 1 << 32), st.lists(EVENT, min_size=4, max_size=
 @given(st.lists(STORY, min_size=5, max_size=5))
 @settings(max_examples=4, deadline=None, phases=[Phase.reuse, Phase.generate])
 def test_only_legal_orders_and_all_is_whole_in_the_end(make_group: Any, stories: Any) -> None:
+    asyncio.run(tell_all(make_group, stories))
+
+
+def test_the_replica_count_follows_each_change_through_failures(make_group: Any) -> None:
+    kinds = [Story.recounted, Story.recounted, Story.elected, Story.is_down_for_long]
+    stories = [
+        (seed, [(rng.choice(kinds), rng.randrange(STORES), rng.randrange(12)) for _ in range(12)])
+        for seed in range(5)
+        for rng in [random.Random(seed)]
+    ]
     asyncio.run(tell_all(make_group, stories))

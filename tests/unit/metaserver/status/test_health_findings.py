@@ -62,6 +62,8 @@ def test_copysets_are_classified(wanted, healthy_count, has_leader, counts):
         ({"life": pb.CHUNKSERVER_LIFE_REMOVED, "state": pb.CHUNKSERVER_STATE_GONE}, []),
         ({"state": pb.CHUNKSERVER_STATE_GONE}, ["chunkserver_gone"]),
         ({"state": pb.CHUNKSERVER_STATE_FAILED, "failure": "EIO."}, ["chunkserver_failed"]),
+        ({"unfitness": {"cause": "disk", "read_us": 90_000}}, ["disk_slow"]),
+        ({"unfitness": {"cause": "link"}}, ["link_bad"]),
         ({"damaged_count": 2}, ["chunkserver_damaged"]),
         ({"usage": {"used_bytes": 84}}, []),
         (

@@ -1,0 +1,78 @@
+"""The checks before a pool's replica count or failure domain changes. Pure, any thread."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from curve_py.client.findings import NEARLY_FULL_PERCENT
+from curve_py.errors import ConflictError, InvalidError, NoSpaceError
+from curve_py.sizes import format_size
+from curve_py.types import REPLICAS_MAX
+from metaserver.domain.placement import count_domains, domain_of
+from metaserver.domain.state import MetaState
+from metaserver.features.pools.records import FailureDomain, Pool
+from metaserver.service.health import Heard
+
+_ACCEPT = "To accept that, give --accept-risk."
+
+
+def check_replica_count(count: int) -> None:
+    # One place is kept for a replica on its way: the old one leaves after the new one votes.
+    if not 1 <= count < REPLICAS_MAX:
+        raise InvalidError(f"The number of replicas is 1 to {REPLICAS_MAX - 1}.")
+
+
+def implied_domain(state: MetaState, name: str) -> FailureDomain | None:
+    """A pool with one replica was created with the widest domain, because any fitted. In a cluster
+    without zones, its further replicas go to other servers.
+    """
+    zone = FailureDomain.ZONE
+    for pool in state.pools.values():
+        is_unspread = (pool.name, pool.replica_count, pool.failure_domain) == (name, 1, zone)
+        if is_unspread and count_domains(state.disks_for(pool), zone) == 1:
+            return FailureDomain.SERVER
+    return None
+
+
+def check_no_risk(before: Pool, after: Pool) -> None:
+    """Raises ConflictError for a change that the operator must confirm."""
+    if after.replica_count != before.replica_count and after.replica_count < 3:
+        effect = (
+            "With one replica, the failure of any of its disks loses data"
+            if after.replica_count == 1
+            else "With two replicas, the failure of either one stops I/O"
+        )
+        raise ConflictError(f"{effect} in pool '{after.name}'.", _ACCEPT)
+    if before.replica_count > 1 and before.failure_domain.is_wider_than(after.failure_domain):
+        raise ConflictError(
+            f"Pool '{after.name}' would no longer be sure to survive the loss of a "
+            f"{before.failure_domain}.",
+            _ACCEPT,
+        )
+
+
+def check_space(state: MetaState, heard: Heard, pool: Pool) -> None:
+    """Raises NoSpaceError unless its data fits as often as it is to have replicas. A failure domain
+    takes at most one replica of each copyset, however large its disks are.
+    """
+    own: Counter[bytes] = Counter()
+    data_bytes = 0
+    for copyset in state.copysets_of(pool):
+        reports = {s: heard.report_of(s, copyset.copyset_id) for s in copyset.replicas}
+        sizes = {store_id: report.used_bytes for store_id, report in reports.items() if report}
+        own.update(sizes)
+        data_bytes += max(sizes.values(), default=0)
+    spaces: Counter[tuple[str, ...]] = Counter()
+    for disk in state.disks_for(pool):
+        heartbeat = heard.heartbeats.get(disk.store_id)
+        used_bytes = heartbeat.report.usage.used_bytes if heartbeat else 0
+        free_bytes = max(0, disk.capacity_bytes * NEARLY_FULL_PERCENT // 100 - used_bytes)
+        spaces[domain_of(disk, pool.failure_domain)] += own[disk.store_id] + free_bytes
+    lack = pool.replica_count * data_bytes - sum(min(each, data_bytes) for each in spaces.values())
+    if lack > 0:
+        raise NoSpaceError(
+            f"Pool '{pool.name}' has {format_size(data_bytes)} of data. For {pool.replica_count} "
+            f"replicas in different {pool.failure_domain}s, its disks lack {format_size(lack)} "
+            f"below {NEARLY_FULL_PERCENT} % of their capacity.",
+            "Add chunkservers, or delete volumes.",
+        )
