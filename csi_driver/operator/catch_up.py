@@ -42,6 +42,7 @@ class View:
     # A copyset has no leader, or its leader does not hear a follower. A large cluster often shows
     # that for a moment, so it delays a restart without starting the wait again.
     is_unsettled: bool = False
+    in_maintenance: list[str] = field(default_factory=list)  # host names
 
 
 def look(client: MetaClient, metaservers: Sequence[str]) -> View:
@@ -55,6 +56,11 @@ def look(client: MetaClient, metaservers: Sequence[str]) -> View:
             for server in status.chunkservers
             if server.state == pb.CHUNKSERVER_STATE_UP
         }
+        view.in_maintenance = [
+            each.hostname or each.server
+            for each in status.chunkservers
+            if each.maintenance_until_ms
+        ]
         view.copysets_by_host = {host: set() for host in hosts.values()}
         for copyset in _copysets(client, status):
             if not all(_votes(replica, hosts) for replica in copyset.replicas):

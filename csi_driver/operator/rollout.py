@@ -29,6 +29,10 @@ def next_to_restart(pods: Sequence[ServerPod], catch_up: CatchUp) -> list[Server
         is_absent = pod.component == "chunkserver" and pod.name not in view.copysets_by_host
         if is_absent and not pod.is_outdated:
             raise NotCaughtUpError(f"The chunkserver {pod.name} is not up; see its log.")
+    if outdated and view.in_maintenance:  # it may be stopped at any moment, with its whole node
+        raise NotCaughtUpError(
+            f"The chunkserver {view.in_maintenance[0]} is in maintenance, so no server restarts."
+        )
     if metaservers := [pod for pod in outdated if pod.component == "metaserver"]:
         return [min(metaservers, key=lambda pod: pod.name == view.leading_metaserver)]
     has_zones = len({pod.zone for pod in pods if pod.component == "chunkserver"}) > 1

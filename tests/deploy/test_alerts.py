@@ -60,6 +60,11 @@ def of_pool(metric, minutes, bad=3, good=0):
     return minutes, POOL, [held(name, bad, **POOL)], [held(name, good, **POOL)]
 
 
+def degraded(count, planned):
+    counts = {"degraded": count, "at_risk": count, "in_maintenance": planned}
+    return [held(f"curve_pool_copysets_{name}", value, **POOL) for name, value in counts.items()]
+
+
 def findings(kind, count):
     return [held("curve_cluster_scrub_findings", count, kind=kind)]
 
@@ -96,7 +101,17 @@ def transfers(kind, state, count=1):
 # and any number of sets of series that do not.
 CASES = {
     "CurveNotScraped": (10, {"job": ""}, [held("up", 1, job="other")], [held("up", 0)]),
-    "CurveServiceUnreachable": (5, HERE, [held("up", 0)], [held("up", 1), held("up", 0, job="x")]),
+    "CurveServiceUnreachable": (
+        5,
+        HERE,
+        [held("up", 0), held("curve_cluster_host_in_maintenance", 1, host="b")],
+        [held("up", 1), held("up", 0, job="x")],
+        [held("up", 0, instance="b:7601"), held("curve_cluster_host_in_maintenance", 1, host="b")],
+        [
+            held("up", 0, instance="[fd00::1]:7301"),
+            held("curve_cluster_host_in_maintenance", 1, host="fd00::1"),
+        ],
+    ),
     "CurveMetaserversWithoutLeader": (
         2,
         {},
@@ -115,6 +130,22 @@ CASES = {
             held("curve_cluster_chunkservers", 3, state="up"),
             held("curve_cluster_chunkservers", 0, state="down"),
         ],
+        [
+            held("curve_cluster_chunkservers", 2, state="down"),
+            held("curve_cluster_chunkservers_in_maintenance", 2, state="down"),
+        ],
+    ),
+    "CurveChunkserversUnfit": (
+        15,
+        {},
+        [held("curve_cluster_chunkservers_unfit", 1)],
+        [held("curve_cluster_chunkservers_unfit", 0)],
+    ),
+    "CurveIoHangs": (
+        2,
+        {},
+        [held("curve_cluster_longest_stall_seconds", 40)],
+        [held("curve_cluster_longest_stall_seconds", 4)],
     ),
     "CurveStoreOutOfService": (
         1,
@@ -122,8 +153,8 @@ CASES = {
         [held("curve_chunkserver_out_of_service", 1)],
         [held("curve_chunkserver_out_of_service", 0)],
     ),
-    "CurveCopysetsDegraded": of_pool("copysets_degraded", 15),
-    "CurveCopysetsAtRisk": of_pool("copysets_at_risk", 30),
+    "CurveCopysetsDegraded": (15, POOL, degraded(3, 2), degraded(0, 0), degraded(3, 3)),
+    "CurveCopysetsAtRisk": (30, POOL, degraded(3, 2), degraded(0, 0), degraded(3, 3)),
     "CurveCopysetsWithoutLeader": of_pool("copysets_without_leader", 2),
     "CurveReplicasShareServer": of_pool("copysets_sharing_server", 60),
     "CurveReplicasShareZone": of_pool("copysets_sharing_zone", 60),

@@ -110,3 +110,11 @@ def test_a_broken_pod_is_replaced_although_the_cluster_is_degraded():
 
 def test_the_rollout_ends():
     assert chosen([metaserver("m", False), chunkserver("c", "n", outdated=False)], {"c": {1}}) == []
+
+
+def test_no_server_restarts_while_a_chunkserver_is_in_maintenance():
+    watched = Watched(View("", {"a": {1}, "b": {1}}, in_maintenance=["b"]))
+    watched.is_caught_up_after(0)
+    watched.now += 60
+    with pytest.raises(NotCaughtUpError, match="b is in maintenance"):
+        next_to_restart([chunkserver("a", "one"), chunkserver("b", "two")], watched.catch_up)

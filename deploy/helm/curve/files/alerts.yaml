@@ -7,6 +7,8 @@
 # Only the leading metaserver serves the metrics of the cluster and its pools. `max by` drops
 # the labels that name the leader, and `last_over_time` bridges a change of leader, so that an alert
 # neither resolves nor starts its wait again. Each `for` is longer than that bridge.
+#
+# A chunkserver in maintenance may be down. It raises no alert unless I/O stops or another one fails.
 groups:
   - name: curve-availability
     rules:
@@ -18,7 +20,11 @@ groups:
           summary: Prometheus scrapes no Curve service, so no other Curve alert can fire.
           remedy: Check the scrape job or the PodMonitor. The job's name must match these rules.
       - alert: CurveServiceUnreachable
-        expr: up{job=~"curve.*"} == 0
+        expr: |-
+          up{job=~"curve.*"} == 0
+          unless on (job, instance) (
+            label_replace(up{job=~"curve.*"}, "host", "$1", "instance", `\[?(.*?)\]?:\d+`)
+            and on (job, host) last_over_time(curve_cluster_host_in_maintenance{job=~"curve.*"}[90s]))
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -41,6 +47,10 @@ groups:
         expr: |-
           max by (job, state) (last_over_time(
             curve_cluster_chunkservers{job=~"curve.*", state!="up"}[90s])) > 0
+          unless max by (job, state) (last_over_time(
+            curve_cluster_chunkservers{job=~"curve.*", state="down"}[90s]))
+          == max by (job, state) (last_over_time(
+            curve_cluster_chunkservers_in_maintenance{job=~"curve.*"}[90s]))
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -56,9 +66,30 @@ groups:
           summary: The store of {{ $labels.instance }} has stopped serving.
           remedy: >-
             `curve health` shows the cause. See "Replacing a disk" in docs/guides/recovery.md.
+      - alert: CurveChunkserversUnfit
+        expr: |-
+          max by (job) (last_over_time(curve_cluster_chunkservers_unfit{job=~"curve.*"}[90s])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Chunkservers that avoid leading, because of a slow disk or link: {{ $value }}."
+          remedy: >-
+            `curve health` names them. See "A slow disk or a bad link" in docs/guides/recovery.md.
+      - alert: CurveIoHangs
+        expr: |-
+          max by (job) (last_over_time(curve_cluster_longest_stall_seconds{job=~"curve.*"}[90s])) > 30
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: A request to a volume has waited for {{ $value | humanizeDuration }}.
+          remedy: "`curve health` names the volume, and the disk or link that is suspected."
       - alert: CurveCopysetsDegraded
         expr: |-
           max by (job, pool) (last_over_time(curve_pool_copysets_degraded{job=~"curve.*"}[90s])) > 0
+          unless max by (job, pool) (last_over_time(
+            curve_pool_copysets_degraded{job=~"curve.*"}[90s]))
+          == max by (job, pool) (last_over_time(
+            curve_pool_copysets_in_maintenance{job=~"curve.*"}[90s]))
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -69,6 +100,10 @@ groups:
       - alert: CurveCopysetsAtRisk
         expr: |-
           max by (job, pool) (last_over_time(curve_pool_copysets_at_risk{job=~"curve.*"}[90s])) > 0
+          unless max by (job, pool) (last_over_time(
+            curve_pool_copysets_degraded{job=~"curve.*"}[90s]))
+          == max by (job, pool) (last_over_time(
+            curve_pool_copysets_in_maintenance{job=~"curve.*"}[90s]))
         for: 30m
         labels: { severity: critical }
         annotations:
