@@ -76,6 +76,25 @@ def cross_sign(old: Authority, new: Authority) -> Authority:
     return replace(new, chain=_pem(links[:EARLIER_AUTHORITIES_MAX]) + new.chain)
 
 
+def prolong(trusted: str) -> str:
+    """Returns stand-ins for these CA certificates, with their names, keys and constraints but a
+    later end. They serve only as trust anchors, whose own signature nobody verifies.
+    """
+    key, standing_in = ec.generate_private_key(ec.SECP256R1()), []
+    for certificate in _certificates(trusted):
+        draft = x509.CertificateBuilder(
+            certificate.issuer,
+            certificate.subject,
+            certificate.public_key(),
+            certificate.serial_number,
+            certificate.not_valid_before_utc.replace(tzinfo=None),
+            (datetime.now(UTC) + AUTHORITY_LIFETIME).replace(tzinfo=None),
+            list(certificate.extensions),
+        )
+        standing_in.append(draft.sign(key, hashes.SHA256()))
+    return _pem(standing_in)
+
+
 def load_authority(certificate_pem: str | bytes, key_pem: str | bytes) -> Authority:
     """Takes a user's own CA. The certificates above an intermediate may come with its own.
 

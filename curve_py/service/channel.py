@@ -22,6 +22,7 @@ from typing import Any
 import grpc
 import grpc.aio
 
+from curve_py.access.anchors import anchors
 from curve_py.access.credential import Credential
 from curve_py.access.server_name import SERVER_NAME
 from curve_py.errors import InvalidError
@@ -180,7 +181,7 @@ class _SigningChannel(ABC):
         self._target = target_of(address)
         self._options = (*_OPTIONS, *options)
         self._lock = threading.RLock()  # a signal handler may close the channel
-        self._link = self._connect(self.credential.held().trusted)
+        self._link = self._connect(anchors(self.credential.held()))
         self._draining: set[_Link] = set()
         if secret is self.credential:  # mere bytes never change
             watch.add(self._check)
@@ -227,7 +228,7 @@ class _SigningChannel(ABC):
 
     def _follow(self) -> None:
         with self._lock:
-            trusted = self.credential.held().trusted
+            trusted = anchors(self.credential.held())
             if self.is_closed or trusted == self._link.trusted:
                 return
             old, self._link = self._link, self._connect(trusted)
@@ -298,7 +299,7 @@ class AsyncSignedChannel(_SigningChannel):
         return call.async_answer()
 
     def _check(self) -> None:
-        if self.credential.held().trusted != self._link.trusted:
+        if anchors(self.credential.held()) != self._link.trusted:
             with contextlib.suppress(RuntimeError):  # the loop has ended
                 self._loop.call_soon_threadsafe(self._follow)
 

@@ -127,7 +127,8 @@ def _certificate_error(address: str, text: str) -> CurveError:
     if "expired" in text or "not yet valid" in text:
         return UnauthenticatedError(
             f"The certificate of {address}, or of its CA, has expired or is not valid yet.",
-            "Set the clocks of both machines. If the CA was replaced, use a new key file.",
+            "Check the clocks of both machines. If the CA has expired, run "
+            "`curve security rotate-ca` on a host with servers, and then with this key.",
         )
     return UnauthenticatedError(
         f"The certificate of {address} is not from a CA that this key or keyring trusts.",
