@@ -14,7 +14,14 @@ from pathlib import Path
 from curve_py.errors import CurveIoError, CurveTimeoutError, UnavailableError
 
 _SECONDS_MAX = 180
-_PACKAGES = {"sfdisk": "fdisk", "systemctl": "systemd", "udevadm": "udev", "useradd": "passwd"}
+_PACKAGES = {
+    "sfdisk": "fdisk",
+    "systemctl": "systemd",
+    "udevadm": "udev",
+    "useradd": "passwd",
+    "ip": "iproute2",
+    "journalctl": "systemd",
+}
 
 
 def find_program(name: str) -> str:
