@@ -12,8 +12,9 @@ import signal
 import statistics
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import asdict, dataclass, field
+from functools import partial
 from typing import Any
 
 from curve_py.bench.load import SECTOR_BYTES, Ledger, Reader, Writer, series
@@ -35,6 +36,7 @@ _STOP_SECONDS = 10.0
 _AFTER_STOP_SECONDS = 3.0
 STORE_BYTES = 2 * 1024**3
 _RECOVERY_SECONDS = 120.0
+_SLOW_NS = 100_000_000
 _SERVING = (common.REPLICA_ROLE_LEADER, common.REPLICA_ROLE_FOLLOWER)
 
 
@@ -63,6 +65,7 @@ class Run:
     longest_read_ms: float
     mean_ms: float
     writes: int
+    slow_for_ms: float = 0.0  # from the fault to the end of the last I/O that took 100 ms
     errors: list[str] = field(default_factory=list)
     stale_reads: list[str] = field(default_factory=list)
     # From a second before the fault: seconds, writes per second, longest in us (load.series).
@@ -97,7 +100,7 @@ class Bench:
     def measure(self, scenario: Scenario, runs: int) -> list[Run]:
         done = []
         for number in range(runs):
-            result = self._run(scenario, number)
+            result = self.run(scenario.name, number, partial(self._signal, scenario))
             self._observer.note(
                 f"{scenario.title}, run {number + 1} of {runs}: longest write "
                 f"{result.longest_ms:.0f} ms, {result.writes} writes"
@@ -105,13 +108,14 @@ class Bench:
             done.append(result)
         return done
 
-    def _run(self, scenario: Scenario, number: int) -> Run:
+    def run(self, title: str, number: int, fault: Callable[[Plan, Reader], None]) -> Run:
+        """Measures checked I/O while `fault` runs. That gets a reader which it has to wake."""
         path = self._local.directory.path
         # The late reader has a native client of its own, which knows only the old leader.
         with Cluster.connect(path) as cluster, Cluster.connect(path) as other:
             meta = cluster.client
             wait_caught_up(meta)
-            name = f"bench-failover-{os.getpid()}-{scenario.name}-{number}"
+            name = f"bench-failover-{os.getpid()}-{title}-{number}"
             volume = cluster.volumes().create(name, _VOLUME_BYTES)
             try:
                 plan = Plan.of(meta, volume.volume_id)
@@ -126,51 +130,26 @@ class Bench:
                         Reader(reading, ledger, number + 1),
                         Reader(late, ledger, number + 2),
                     ]
-                    pid = self._pid(plan.victim(scenario.victim))
-                    observed = self._observe(scenario, writer, readers, pid)
+                    observed = _observe(writer, readers, partial(fault, plan, readers[-1]))
                     ledger.check_all(late)
                 return _summary(observed, writer, readers, ledger)
             finally:
                 self._restore()
                 cluster.volumes().delete(name, force=True, skip_trash=True)
 
-    def _observe(
-        self, scenario: Scenario, writer: Writer, readers: list[Reader], pid: int | None
-    ) -> tuple[int, int]:
-        """Runs load and fault; returns the time that counts, monotonic ns."""
-        loads = [writer, *readers]
-        for load in loads:
-            load.start()
-        try:
-            time.sleep(WARM_SECONDS)
-            readers[-1].doze()  # it will ask the stopped leader when that comes back
-            time.sleep(0.1)
-            begin = time.monotonic_ns()
-            if pid is not None and scenario.signal is not None:
-                os.kill(pid, scenario.signal)
-            if scenario.signal == signal.SIGSTOP and pid is not None:
-                time.sleep(_STOP_SECONDS - 0.02)
-                readers[-1].wake()  # what it asks waits in the stopped leader's socket
-                time.sleep(0.02)
-                os.kill(pid, signal.SIGCONT)
-                time.sleep(_AFTER_STOP_SECONDS)
-            else:
-                readers[-1].wake()
-                time.sleep(_KILL_SECONDS)
-            return begin, time.monotonic_ns()
-        finally:
-            for load in loads:
-                load.end()
-
-    def _pid(self, data_address: str) -> int | None:
-        if not data_address:
-            return None
-        for chunkserver in self._description.chunkservers:
-            if chunkserver.data_address == data_address:
-                pid = self._local.processes.pid(chunkserver.name)
-                if pid is not None:
-                    return pid
-        raise UnavailableError(f"No process of this cluster serves {data_address}.")
+    def _signal(self, scenario: Scenario, plan: Plan, late: Reader) -> None:
+        if scenario.signal is not None:
+            pid = chunkserver_pid(self._local, plan.victim(scenario.victim))
+            os.kill(pid, scenario.signal)
+        if scenario.signal == signal.SIGSTOP:
+            time.sleep(_STOP_SECONDS - 0.02)
+            late.wake()  # what it asks waits in the stopped leader's socket
+            time.sleep(0.02)
+            os.kill(pid, signal.SIGCONT)
+            time.sleep(_AFTER_STOP_SECONDS)
+        else:
+            late.wake()
+            time.sleep(_KILL_SECONDS)
 
     def _restore(self) -> None:
         for chunkserver in self._description.chunkservers:
@@ -178,6 +157,31 @@ class Bench:
             if pid is not None:
                 os.kill(pid, signal.SIGCONT)
         self._local.start_missing(self._description)
+
+
+def _observe(writer: Writer, readers: list[Reader], fault: Callable[[], None]) -> tuple[int, int]:
+    """Runs load and fault; returns the time that counts, monotonic ns."""
+    loads = [writer, *readers]
+    for load in loads:
+        load.start()
+    try:
+        time.sleep(WARM_SECONDS)
+        readers[-1].doze()  # it will ask the stopped leader when that comes back
+        time.sleep(0.1)
+        begin = time.monotonic_ns()
+        fault()
+        return begin, time.monotonic_ns()
+    finally:
+        for load in loads:
+            load.end()
+
+
+def chunkserver_pid(local: LocalCluster, data_address: str) -> int:
+    for chunkserver in local.directory.load().chunkservers:
+        pid = local.processes.pid(chunkserver.name)
+        if chunkserver.data_address == data_address and pid is not None:
+            return pid
+    raise UnavailableError(f"No process of this cluster serves {data_address}.")
 
 
 def wait_caught_up(meta: MetaClient, reports: int = 3) -> None:
@@ -262,7 +266,7 @@ class Plan:
         return cls(tuple(chunks), addresses[leader], addresses[holders.most_common(1)[0][0]])
 
     def victim(self, kind: str) -> str:
-        return {"none": "", "leader": self.leader, "follower": self.follower}[kind]
+        return {"leader": self.leader, "follower": self.follower}[kind]
 
     def offsets(self, count: int) -> list[int]:
         """That many sectors, spread over the chunks."""
@@ -279,7 +283,10 @@ def _summary(
     writes = writer.latencies.between(begin, end)
     reads = [d for reader in readers for d in reader.latencies.between(begin, end)]
     errors = [str(load.error) for load in (writer, *readers) if load.error is not None]
+    samples = [each for load in (writer, *readers) for each in load.latencies.samples]
+    slow_ends = [start + took for start, took in samples if took >= _SLOW_NS and start < end]
     return Run(
+        slow_for_ms=(max([begin, *slow_ends]) - begin) / 1e6,
         longest_ms=max(writes, default=end - begin) / 1e6,
         longest_read_ms=max(reads, default=end - begin) / 1e6,
         mean_ms=statistics.fmean(writes) / 1e6 if writes else (end - begin) / 1e6,

@@ -14,7 +14,7 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from curve_py.bench.failover import Plan, wait_caught_up
+from curve_py.bench.failover import Plan, chunkserver_pid, wait_caught_up
 from curve_py.bench.host import device_of
 from curve_py.bench.load import Ledger, Writer, series
 from curve_py.bench.measure import Settings
@@ -52,7 +52,7 @@ def _once(observer: Observer, seconds: float) -> Sample:
             offsets = plan.offsets(_WRITERS * _SLOTS)
             ledgers = [Ledger(offsets[number::_WRITERS]) for number in range(_WRITERS)]
             writers = [Writer(volume, ledger, n) for n, ledger in enumerate(ledgers)]
-            sample = _measure(local, writers, _pid(local, plan.follower), seconds)
+            sample = _measure(local, writers, chunkserver_pid(local, plan.follower), seconds)
             if Plan.of(cluster.client, created.volume_id) != plan:
                 raise UnavailableError(
                     "Leaders have moved meanwhile, so it was not only a follower that was slow.",
@@ -73,14 +73,6 @@ def _settled_plan(cluster: Cluster, volume_id: int) -> Plan:
         if before == plan:
             return plan
     raise CurveTimeoutError("Leaders do not settle.")
-
-
-def _pid(local: LocalCluster, data_address: str) -> int:
-    for chunkserver in local.directory.load().chunkservers:
-        pid = local.processes.pid(chunkserver.name)
-        if chunkserver.data_address == data_address and pid is not None:
-            return pid
-    raise UnavailableError(f"No process of this cluster serves {data_address}.")
 
 
 def _measure(local: LocalCluster, writers: Sequence[Writer], victim: int, seconds: float) -> Sample:
@@ -144,15 +136,16 @@ def _memory(local: LocalCluster) -> float:
 class SlowDisk:
     """Called with a pid: a context in which the disk is slow for that process."""
 
-    def __init__(self, group: Path, limit_file: str, on: str, off: str) -> None:
+    def __init__(self, group: Path, limits: Sequence[tuple[str, str, str]]) -> None:
+        """Each limit is a file, and the texts that turn it on and off."""
         self._group = group
-        self._limit_file = limit_file
-        self._on, self._off = on, off
+        self._limits = limits
 
     @contextlib.contextmanager
     def __call__(self, pid: int) -> Iterator[None]:
         try:
-            (self._group / self._limit_file).write_text(self._on)
+            for file, on, _ in self._limits:
+                (self._group / file).write_text(on)
             (self._group / "cgroup.procs").write_text(str(pid))
         except OSError as error:
             raise UnsupportedError(f"The disk cannot be made slow: {error.strerror}.") from None
@@ -160,33 +153,38 @@ class SlowDisk:
             yield
         finally:
             # What waits already goes on only if the limit goes too.
-            (self._group / self._limit_file).write_text(self._off)
+            for file, _, off in self._limits:
+                (self._group / file).write_text(off)
             (self._group.parent / "cgroup.procs").write_text(str(pid))
 
 
 @contextlib.contextmanager
-def slow_disk_group(directory: Path) -> Iterator[SlowDisk]:
-    """A control group for the device below `directory`. Raises UnsupportedError."""
+def slow_disk_group(
+    directory: Path, kinds: Sequence[str] = ("write",), per_second: int = _WRITES_PER_SECOND
+) -> Iterator[SlowDisk]:
+    """A control group that limits reads or writes of the device below `directory`. Raises
+    UnsupportedError.
+    """
     major, minor = device_of(directory)
     device = f"{major}:{minor}"
     first, second = _GROUPS / "blkio", _GROUPS
     try:
         if (first / "blkio.throttle.write_iops_device").exists():
             group = first / f"curve-bench-{os.getpid()}"
-            names = ("blkio.throttle.write_iops_device", f"{device} {_WRITES_PER_SECOND}")
-            off = f"{device} 0"
+            files = [f"blkio.throttle.{kind}_iops_device" for kind in kinds]
+            limits = [(file, f"{device} {per_second}", f"{device} 0") for file in files]
         elif "io" in (second / "cgroup.controllers").read_text().split():
             (second / "cgroup.subtree_control").write_text("+io")
             group = second / f"curve-bench-{os.getpid()}"
-            names = ("io.max", f"{device} wiops={_WRITES_PER_SECOND}")
-            off = f"{device} wiops=max"
+            keys = [f"{device} {kind[0]}iops" for kind in kinds]
+            limits = [("io.max", f"{key}={per_second}", f"{key}=max") for key in keys]
         else:
             raise UnsupportedError("No control group limits disks here.")
         group.mkdir()
     except OSError as error:
         raise UnsupportedError(f"Control groups cannot be made: {error.strerror}.") from None
     try:
-        yield SlowDisk(group, *names, off)
+        yield SlowDisk(group, limits)
     finally:
         with contextlib.suppress(OSError):
             group.rmdir()

@@ -7,7 +7,7 @@ import os
 import re
 import shutil
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from curve_py.access.files import write_file
@@ -67,11 +67,13 @@ def temporary_cluster(
     keyring: Keyring | None = None,
     parent: Path | None = None,
     data_device: Path | None = None,
+    place: Callable[[LocalCluster], None] | None = None,
 ) -> Iterator[LocalCluster]:
     """Three metaservers and so many chunkservers, in a new directory in `parent` or $TMPDIR.
 
     `options`: of each store, a TOML table (docs/reference/settings.md).
     `data_device`: the only chunkserver takes all of it, instead of `store_bytes` in a file.
+    `place`: may change the addresses in the cluster's files before anything starts.
     """
     keys: dict[str, str | int] = {"preallocation": f'"{preallocation}"'}
     if wal_bytes:
@@ -94,6 +96,9 @@ def temporary_cluster(
                 raise NoSpaceError(error.message, f"{_LARGER_DISK}.") from None
             for chunkserver in description.chunkservers:
                 _configure(local.directory.config_file(chunkserver.name), keys)
+            if place:
+                place(local)
+                description = local.directory.load()
             local.start_missing(description)
             with observer.progress() as progress:
                 local.wait_ready(description, progress)
