@@ -7,11 +7,16 @@ import os
 from pathlib import Path
 
 
-def write_durably(path: Path, content: str) -> None:
-    """Atomic: the file holds the old content or this, also after a power cut. Raises OSError."""
+def write_durably(path: Path, content: str, like: os.stat_result | None = None) -> None:
+    """Atomic: the file holds the old content or this, also after a power cut. It gets the owner and
+    the mode of `like`. Raises OSError.
+    """
     fresh = path.with_suffix(".new")
     try:
         with open(fresh, "w") as file:
+            if like is not None:
+                os.fchown(file.fileno(), like.st_uid, like.st_gid)
+                os.fchmod(file.fileno(), like.st_mode)
             file.write(content)
             file.flush()
             os.fsync(file.fileno())

@@ -57,11 +57,13 @@ class _Root(_Group):
         "init": "cluster.init",
         "join": "cluster.join",
         "join-token": "cluster.join_token",
+        "leave": "cluster.leave",
         "status": "cluster.status",
         "health": "cluster.health",
         "events": "cluster.events",
         "top": "cluster.top",
         "dashboard": "cluster.dashboard",
+        "diagnostics": "cluster.diagnostics",
     }
     local: ClassVar[frozenset[str]] = frozenset({"up", "down"})
 
@@ -219,6 +221,11 @@ _GROUPS = {
             "remove": "chunkserver.remove",
         },
     ),
+    "disk": _group(
+        "The disks of this host.",
+        {"grow": "disk.grow", "replace": "disk.replace", "remove": "disk.remove"},
+    ),
+    "host": _group("Hosts of the cluster.", {"move": "host.move", "remove": "host.remove"}),
     "security": _group(
         "TLS, the cluster's secret and its certificate authority.",
         {
@@ -267,6 +274,7 @@ _GROUPS = {
             "run": "bench.run",
             "compare": "bench.compare",
             "failover": "bench.failover",
+            "gray": "bench.gray",
             "rebuild": "bench.rebuild",
             "snapshots": "bench.snapshots",
             "terabytes": "bench.terabytes",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from curve_py.host.disks import check_blank
+from curve_py.host.disks import check_blank, store_path
 from curve_py.host.host import Host
 from curve_py.host.layout import chunkserver_ports
 from curve_py.host.network import listen_addresses
@@ -19,20 +19,24 @@ _FORMAT_SECONDS = 3600  # a slow disk writes a WAL of 16 GiB
 
 def set_up_chunkserver(host: Host, disk: DiskRecord, disk_class: str) -> None:
     """Raises CurveError, OSError."""
-    store = disk.path if disk.kind == "directory" else host.layout.store_dir(disk.number)
+    store = store_path(host.layout, disk)
     identity_file = store / "identity.json"
     if not disk.initialized:
-        host.note(f"Formatting {disk.path} for {disk.service}.")
+        verb = "Taking back the store on" if disk.taken_back else "Formatting"
+        host.note(f"{verb} {disk.path} for {disk.service}.")
         others = [other for other in host.record.disks if other.number != disk.number]
         host.record.disks = [*others, disk]
         host.save()
         _write_files(host, disk, store, disk_class)
-        host.services.initialize(disk.service, "--format-once", identity_file, _FORMAT_SECONDS)
+        if disk.taken_back:
+            host.services.own_files(store)
+        else:
+            host.services.initialize(disk.service, "--format-once", identity_file, _FORMAT_SECONDS)
         disk.initialized = True
         host.save()
 
     def is_up() -> bool:
-        store_id = json.loads(identity_file.read_text())["store_id"]
+        store_id = disk.taken_back or json.loads(identity_file.read_text())["store_id"]
         return any(s.store_id == store_id and s.state == "up" for s in host.cluster.chunkservers())
 
     host.start(disk.service, is_up)

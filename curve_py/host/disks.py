@@ -1,6 +1,7 @@
 """Decides what each --disk becomes, and refuses one that holds something or is in use.
 
-A disk that this host has already taken is recognized, so that a command can be repeated.
+A disk that this host has already taken is recognized, so that a command can be repeated. One with a
+store of this cluster is taken back as it is.
 Invariant: nothing here changes a disk or a file. Blocks (device).
 """
 
@@ -8,6 +9,7 @@ from __future__ import annotations
 
 import errno
 import os
+import shlex
 import shutil
 import uuid
 from collections.abc import Sequence
@@ -15,10 +17,23 @@ from pathlib import Path
 
 from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
 from curve_py.host.layout import DISKS_MAX, Layout
-from curve_py.host.partitions import can_be_partitioned, stable_name, sysfs_dir
+from curve_py.host.partitions import (
+    can_be_partitioned,
+    data_offset,
+    device_bytes,
+    stable_name,
+    sysfs_dir,
+)
 from curve_py.host.record import DiskRecord
 from curve_py.programs import find_program, run_program
-from curve_py.signatures import foreign_content, holds_store, partition_table_id
+from curve_py.signatures import (
+    FoundStore,
+    foreign_content,
+    holds_store,
+    log_owner,
+    partition_table_id,
+    read_store,
+)
 from curve_py.sizes import format_size
 from curve_py.types import log_bytes
 from curve_py.user_files import expand_home
@@ -30,14 +45,17 @@ _RIGHT_DISK = "Check with `lsblk -f` that it is the right disk."
 
 
 def plan_disks(
-    layout: Layout, known: Sequence[DiskRecord], given: Sequence[Path], size_bytes: int | None
+    layout: Layout,
+    known: Sequence[DiskRecord],
+    given: Sequence[Path],
+    size_bytes: int | None,
+    cluster_id: str = "",
 ) -> list[DiskRecord]:
     """Returns a record for each given path: one of `known`, or a new one. Raises CurveError."""
-    paths = [_resolved(path) for path in given]
+    paths = [resolved(path) for path in given]
     if size_bytes is not None and not any(path.is_dir() for path in paths):
         raise InvalidError("--size is for a directory; a device is used whole.", "Leave it out.")
-    # The operator retires a chunkserver by deleting its settings.
-    live = [d for d in known if not d.initialized or layout.settings_file(d.service).exists()]
+    live = live_disks(layout, known)
     numbers = (
         number
         for number in range(1, DISKS_MAX + 1)
@@ -49,18 +67,52 @@ def plan_disks(
     for path in paths:
         if paths.count(path) > 1:
             raise InvalidError(f"{path} is given twice.", "Name each disk once.")
-        disk = next((disk for disk in live if _is_same(disk, path)), None)
+        disk = next((disk for disk in live if is_same(disk, path)), None)
         if disk is not None:
-            _check_known(layout, disk, path)
+            _check_known(disk, path, size_bytes)
         elif (number := next(numbers, None)) is None:
             raise InvalidError(f"A host has at most {DISKS_MAX} disks.", "Use another host.")
+        elif (found := find_store(path)) and found.cluster_id == cluster_id:
+            disk = _plan_taking_back(layout, number, path, found)
         elif path.is_dir():
             disk = _plan_directory(number, path, size_bytes)
         else:
             disk = _plan_device(layout, number, path)
         planned.append(disk)
-    _check_space(layout, [disk for disk in planned if disk not in live])
+    _check_space(layout, [disk for disk in planned if disk not in live and not disk.taken_back])
     return planned
+
+
+def live_disks(layout: Layout, known: Sequence[DiskRecord]) -> list[DiskRecord]:
+    """A chunkserver is retired once its settings are deleted."""
+    return [d for d in known if not d.initialized or layout.settings_file(d.service).exists()]
+
+
+def store_path(layout: Layout, disk: DiskRecord) -> Path:
+    return disk.path if disk.kind == "directory" else layout.store_dir(disk.number)
+
+
+def find_store(path: Path) -> FoundStore | None:
+    """The store on a disk of any kind. Raises CurveError, OSError."""
+    if path.is_dir():
+        return read_store(path / "data") if (path / "data").is_file() else None
+    offset = data_offset(path) if can_be_partitioned(path) and partition_table_id(path) else 0
+    return None if offset is None else read_store(path, offset)
+
+
+def directory_bytes(directory: Path, held_bytes: int = 0, wal_bytes: int = 0) -> int:
+    """The size of a store that has the file system for itself, and `held_bytes` of it already."""
+    usable_bytes = (shutil.disk_usage(directory).free + held_bytes) * 95 // 100
+    return max(0, usable_bytes - (wal_bytes or log_bytes(usable_bytes))) // _MIB * _MIB
+
+
+def erase_command(path: Path) -> str:
+    word = shlex.quote(str(path))
+    if path.is_dir():
+        return f"find {word} -maxdepth 1 -type f -delete"
+    if holds_store(path):
+        return f"dd if=/dev/zero of={word} bs=1M count=1 conv=fsync"
+    return f"wipefs --all {word}"
 
 
 def check_blank(device: Path) -> None:
@@ -73,18 +125,14 @@ def check_blank(device: Path) -> None:
         mounts = run_program("lsblk", "-nro", "MOUNTPOINT", device, check=False).stdout.split()
         use = f"mounted at {mounts[0]}" if mounts else "in use by a program, LVM or RAID"
         raise ConflictError(f"{device} is {use}.", _RIGHT_DISK) from None
-    if holds_store(device):
-        content, erase = "a Curve store", f"dd if=/dev/zero of={device} bs=1M count=1 conv=fsync"
-    else:
-        content, erase = foreign_content(device), f"wipefs --all {device}"
-    if content:
+    if content := "a Curve store" if holds_store(device) else foreign_content(device):
         raise ExistsError(
             f"{device} is not empty: it holds {content}.",
-            f"{_RIGHT_DISK} To destroy what it holds, run: {erase}",
+            f"{_RIGHT_DISK} To destroy what it holds, run: {erase_command(device)}",
         )
 
 
-def _resolved(given: Path) -> Path:
+def resolved(given: Path) -> Path:
     path = Path(os.path.realpath(expand_home(given)))
     if not path.exists():
         raise NotFoundError(f"There is no disk or directory {given}.", "`lsblk` lists the disks.")
@@ -100,13 +148,14 @@ def _resolved(given: Path) -> Path:
     return path
 
 
-def _is_same(disk: DiskRecord, path: Path) -> bool:
+def is_same(disk: DiskRecord, path: Path) -> bool:
     if disk.kind != "disk":
         return disk.path.resolve() == path
     return path.is_block_device() and partition_table_id(path) == disk.table_id
 
 
-def _check_known(layout: Layout, disk: DiskRecord, path: Path) -> None:
+def _check_known(disk: DiskRecord, path: Path, size_bytes: int | None) -> None:
+    word = shlex.quote(str(path))
     if disk.kind == "disk":
         disk.path = path  # its name may have changed at a boot
     elif disk.initialized and not (
@@ -114,17 +163,48 @@ def _check_known(layout: Layout, disk: DiskRecord, path: Path) -> None:
     ):
         raise ConflictError(
             f"{path} no longer holds the store of {disk.service}.",
-            "Check that the right disk is there. If it is a replacement, first run: systemctl "
-            f"disable --now curve-chunkserver@{disk.number}; "
-            f"rm {layout.settings_file(disk.service)}",
+            "Check that the right disk is there. If it is a replacement, run: curve disk replace "
+            f"{disk.service} {word}",
         )
+    elif disk.kind == "directory" and (size_bytes or 0) >= disk.size_bytes + _MIB:
+        raise ConflictError(
+            f"{path} has a store of {format_size(disk.size_bytes)} already.",
+            f"To make it larger, run: curve disk grow {word} --size {size_bytes}",
+        )
+
+
+def _plan_taking_back(layout: Layout, number: int, path: Path, found: FoundStore) -> DiskRecord:
+    disk = DiskRecord(
+        number=number,
+        kind="directory",
+        path=path,
+        size_bytes=found.size_bytes,
+        taken_back=found.store_id,
+    )
+    if path.is_dir():
+        logs = {number: path / "wal"}
+    elif table_id := partition_table_id(path):
+        disk.kind, disk.table_id, disk.size_bytes = "disk", table_id, device_bytes(path)
+        return disk
+    else:
+        disk.kind, disk.path = "device", stable_name(layout, path)
+        logs = {each: layout.store_dir(each) / "wal" for each in range(1, DISKS_MAX + 1)}
+    for disk.number, log in logs.items():
+        if log.is_file() and log_owner(log) == found.store_id:
+            return disk
+    raise ConflictError(
+        f"{path} holds the data of the store {found.store_id}, but its WAL is missing from "
+        f"{path if path.is_dir() else layout.data_dir}, so it may lack the last writes.",
+        "Bring the WAL back if you can. Otherwise give the store up with `curve chunkserver remove "
+        f"{found.store_id} --lost`, erase it with `{erase_command(path)}`, and repeat the command.",
+    )
 
 
 def _plan_device(layout: Layout, number: int, path: Path) -> DiskRecord:
     check_blank(path)
     if int((sysfs_dir(path) / "ro").read_text()):
         raise InvalidError(f"{path} is read-only.", _RIGHT_DISK)
-    size_bytes = 512 * int((sysfs_dir(path) / "size").read_text())
+    size_bytes = device_bytes(path)
     if size_bytes < _DEVICE_BYTES_MIN:
         raise InvalidError(
             f"{path} is too small: {format_size(size_bytes)}.",
@@ -150,8 +230,7 @@ def _plan_directory(number: int, path: Path, size_bytes: int | None) -> DiskReco
                 f"No file system is mounted at {path}, so the size of its store is not known.",
                 "Mount the disk there, or give a size like --size 100GiB.",
             )
-        usable_bytes = shutil.disk_usage(path).free * 95 // 100
-        size_bytes = max(0, usable_bytes - log_bytes(usable_bytes))
+        size_bytes = directory_bytes(path)
     if size_bytes < _DATA_BYTES_MIN:
         raise InvalidError(
             f"A store of {format_size(size_bytes)} in {path} is too small.",

@@ -37,5 +37,9 @@ class Layout:
         """`service` is metaserver, agent, chunkserver-N, or client for the command itself."""
         return self.settings_dir / f"{service}.toml"
 
+    def services(self) -> list[str]:
+        """The services that have settings."""
+        return sorted({file.stem for file in self.settings_dir.glob("*.toml")} - {"client"})
+
     def store_dir(self, number: int) -> Path:
         return self.data_dir / f"store-{number}"

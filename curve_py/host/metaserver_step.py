@@ -9,11 +9,13 @@ from __future__ import annotations
 import time
 import uuid
 
+from curve_py.client.metaservers import ListedMetaserver
 from curve_py.errors import ConflictError, ExistsError
 from curve_py.host.host import WAIT_SECONDS, Host
 from curve_py.host.layout import METASERVER_PORTS
 from curve_py.host.network import check_ports, listen_addresses
 from curve_py.host.record import MetaserverRecord
+from curve_py.signatures import log_owner
 
 METASERVERS_WANTED = 3
 
@@ -42,12 +44,36 @@ def plan_metaserver(host: Host, wanted: bool | None, replaces: str) -> Metaserve
                 "Check that the right disk is mounted. If the log is gone, run: curve join "
                 f"--replace-metaserver {own.node_id}",
             )
+    if wanted is not False and (former := _former(host)) and former.node_id == _log_owner(host):
+        return MetaserverRecord(node_id=former.node_id)
     if wanted is None:
         wanted = len(staying) < METASERVERS_WANTED
     if not (wanted or replaces):
         return None
     check_place(host)
     return MetaserverRecord(node_id=str(uuid.uuid4()))
+
+
+def lost_here(host: Host) -> str:
+    """The id of the metaserver that ran at this address, if its log is gone. Raises CurveError."""
+    former = _former(host)
+    return former.node_id if former and former.node_id != _log_owner(host) else ""
+
+
+def _former(host: Host) -> ListedMetaserver | None:
+    """The metaserver that this host had before its operating system was installed again."""
+    own = host.record.metaserver
+    address = listen_addresses(host.record.address, METASERVER_PORTS)["grpc_listen"]
+    for member in host.cluster.membership().list().members:
+        is_own = own is not None and (own.initialized or own.node_id == member.node_id)
+        if (member.grpc_address, member.state) == (address, "voter") and not is_own:
+            return None if member.is_up else member
+    return None
+
+
+def _log_owner(host: Host) -> str:
+    log = host.layout.metaserver_dir / "wal"
+    return log_owner(log) if log.is_file() else ""
 
 
 def check_place(host: Host) -> None:
@@ -67,8 +93,14 @@ def set_up_metaserver(
     log = host.layout.metaserver_dir / "wal"
     host.record.metaserver = own
     host.save()
+    listen = listen_addresses(host.record.address, METASERVER_PORTS)
+    keys = {
+        "cluster_id": host.record.cluster_id,
+        "node_id": own.node_id,
+        **listen,
+        "data_dir": log.parent,
+    }
     if not own.initialized and not log.exists():
-        listen = listen_addresses(host.record.address, METASERVER_PORTS)
         members = _enlist(host, own, listen, is_optional, replaces)
         if members is None:
             host.record.metaserver = None
@@ -76,10 +108,14 @@ def set_up_metaserver(
             return
         host.note(f"Setting up the metaserver at {listen['grpc_listen']}.")
         host.services.own_directory(log.parent)
-        keys = {"cluster_id": host.record.cluster_id, "node_id": own.node_id, **listen}
-        host.services.write_settings("metaserver", {**keys, "data_dir": log.parent}, f"\n{members}")
+        host.services.write_settings("metaserver", keys, f"\n{members}")
         flag = "--bootstrap" if own.founds_cluster else "--join"
         host.services.initialize("metaserver", flag, log, WAIT_SECONDS)
+    elif not own.initialized and not host.layout.settings_file("metaserver").exists():
+        host.note(f"Taking back the metaserver at {listen['grpc_listen']}.")
+        host.services.own_files(log.parent)
+        members = host.cluster.membership().list().members_toml()
+        host.services.write_settings("metaserver", keys, f"\n{members}")
     own.initialized = True
     host.save()
     host.start("metaserver", lambda: _is_voting(host, own))

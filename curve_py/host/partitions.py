@@ -5,6 +5,7 @@ The partition table also shows other programs that the disk is taken. Blocks (de
 
 from __future__ import annotations
 
+import json
 import os
 from pathlib import Path
 
@@ -51,6 +52,33 @@ def write_table(disk: DiskRecord) -> None:
         f"start={1 + wal_mib}MiB, name=curve-data\n"
     )
     run_program("sfdisk", "--quiet", "--lock", "--wipe-partitions=always", disk.path, stdin=table)
+
+
+def data_offset(device: Path) -> int | None:
+    """Where the data partition begins, if `write_table` has divided the disk. Raises CurveError."""
+    listed = run_program("sfdisk", "--json", device, check=False)
+    table = json.loads(listed.stdout)["partitiontable"] if listed.returncode == 0 else {}
+    partitions = table.get("partitions", [])
+    if [each.get("name") for each in partitions] != ["curve-wal", "curve-data"]:
+        return None
+    return int(partitions[1]["start"] * table["sectorsize"])
+
+
+def whole_disk(partition: Path) -> Path:
+    return Path("/dev", sysfs_dir(partition).resolve().parent.name)
+
+
+def device_bytes(device: Path) -> int:
+    return 512 * int((sysfs_dir(device) / "size").read_text())
+
+
+def extend_data_partition(device: Path) -> None:
+    """Moves its end to that of the disk, which may be in use. Raises CurveError, OSError."""
+    options = ("--quiet", "--lock", "--no-reread", "--no-tell-kernel")
+    run_program("sfdisk", *options, "--relocate", "gpt-bak-std", device)
+    run_program("sfdisk", *options, "--wipe-partitions=never", "-N", "2", device, stdin=", +\n")
+    run_program("partx", "--update", "--nr", "2", device)
+    _wait_for_udev()
 
 
 def find_partitions(layout: Layout, device: Path) -> tuple[Path, Path]:

@@ -23,6 +23,8 @@ class DiskRecord(BaseModel):
     size_bytes: int  # of the block device, or of the data file in a directory
     table_id: str = ""  # UUID of a whole disk's partition table
     initialized: bool = False
+    is_standing_by: bool = False  # `curve disk grow` has begun a maintenance, and is to end it
+    taken_back: str = ""  # the id of the store that was on it already; it is never formatted
 
     @property
     def service(self) -> str:
@@ -44,6 +46,7 @@ class HostRecord(BaseModel):
     address: str
     zone: str
     finished: bool = False  # a command has run to its end
+    has_left: bool = False  # only its files remain to be deleted
     metaserver: MetaserverRecord | None = None
     disks: list[DiskRecord] = []
 

@@ -12,6 +12,7 @@ import json
 import os
 import pwd
 import re
+import shutil
 import subprocess
 import tempfile
 import time
@@ -34,7 +35,7 @@ _STOP_SECONDS = 30
 
 
 def unit_name(service: str) -> str:
-    return f"curve-{service.replace('-', '@')}.service"
+    return f"curve-{re.sub(r'^chunkserver-', 'chunkserver@', service)}.service"
 
 
 def unit_word(path: Path | str) -> str:
@@ -54,7 +55,7 @@ class Services:
         if not self._layout.is_system:
             return
         if os.geteuid() != 0:
-            raise ConfigError("Only root can set up a host.", "Repeat the command with sudo.")
+            raise ConfigError("Only root can change a host.", "Repeat the command with sudo.")
         if self.uses_systemd and not os.path.isdir("/run/systemd/system"):
             raise UnsupportedError(
                 "systemd does not run on this host, so the services cannot be started.",
@@ -83,6 +84,12 @@ class Services:
     def own_directory(self, path: Path) -> None:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._give(path)
+
+    def own_files(self, directory: Path) -> None:
+        """The user may have had another id before the operating system was installed again."""
+        for path in (directory, *directory.iterdir()):
+            if path.name != "lost+found":
+                self._give(path)
 
     def write_credential(self, held: Keyring | Key) -> None:
         """The secret file is a link into the state directory. The servers can store their updates
@@ -168,6 +175,42 @@ class Services:
         """Starts it now and at each boot, if systemd is used. A running service is left alone."""
         if self.uses_systemd:
             run_program("systemctl", "enable", "--now", unit_name(service))
+
+    def restart(self, *services: str) -> None:
+        """Starts them also if they have failed. The agent keeps its devices."""
+        if self.uses_systemd and services:
+            run_program("systemctl", "reload-or-restart", *map(unit_name, services))
+
+    def is_active(self, service: str) -> bool:
+        return self._systemd_says("is-active", service)
+
+    def is_enabled(self, service: str) -> bool:
+        return self._systemd_says("is-enabled", service)
+
+    def remove(self, service: str) -> None:
+        """Stops it for good, and deletes its settings last."""
+        self.disable(service)
+        shutil.rmtree(self._layout.units_dir / f"{unit_name(service)}.d", ignore_errors=True)
+        self._layout.settings_file(service).unlink(missing_ok=True)
+        sync_folder(self._layout.settings_dir)
+
+    def disable(self, service: str) -> None:
+        if self.is_enabled(service):
+            run_program("systemctl", "disable", unit_name(service))
+        if self.uses_systemd:  # this fails for a unit that does not exist
+            run_program("systemctl", "stop", unit_name(service), check=self.is_active(service))
+
+    def remove_units(self) -> None:
+        for unit in self._layout.units_dir.glob("curve-*.service"):
+            unit.unlink()
+        for folder in self._layout.units_dir.glob("curve-*.service.d"):
+            shutil.rmtree(folder)
+        if self.uses_systemd:
+            run_program("systemctl", "daemon-reload")
+
+    def _systemd_says(self, question: str, service: str) -> bool:
+        command = ("systemctl", question, "--quiet", unit_name(service))
+        return self.uses_systemd and run_program(*command, check=False).returncode == 0
 
     def _program(self, service: str) -> list[str]:
         program = console_script(f"curve-{service.partition('-')[0]}")

@@ -8,8 +8,6 @@ Blocks.
 from __future__ import annotations
 
 import contextlib
-import fcntl
-import os
 import secrets
 import socket
 import uuid
@@ -24,23 +22,24 @@ from curve_py.access.steps import new_keyring
 from curve_py.client import Cluster, calls
 from curve_py.client.agent import AgentClient
 from curve_py.client.keys import own_key, public_half
-from curve_py.errors import BusyError, ConflictError, ExistsError, InvalidError
+from curve_py.errors import ConflictError, ExistsError, InvalidError
 from curve_py.host import metaserver_step, network
 from curve_py.host.chunkserver_step import set_up_chunkserver
 from curve_py.host.client_settings import read_client_settings
 from curve_py.host.disks import plan_disks
 from curve_py.host.first_pool import ensure_first_pool
-from curve_py.host.host import Host
+from curve_py.host.host import Host, changed_by_another, locked
 from curve_py.host.layout import METASERVER_PORTS, Layout, chunkserver_ports
 from curve_py.host.memory_check import memory_warning
 from curve_py.host.record import DiskRecord, HostRecord, MetaserverRecord
 from curve_py.host.services import Services
+from curve_py.host.taking_back import check_taken_back
 from curve_py.pool_settings import parse_disk_class
 from curve_py.service.joining import NEW_TOKEN, Credentials, JoinToken, NodeClaim
 from curve_py.types import NODE_CHARACTERS_MAX
 from curve_py.volume_map import split_address
 
-_START_OVER = 'To start over, see "Removing a host" in docs/guides/several-hosts.md.'
+_START_OVER = "To start over, run `curve leave`."
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +78,11 @@ class Setup:
             raise ExistsError(
                 f"{layout.settings_dir} has settings that neither `curve init` nor `curve join` "
                 "wrote.",
-                f"Go on managing this host by files. {_START_OVER}",
+                "Go on managing this host by files, or remove them (docs/reference/hosts.md).",
             )
+        if self._found and self._found.has_left:
+            raise ConflictError("This host has not finished leaving its cluster.", _START_OVER)
+        self._classes: dict[int, str] = {}  # of the stores that are taken back, by disk number
 
     def init(
         self, *, strict: bool = True, data_tls: bool = False, authority: Authority | None = None
@@ -187,11 +189,12 @@ class Setup:
         record = self._record(status.cluster_id, addresses)
         with Cluster(addresses, credential) as cluster:
             host = Host(self._layout, self._services, record, cluster, self._note)
-            if self._found is None:
-                _check_name_is_free(host)
             disks = self._plan_disks(record)
+            self._check_identity(host, disks)
             if metaserver is None and (record.finished or not disks):
                 metaserver = False
+            if metaserver is not False:
+                replaces = replaces or metaserver_step.lost_here(host)
             own = metaserver_step.plan_metaserver(host, metaserver, replaces)
             with self._changing(host, credentials.keyring):
                 self._set_up_disks_and_agent(host, disks)
@@ -200,6 +203,18 @@ class Setup:
                         host, own, is_optional=not (metaserver or replaces), replaces=replaces
                     )
             return self._outcome(host, may_create_pool=pool and bool(disks))
+
+    def _check_identity(self, host: Host, disks: Sequence[DiskRecord]) -> None:
+        """A new host that brings stores gets their name and zone, so that placement stays valid."""
+        brought = check_taken_back(host.cluster, disks)
+        self._classes = {number: store.disk_class for number, store in brought.items()}
+        if self._found is not None:
+            return
+        for store in brought.values():
+            host.record.name = self._options.name or store.server
+            host.record.zone = self._options.zone or store.zone
+        if all(store.server != host.record.name for store in brought.values()):
+            _check_name_is_free(host)
 
     def _resume_metaserver(self) -> None:
         """After an interruption, the cluster may need this metaserver's vote to answer at all."""
@@ -227,13 +242,16 @@ class Setup:
             if value and value != getattr(self._found, key):
                 raise ConflictError(
                     f"This host was set up with --{key} {getattr(self._found, key)}.",
-                    f"Leave the option out. {_START_OVER}",
+                    "Leave the option out. "
+                    + ("`curve host move` changes it." if key == "address" else _START_OVER),
                 )
         return self._found.model_copy(deep=True)
 
     def _plan_disks(self, record: HostRecord) -> list[DiskRecord]:
         options = self._options
-        disks = plan_disks(self._layout, record.disks, options.disks, options.size_bytes)
+        disks = plan_disks(
+            self._layout, record.disks, options.disks, options.size_bytes, record.cluster_id
+        )
         for disk in disks:
             if not disk.initialized:
                 network.check_ports(record.address, chunkserver_ports(disk.number).values())
@@ -245,16 +263,9 @@ class Setup:
     def _changing(self, host: Host, held: Keyring | Key) -> Iterator[None]:
         """Locks the host, and writes what all services need."""
         layout = self._layout
-        with contextlib.ExitStack() as stack:
-            stack.callback(os.umask, os.umask(0o022))  # the services' user reads the settings
-            layout.settings_dir.mkdir(parents=True, exist_ok=True)
-            lock = os.open(layout.settings_dir / ".lock", os.O_CREAT | os.O_WRONLY, 0o600)
-            stack.callback(os.close, lock)
-            if not _try_lock(lock) or HostRecord.load(layout.record_file) != self._found:
-                raise BusyError(
-                    "Another `curve init` or `curve join` is changing this host.",
-                    "Repeat the command when that one has finished.",
-                )
+        with locked(layout):
+            if HostRecord.load(layout.record_file) != self._found:
+                raise changed_by_another()
             self._note(f"Setting up {host.record.name} at {host.record.address}.")
             host.save()
             self._services.create_user()
@@ -279,7 +290,7 @@ class Setup:
             return True
 
         for disk in disks:
-            set_up_chunkserver(host, disk, self._disk_class)
+            set_up_chunkserver(host, disk, self._disk_class or self._classes.get(disk.number, ""))
         self._write_once(host, "agent", directory=self._layout.agent_dir, node_id=host.record.name)
         host.start("agent", agent_answers)
 
@@ -330,14 +341,6 @@ def _check_unchanged(
                 f"The cluster exists already, without {option}.",
                 f"Leave the option out, and use `curve security {verb}`.",
             )
-
-
-def _try_lock(descriptor: int) -> bool:
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 def _check_name_is_free(host: Host) -> None:

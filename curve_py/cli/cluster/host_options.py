@@ -1,4 +1,4 @@
-"""The options and the output that `curve init`, `curve join` and `curve join-token` share."""
+"""The options and the output that the verbs which set up or change a host share."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def _option(flag: str, metavar: str, about: str) -> Any:
 
 DiskOption = Annotated[
     list[Path] | None,
-    _option("--disk", "PATH...", "Empty disks or directories. Each gets a chunkserver."),
+    _option("--disk", "PATH...", "Disks or directories: empty, or with a store of this cluster."),
 ]
 # An option takes one value, so the further paths of `--disk A B` arrive as arguments.
 MoreDisks = Annotated[list[Path] | None, typer.Argument(hidden=True, metavar="PATH")]
@@ -47,6 +47,10 @@ RootOption = Annotated[
     Path | None,
     _option("--root", "D", "Keep all files below D, or $CURVE_ROOT. It implies --no-start."),
 ]
+LostOption = Annotated[
+    bool, typer.Option("--lost", help="Give up what does not run: it is gone for good.")
+]
+DISK_HELP = "Its path, a name like chunkserver-1, or a name or id from `curve chunkserver list`."
 ValidForOption = Annotated[
     str, typer.Option(metavar="T", help="How long the token admits hosts; at most 30d.")
 ]

@@ -1,10 +1,13 @@
-"""Loop devices for the tests of `curve init` and `curve join`."""
+"""Hosts and loop devices for the tests of the commands that set up and change a host."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 
 import pytest
+from cluster.hosts.machines import Machine
+from cluster.hosts.systemd_hosts import SystemdHost, own_cgroup
 
 from curve_py.programs import run_program
 
@@ -26,3 +29,26 @@ def new_disk(tmp_path):
     yield create
     for device in devices:
         run_program("losetup", "--detach", device)
+
+
+@pytest.fixture
+def second(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    machine = Machine(tmp_path / "two")
+    yield machine
+    machine.stop()
+
+
+@pytest.fixture
+def hosts(new_disk, tmp_path):
+    """Four hosts with systemd, and two blank disks each."""
+    if not (os.path.exists("/lib/systemd/systemd") and own_cgroup()):
+        pytest.skip("it needs systemd and a writable cgroup2 hierarchy")
+    with contextlib.ExitStack() as stack:
+        booted = []
+        for number in range(1, 5):
+            disks = [new_disk(), new_disk()]
+            booted.append(SystemdHost(tmp_path / str(number), number, disks, *booted[:1]))
+            stack.callback(booted[-1].close)
+            booted[-1].connect()
+        yield booted

@@ -61,7 +61,7 @@ class SystemdHost:
 
     def spawn(self, script):
         command = ["nsenter", "-t", self.pid, "--all", "sh", "-c", script]
-        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         return subprocess.Popen(command, env=ENVIRONMENT, text=True, **pipes)
 
     def run(self, script, code=0):

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import json
 import os
-import secrets
 import shutil
 import socket
-import subprocess
 import time
 import tomllib
 from pathlib import Path
 
 import httpx
 import pytest
+from cluster.hosts.machines import Machine
 from harness.wait import eventually
 
 from curve_py.access.certificates import create_authority
@@ -25,59 +24,12 @@ from curve_py.host.disks import plan_disks
 from curve_py.host.layout import Layout
 from curve_py.host.partitions import find_partitions, write_table
 from curve_py.host.setup import Options, Setup
-from curve_py.local.processes import clean_environment, console_script
 from curve_py.programs import run_program
 from curve_py.proto.meta_pb2 import RegisterNodeRequest
 from curve_py.service.joining import JoinRequest, JoinToken
 from curve_py.service.memory_limits import MemoryLimit
 from curve_py.service.secret import load_secret
 from curve_py.signatures import foreign_content, holds_store
-
-
-class Machine:
-    """A root directory with a loopback address of its own, and the supervisor of its services."""
-
-    def __init__(self, root):
-        self.layout = Layout(root)
-        self.address = "127." + ".".join(str(2 + secrets.randbelow(250)) for _ in range(3))
-        self._environment = {
-            **clean_environment(),
-            "CURVE_ROOT": str(root),
-            "XDG_STATE_HOME": str(root / "home"),
-        }
-        self._running = {}
-
-    def curve(self, *words, stdin="", code=0):
-        command = [console_script("curve"), *map(str, words), "--json"]
-        done = subprocess.run(
-            command, input=stdin, env=self._environment, capture_output=True, text=True
-        )
-        assert done.returncode == code, done.stderr
-        return json.loads(done.stdout)
-
-    def set_up(self, *words, stdin=""):
-        own = ["--address", self.address, "--name", self.layout.root.name]
-        result = self.curve(*words, *own, stdin=stdin)
-        for service in result["services"]:
-            if service["name"] not in (*self._running, "agent"):
-                process = subprocess.Popen(service["command"], env=self._environment)
-                self._running[service["name"]] = process
-        return result
-
-    def held(self):
-        return Credential.load(self.layout.secret_file).held()
-
-    def wait_for_stores(self, count):
-        for _ in range(100):
-            stores = self.curve("chunkserver", "list")["chunkservers"]
-            if [store["state"] for store in stores] == ["up"] * count:
-                return stores
-        pytest.fail(str(stores))
-
-    def stop(self, *names):
-        for process in map(self._running.pop, names or list(self._running)):
-            process.kill()
-            process.wait()
 
 
 @pytest.fixture(scope="module")
@@ -91,14 +43,6 @@ def first(module_directory):
         yield machine
     finally:
         machine.stop()
-
-
-@pytest.fixture
-def second(tmp_path, monkeypatch):
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    machine = Machine(tmp_path / "two")
-    yield machine
-    machine.stop()
 
 
 def setup_of(machine, disks=(), **others):
@@ -174,40 +118,6 @@ def test_a_host_joins_with_a_whole_disk_and_adds_a_partition(first, new_disk, se
     run_program("wipefs", "--all", disk)
     write_table(*plan_disks(first.layout, [], [Path(disk)], None))
     assert not any(map(holds_store, find_partitions(first.layout, Path(disk))))
-
-
-@pytest.mark.long
-def test_a_dead_disk_is_replaced_as_the_runbook_says(new_disk, second, tmp_path):
-    second.set_up("init", "--disk", new_disk(), new_disk(), new_disk())
-    before = {each["data_address"]: each["store_id"] for each in second.wait_for_stores(3)}
-    second.curve("pool", "create", "small", "--copysets", "4")
-    second.curve("volume", "create", "data", "64MiB", "--pool", "small")
-
-    settings = second.layout.settings_file("chunkserver-1")
-    old = tomllib.loads(settings.read_text())
-    second.stop("chunkserver-1")
-    settings.rename(tmp_path / settings.name)
-    Path(old["store_path"]).rename(tmp_path / "old-store")
-    second.set_up("join", "--disk", disk := new_disk())
-
-    new = tomllib.loads(settings.read_text())
-    assert (new["data_listen"], new["data_device"]) == (old["data_listen"], f"{disk}p2")
-    (allowed,) = second.layout.root.rglob("curve-chunkserver@1.service.d/disk.conf")
-    assert f"{disk}p2" in allowed.read_text()
-    assert old["data_device"] not in allowed.read_text()
-
-    old_id = before[old["data_listen"]]
-    eventually(
-        lambda: second.curve("chunkserver", "remove", old_id, "--lost"),
-        "that the old store counts as down",
-        retry_on=AssertionError,
-    )
-    eventually(
-        lambda: second.curve("chunkserver", "list")["chunkservers"],
-        "the rebuild",
-        holds=lambda stores: {s["replica_count"] for s in stores if s["state"] == "up"} == {4},
-    )
-    eventually(lambda: not second.curve("status")["copysets_degraded"], "0 degraded")
 
 
 def test_one_bad_disk_leaves_all_disks_and_the_host_unchanged(refused, new_disk, tmp_path):

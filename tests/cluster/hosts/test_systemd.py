@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import contextlib
-import os
 import re
 
 import pytest
-from cluster.hosts.systemd_hosts import SystemdHost, own_cgroup
 from harness.wait import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
@@ -18,19 +15,6 @@ with Cluster.connect() as cluster, cluster.volumes().open("data") as volume:
     print(volume.read(0, 4096).count(1))
     volume.write(0, bytes([1]) * 4096)
 '"""
-
-
-@pytest.fixture
-def hosts(new_disk, tmp_path):
-    if not (os.path.exists("/lib/systemd/systemd") and own_cgroup()):
-        pytest.skip("it needs systemd and a writable cgroup2 hierarchy")
-    with contextlib.ExitStack() as stack:
-        booted = []
-        for number in range(1, 5):
-            booted.append(SystemdHost(tmp_path / str(number), number, [new_disk()], *booted[:1]))
-            stack.callback(booted[-1].close)
-            booted[-1].connect()
-        yield booted
 
 
 def interrupt(host, command, path):

@@ -1,0 +1,37 @@
+"""curve leave."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.cluster import host_options as shared
+from curve_py.cli.options import AcceptRiskOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.host.layout import Layout
+
+
+def run(
+    lost: shared.LostOption = False,
+    accept_risk: AcceptRiskOption = False,
+    local: Annotated[
+        bool,
+        typer.Option("--local", help="Only end the services. Tell no cluster, and keep all data."),
+    ] = False,
+    no_start: shared.NoStartOption = False,
+    root: shared.RootOption = None,
+    json: JsonOption = False,
+) -> None:
+    """Take this host out of its cluster, once its replicas have moved to other hosts.
+
+    Its disks are blank afterwards, and its services, settings and credentials are gone.
+    """
+    from curve_py.host.leaving import leave  # too slow for a --help
+    from curve_py.host.retiring import Consent
+
+    output, consent = Output(json), Consent(lost, accept_risk)
+    left = leave(Layout(root), consent, output.note, start=not no_start, local=local)
+    sentence = f"{left.name} has left the cluster." if left.name else "This host is in no cluster."
+    output.result(asdict(left), sentence, *left.advice)

@@ -1,0 +1,56 @@
+"""curve disk replace OLD NEW."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.cluster import host_options as shared
+from curve_py.cli.options import JsonOption
+from curve_py.cli.output import Output
+from curve_py.host.layout import Layout
+from curve_py.pool_settings import parse_disk_class
+from curve_py.sizes import parse_size
+
+
+def run(
+    old: Annotated[str, typer.Argument(help=shared.DISK_HELP)],
+    new: Annotated[
+        Path, typer.Argument(help="An empty disk or directory. It may be at OLD's path.")
+    ],
+    size: shared.SizeOption = "",
+    disk_class: shared.DiskClassOption = "",
+    erase: Annotated[
+        bool, typer.Option("--erase", help="NEW holds the broken store of OLD: destroy that.")
+    ] = False,
+    wait: Annotated[bool, typer.Option(help="Wait until lost replicas are rebuilt.")] = True,
+    no_start: shared.NoStartOption = False,
+    root: shared.RootOption = None,
+    json: JsonOption = False,
+) -> None:
+    """Put a new disk in the place of one of this host.
+
+    A disk that works is drained first. One that does not is given up, and its replicas are rebuilt.
+    """
+    from curve_py.host.host import open_host  # too slow for a --help
+    from curve_py.host.replacing import NewDisk, await_rebuild, replace_disk
+
+    output = Output(json)
+    size_bytes = parse_size(size) if size else None
+    wanted = NewDisk(new, size_bytes, disk_class and parse_disk_class(disk_class), erase)
+    with open_host(Layout(root), output.note, start=not no_start) as host:
+        disk = replace_disk(host, old, wanted)
+        is_started = host.services.uses_systemd
+        if not is_started:
+            sentence = (
+                f"Start {disk.service}, and then repeat this command if the old one still runs."
+            )
+        elif wait:
+            await_rebuild(host)
+            sentence = f"{disk.service} runs on {disk.path}, and has replaced the old disk."
+        else:
+            sentence = f"{disk.service} runs on {disk.path}. See: curve task list --follow"
+    fields = {"service": disk.service, "path": str(disk.path), "started": is_started}
+    output.result({**fields, "command": host.services.command(disk.service)}, sentence)

@@ -1,0 +1,39 @@
+"""curve host remove NAME."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.cluster.host_options import LostOption
+from curve_py.cli.options import AcceptRiskOption, DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+
+
+def run(
+    name: Annotated[str, typer.Argument(help="The host's name, or its IP address.")],
+    lost: LostOption = False,
+    accept_risk: AcceptRiskOption = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Remove another host's chunkservers, metaserver, attachments and key from the cluster.
+
+    On a host that still works, `curve leave` does this and also cleans the host.
+    """
+    from curve_py.host import retiring  # too slow for a --help
+
+    output = Output(json)
+    with Cluster.connect(dir) as cluster:
+        consent = retiring.Consent(lost, accept_risk)
+        removed = retiring.remove_host(cluster, name, consent, output.note)
+        status = cluster.status()
+    advice = [f"Volume '{volume}' is free to be attached elsewhere." for volume in removed.volumes]
+    if any(s.assigned_count for s in status.chunkservers if s.store_id in removed.store_ids):
+        advice.append("Its replicas are rebuilt where there is room. See: curve task list --follow")
+    if removed.store_ids or removed.metaserver_ids:
+        advice += retiring.advice_after_removal(len(status.metaservers))
+    output.result({**asdict(removed), "advice": advice}, f"The host {name} is removed.", *advice)

@@ -1,0 +1,115 @@
+"""`curve leave`: takes this host's servers out of their cluster, and Curve off the host.
+
+Invariants: data is deleted only after the cluster has removed its server. host.json is deleted
+last, so the command can be repeated. Blocks, as long as replicas move.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from curve_py.access.key import Key
+from curve_py.client.agent import AgentClient
+from curve_py.errors import ConflictError, CurveError
+from curve_py.host import own_disks, retiring
+from curve_py.host.disks import live_disks
+from curve_py.host.host import Host, locked, not_joined, open_host
+from curve_py.host.layout import Layout
+from curve_py.host.record import HostRecord
+from curve_py.host.services import Services, unit_name
+from curve_py.host.settings_files import set_key
+
+_SERVING_OTHERS = {"gateway": "exports", "share-server": "shares"}
+
+
+@dataclass(frozen=True, slots=True)
+class Departure:
+    name: str  # empty: the host was in no cluster
+    advice: list[str] = field(default_factory=list)
+
+
+def leave(
+    layout: Layout,
+    consent: retiring.Consent,
+    note: Callable[[str], None],
+    *,
+    start: bool,
+    local: bool,
+) -> Departure:
+    """With `local`, the cluster is not asked and all data stays. Raises CurveError, OSError."""
+    record = HostRecord.load(layout.record_file)
+    if record is None:
+        if layout.services():
+            raise not_joined(layout)
+        return Departure("")
+    services = Services(layout, start=start)
+    services.check_host()
+    _check_unused(layout, services)
+    advice = []
+    if local:
+        advice.append(f"If the cluster goes on, run there: curve host remove {record.name} --lost")
+    elif not record.has_left and layout.settings_file("client").exists():
+        with open_host(layout, note, start=start) as host:
+            advice = _leave_cluster(host, consent)
+            record = host.record
+    with locked(layout):
+        record.has_left = True
+        record.save(layout.record_file)
+        _clean(layout, services)
+    return Departure(record.name, advice)
+
+
+def _check_unused(layout: Layout, services: Services) -> None:
+    socket, devices = layout.agent_dir / "agent.sock", []
+    with contextlib.suppress(CurveError), AgentClient(socket) as agent:
+        devices = list(agent.list(seconds=5).devices) if socket.exists() else []
+    if devices:
+        raise ConflictError(
+            f"This host has attached {', '.join(repr(each.volume_name) for each in devices)}.",
+            "Unmount each volume, and run: curve volume detach NAME",
+        )
+    for service, served in _SERVING_OTHERS.items():
+        if services.is_active(service):
+            raise ConflictError(
+                f"This host runs a {service}, on which other hosts may depend.",
+                f"See that another one can take over its {served}, and run: systemctl stop "
+                f"{unit_name(service)}",
+            )
+
+
+def _leave_cluster(host: Host, consent: retiring.Consent) -> list[str]:
+    if isinstance(key := host.cluster.credential.held(), Key):
+        return [f"To revoke the key {key.name}, run: curve host remove {host.record.name}"]
+    own, disks = host.record.metaserver, live_disks(host.layout, host.record.disks)
+    if own:
+        retiring.check_metaserver_can_go(host.cluster, own.node_id)
+    stores = filter(None, (own_disks.store_of(host, disk) for disk in disks))
+    retiring.retire_stores(host.cluster, [s.store_id for s in stores], consent, host.note)
+    for disk in disks:
+        own_disks.take_off(host, disk)
+    if own:
+        members = host.cluster.membership().list().members
+        others = [member.grpc_address for member in members if member.node_id != own.node_id]
+        set_key(host.layout.settings_file("client"), "metaservers", others)  # for a repetition
+        host.note("Removing the metaserver.")
+        retiring.remove_metaserver(host.cluster, own.node_id)
+        host.services.remove("metaserver")
+        shutil.rmtree(host.layout.metaserver_dir, ignore_errors=True)
+    return retiring.advice_after_removal(len(host.cluster.status().metaservers))
+
+
+def _clean(layout: Layout, services: Services) -> None:
+    for service in layout.services():
+        services.remove(service)
+    services.remove_units()
+    for folder in (layout.state_dir, layout.agent_dir):
+        shutil.rmtree(folder, ignore_errors=True)
+    for file in (layout.settings_file("client"), layout.secret_file, layout.record_file):
+        file.unlink(missing_ok=True)
+    (layout.settings_dir / ".lock").unlink()
+    for folder in (layout.settings_dir, layout.data_dir):
+        with contextlib.suppress(OSError):  # it holds data, or the operator's own files
+            folder.rmdir()

@@ -1,0 +1,130 @@
+"""Finds the disks of this host by the names that people know, and takes a retired one off it.
+
+Invariant: a disk is erased only if it holds a store that the cluster has removed. Blocks.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import shutil
+import time
+from pathlib import Path
+
+from curve_py.client import ChunkserverInfo
+from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
+from curve_py.host.disks import find_store, is_same, live_disks, store_path
+from curve_py.host.host import Host
+from curve_py.host.layout import chunkserver_ports
+from curve_py.host.network import check_ports, listen_addresses
+from curve_py.host.partitions import whole_disk
+from curve_py.host.record import DiskRecord
+from curve_py.programs import run_program
+from curve_py.user_files import expand_home, read_toml
+
+_PREFIX_CHARACTERS_MIN = 4
+_EXIT_SECONDS = 30
+_STORE_FILES = ("peers.json", "instance.json", "metadata-progress", "wal", "identity.json", "data")
+
+
+def find_disk(host: Host, text: str) -> DiskRecord:
+    """Retired disks count too, so that a command can be repeated. Raises CurveError."""
+    live = live_disks(host.layout, host.record.disks)
+    for disks in (live, host.record.disks):
+        found = [disk for disk in disks if _is_named(host, disk, text)]
+        if len(found) > 1 and disks is live:
+            services = " and ".join(disk.service for disk in found)
+            raise InvalidError(f"'{text}' means {services}.", "Name one of them.")
+        if found:
+            return found[-1]
+    listed = ", ".join(f"{disk.service} on {disk.path}" for disk in live) or "none"
+    raise NotFoundError(
+        f"This host has no disk '{text}'. It has: {listed}.",
+        "Run the command on the disk's host; `curve chunkserver list` names that as its server.",
+    )
+
+
+def store_of(host: Host, disk: DiskRecord) -> ChunkserverInfo | None:
+    """None: it has never registered. A disk that is dead or swapped is known by its address."""
+    stores = host.cluster.chunkservers()
+    with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
+        identity = (store_path(host.layout, disk) / "identity.json").read_text()
+        store_id = json.loads(identity)["store_id"]
+        return next((store for store in stores if store.store_id == store_id), None)
+    address = listen_addresses(host.record.address, chunkserver_ports(disk.number))["data_listen"]
+    there = [store for store in stores if store.data_address == address and disk.initialized]
+    return max(there, key=lambda s: (s.life != "removed", s.assigned_count), default=None)
+
+
+def present_path(host: Host, disk: DiskRecord) -> Path:
+    """The kernel's name for a whole disk may have changed at a boot."""
+    if disk.kind == "disk":
+        with contextlib.suppress(CurveError, OSError, KeyError):
+            settings = read_toml(host.layout.settings_file(disk.service))
+            return whole_disk(Path(settings["data_device"]))
+    return disk.path
+
+
+def holds(path: Path, store: ChunkserverInfo | None) -> bool:
+    """Whether this store is there and can be read."""
+    with contextlib.suppress(OSError):
+        found = find_store(path)
+        return bool(found and store and found.store_id == store.store_id)
+    return False
+
+
+def take_off(host: Host, disk: DiskRecord, *, erase: bool = False) -> None:
+    """Ends the chunkserver of a removed store. The disk is left blank if `erase` asks for that, or
+    if the cluster has all its replicas elsewhere. Raises CurveError, OSError.
+    """
+    store, path = store_of(host, disk), present_path(host, disk)
+    assert store is None or store.life == "removed"
+    host.services.disable(disk.service)
+    _await_exit(host, disk)
+    if store and (erase or not store.assigned_count) and holds(path, store):
+        _erase(path, disk)
+    if disk.kind != "directory":
+        shutil.rmtree(host.layout.store_dir(disk.number), ignore_errors=True)
+    host.services.remove(disk.service)
+    disk.initialized = True  # and so retired, even if its setup was interrupted
+    host.save()
+
+
+def _is_named(host: Host, disk: DiskRecord, text: str) -> bool:
+    if text in (disk.service, f"curve-chunkserver@{disk.number}"):
+        return True
+    path = Path(os.path.realpath(expand_home(text)))
+    if text and (is_same(disk, path) or path == present_path(host, disk)):
+        return True
+    store = store_of(host, disk)
+    return store is not None and (
+        text in (store.name, store.data_address, store.server)
+        or (len(text) >= _PREFIX_CHARACTERS_MIN and store.store_id.startswith(text.lower()))
+    )
+
+
+def _await_exit(host: Host, disk: DiskRecord) -> None:
+    """Without systemd, the chunkserver exits when it learns of its removal."""
+    deadline = time.monotonic() + _EXIT_SECONDS
+    while True:
+        try:
+            return check_ports(host.record.address, chunkserver_ports(disk.number).values())
+        except ConflictError:
+            if time.monotonic() > deadline:
+                raise ConflictError(
+                    f"The store of {disk.service} is removed, but its process still runs.",
+                    "Stop it, and repeat the command.",
+                ) from None
+            time.sleep(0.2)
+
+
+def _erase(path: Path, disk: DiskRecord) -> None:
+    if disk.kind == "directory":
+        for name in _STORE_FILES:  # the data is last, because it identifies the store
+            (path / name).unlink(missing_ok=True)
+    elif disk.kind == "disk":
+        run_program("wipefs", "--all", "--quiet", path)
+    else:
+        with open(os.open(path, os.O_WRONLY | os.O_EXCL | os.O_DSYNC), "wb") as device:
+            device.write(bytes(1 << 20))

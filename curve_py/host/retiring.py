@@ -1,0 +1,226 @@
+"""Takes stores and whole hosts out of the cluster. It needs no access to those hosts.
+
+Invariants: a refusal leaves the cluster as it was. A store is given up as lost only while each of
+its copysets has a majority without it. Every step can be repeated. Blocks (network), as long as
+replicas move.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+
+from curve_py.client import ChunkserverInfo, Cluster
+from curve_py.client.attachment import FENCE_SECONDS
+from curve_py.client.metaservers import ListedMetaserver
+from curve_py.errors import ConflictError, CurveError, NotFoundError, UnavailableError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.volume_map import split_address
+
+_POLL_SECONDS = 0.5
+_REPORT_SECONDS = 15.0
+
+
+@dataclass(frozen=True, slots=True)
+class Consent:
+    lost: bool = False  # servers that are not up are given up
+    accept_risk: bool = False  # replicas may come to share a failure domain
+
+
+@dataclass(frozen=True, slots=True)
+class RemovedHost:
+    store_ids: list[str]
+    metaserver_ids: list[str]
+    volumes: list[str]  # whose attachments and publications there have ended
+    keys: list[str]
+
+
+def settled_stores(cluster: Cluster) -> list[ChunkserverInfo]:
+    """A new leader of the metaservers does not know for a moment which chunkservers are up."""
+    deadline = time.monotonic() + _REPORT_SECONDS
+    while True:
+        stores = cluster.chunkservers()
+        is_settled = all(s.state != "unknown" or s.life == "removed" for s in stores)
+        if is_settled or time.monotonic() > deadline:
+            return stores
+        time.sleep(_POLL_SECONDS)
+
+
+def retire_stores(
+    cluster: Cluster, store_ids: Collection[str], consent: Consent, note: Callable[[str], None]
+) -> None:
+    """Drains and removes those that are up, and gives up the others. Raises CurveError."""
+    stores = [s for s in settled_stores(cluster) if s.store_id in store_ids]
+    running = [s for s in stores if s.state == "up" and s.life != "removed"]
+    silent = [s for s in stores if s not in running]
+    for store in silent:
+        if store.assigned_count and store.life != "removed" and not consent.lost:
+            raise ConflictError(
+                f"The chunkserver {store.name} is {store.state}, and holds replicas.",
+                "Start it, so that they can move away. If it is gone for good, give --lost.",
+            )
+    check_dispensable(cluster, [store.store_id for store in silent])
+    _drain_all(cluster, running, consent.accept_risk)
+    for store in silent:
+        cluster.remove_chunkserver(store.store_id, lost=consent.lost)
+    for store in running:
+        await_empty(cluster, store.store_id, note)
+        cluster.remove_chunkserver(store.store_id)
+
+
+def check_dispensable(cluster: Cluster, store_ids: Collection[str]) -> None:
+    """Raises ConflictError if a copyset has no majority without these stores."""
+    for copyset in cluster.copysets() if store_ids else ():
+        voters = [each for each in copyset.replicas if each.role != "learner"]
+        others = [each for each in voters if each.store_id not in store_ids]
+        whole = sum(each.state == "up" and each.role in ("leader", "follower") for each in others)
+        if len(others) < len(voters) and 2 * whole <= len(voters):
+            raise ConflictError(
+                f"Copyset {copyset.name} has no majority without this store, which may hold the "
+                "only copy of some writes.",
+                'Start the chunkservers that are down. If they are lost too, see "When a copyset '
+                'has lost its majority" in docs/guides/recovery.md.',
+            )
+
+
+def await_empty(cluster: Cluster, store_id: str, note: Callable[[str], None]) -> None:
+    """Returns when the store's replicas are elsewhere, and says meanwhile how far they are."""
+    report_at = 0.0
+    while True:
+        with contextlib.suppress(UnavailableError):  # the moves go on when the metaservers return
+            store = next(s for s in cluster.chunkservers() if s.store_id == store_id)
+            if not store.assigned_count:
+                return
+            if store.life == "in_service":
+                raise ConflictError(
+                    f"The drain of {store.name} was taken back.", "Repeat the command to resume."
+                )
+            if time.monotonic() >= report_at:
+                report_at = time.monotonic() + _REPORT_SECONDS
+                waits = cluster.status().recovery.notes[:1]
+                note(" ".join([f"{store.assigned_count} replicas of {store.name} remain.", *waits]))
+        time.sleep(_POLL_SECONDS)
+
+
+def check_metaserver_can_go(cluster: Cluster, node_id: str) -> None:
+    """Foresees the metaservers' refusal, which would otherwise come after a long drain."""
+    staying = [m for m in cluster.membership().list().members if m.state == "voter"]
+    others = [member for member in staying if member.node_id != node_id]
+    if len(others) < len(staying) and 2 * sum(m.is_up for m in others) <= len(others):
+        raise ConflictError(
+            "The cluster would have no majority of metaservers without the one of this host.",
+            "Start those that are down, or run `curve join --metaserver` on another host. To give "
+            "up the whole cluster, run `curve leave --local` on each host.",
+        )
+
+
+def remove_metaserver(cluster: Cluster, node_id: str) -> None:
+    membership = cluster.membership()
+    if any(member.node_id == node_id for member in membership.list().members):
+        membership.remove(node_id)
+        membership.wait()
+
+
+def remove_host(
+    cluster: Cluster, name: str, consent: Consent, note: Callable[[str], None]
+) -> RemovedHost:
+    """`name` is the host's name or its IP address. Raises CurveError."""
+    stores, metaservers = _servers_of(cluster, name)
+    nodes = {name, *(store.server for store in stores)}
+    in_use = _uses(cluster, nodes)
+    keys = [k.name for k in cluster.keys().list() if k.role == "node" and k.subject in nodes]
+    if not (stores or metaservers or in_use or keys):
+        raise NotFoundError(
+            f"The cluster has no host '{name}'.",
+            "Give a server of `curve chunkserver list`, a node of `curve key list`, or the IP "
+            "address of a metaserver.",
+        )
+    if in_use and not consent.lost:
+        raise ConflictError(
+            f"The host {name} uses the volume '{in_use[0][1]}'.",
+            "Detach and unpublish its volumes. If the host is gone for good, give --lost.",
+        )
+    for member in metaservers:
+        if not (member.is_up or consent.lost or member.state == "leaving"):
+            raise ConflictError(
+                f"The metaserver {member.grpc_address} is down.",
+                "If it is gone for good, give --lost.",
+            )
+        check_metaserver_can_go(cluster, member.node_id)
+    retire_stores(cluster, [store.store_id for store in stores], consent, note)
+    for volume_id, _, node in in_use:
+        request = pb.UnpublishVolumeRequest(volume_id=volume_id, node_id=node)
+        cluster.client.call("UnpublishVolume", request, FENCE_SECONDS)
+    for member in metaservers:
+        remove_metaserver(cluster, member.node_id)
+    for key in keys:
+        cluster.keys().revoke(key, forget=True)
+    return RemovedHost(
+        [store.store_id for store in stores],
+        [member.node_id for member in metaservers],
+        [volume for _, volume, _ in in_use],
+        keys,
+    )
+
+
+def advice_after_removal(metaserver_count: int) -> list[str]:
+    advice = ["The host knew the cluster's secret. `curve security rotate-secret` replaces it."]
+    if metaserver_count % 2 == 0:
+        advice.append(
+            f"The cluster has {metaserver_count} metaservers, which are no safer than "
+            f"{metaserver_count - 1}. Run `curve join --metaserver` on another host."
+        )
+    return advice
+
+
+def _drain_all(cluster: Cluster, stores: Sequence[ChunkserverInfo], accept_risk: bool) -> None:
+    begun = []
+    try:
+        for store in stores:
+            if store.life == "in_service":
+                cluster.drain_chunkserver(store.store_id, accept_risk=accept_risk)
+                begun.append(store.store_id)
+    except CurveError:
+        for store_id in begun:
+            cluster.undrain_chunkserver(store_id)
+        raise
+
+
+def _servers_of(
+    cluster: Cluster, name: str
+) -> tuple[list[ChunkserverInfo], list[ListedMetaserver]]:
+    """Removed stores count too, so that a repeated command still finds the host's address."""
+    known = cluster.chunkservers()
+    stores = [s for s in known if name in (s.server, _address(s.data_address))]
+    stores = [s for s in stores if s.life != "removed"] or stores
+    addresses = {name, *(_address(store.data_address) for store in stores)}
+    addresses -= {
+        _address(s.data_address) for s in known if s.life != "removed" and s not in stores
+    }
+    members = [m for m in cluster.membership().list().members if m.grpc_address]
+    return stores, [member for member in members if _address(member.grpc_address) in addresses]
+
+
+def _uses(cluster: Cluster, nodes: Collection[str]) -> list[tuple[int, str, str]]:
+    """Returns the id and the name of each volume that one of these nodes has, and the node."""
+    volumes = list(cluster.volumes().list())
+    volumes += [
+        cluster.volumes().get(each.name)
+        for each in cluster.snapshots().list()
+        if each.attachment_count
+    ]
+    return [
+        (volume.volume_id, volume.name, node)
+        for volume in volumes
+        for node in nodes
+        if node
+        and node
+        in [a.node_id for a in volume.attachments]
+        + [publication.node_id for publication in volume.publications]
+    ]
+
+
+def _address(host_and_port: str) -> str:
+    return split_address(host_and_port)[0]

@@ -1,0 +1,187 @@
+"""The commands of docs/guides/maintenance.md and recovery.md, on hosts with a real systemd.
+
+A client on the first host verifies its I/O throughout, and each command is killed a few times
+before it may finish.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import tarfile
+from pathlib import Path
+
+import pytest
+from harness.wait import eventually
+
+from curve_py.programs import run_program
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
+
+VERIFIED_IO = f"python {Path(__file__).with_name('verified_io.py')}"
+REINSTALL = (
+    "systemctl stop 'curve-*' && userdel curve && useradd --system another && rm -r /etc/curve "
+    "/var/lib/curve-* /etc/systemd/system/curve-* /etc/systemd/system/*.wants/curve-*"
+)
+
+
+def interrupted(host, words):
+    for seconds in (0.8, 1.5, 3):
+        host.run(f"timeout -s KILL {seconds} curve {words}; test $? != 1")
+    return host.curve(words)
+
+
+def stores(host):
+    listed = host.curve("chunkserver list")["chunkservers"]
+    return {each["server"]: each for each in listed if each["life"] != "removed"}
+
+
+def healthy(host):
+    def findings():
+        return json.loads(host.spawn("curve health --json").communicate()[0])["findings"]
+
+    eventually(findings, "a cluster without findings", holds=lambda found: not found, seconds=240)
+
+
+def metaservers(host):
+    listed = host.curve("metaserver list")["metaservers"]
+    assert all(each["is_up"] and each["state"] == "voter" for each in listed), listed
+    return {each["grpc_address"].partition(":")[0]: each["node_id"] for each in listed}
+
+
+def grow_from_one_host_to_three(one, two, three, join):
+    assert "different servers" in one.run("curve pool update default --replicas 3", code=1)
+    for host in (two, three):
+        host.curve(f"{join} --disk {host.disks[0]}")
+    one.curve("pool update default --replicas 3")
+    healthy(one)
+    assert {each["replica_count"] for each in stores(one).values()} == {8}
+    assert "Add a chunkserver" in three.run("curve leave", code=1)
+
+
+def grow_stores(one, two, four, join):
+    four.run("mkdir /var/lib/store")
+    four.curve(f"{join} --disk /var/lib/store --size 256MiB")
+    before = stores(one)
+    assert "stays at" in two.run("curve disk grow")
+    image = run_program("losetup", "-nO", "BACK-FILE", two.disks[0]).stdout.strip()
+    os.truncate(image, 1 << 30)
+    run_program("losetup", "--set-capacity", two.disks[0])
+    interrupted(two, "disk grow")
+    interrupted(four, "disk grow /var/lib/store --size 512MiB")
+    for name, mib in (("host2", 350), ("host4", 230)):
+        eventually(
+            lambda name=name: stores(one)[name]["capacity_bytes"] - before[name]["capacity_bytes"],
+            holds=lambda gain, mib=mib: gain > mib << 20,
+        )
+    assert not any(each["maintenance_until_ms"] for each in stores(one).values())
+    healthy(one)
+
+
+def replace_disks(one, two, three):
+    before = stores(one)
+    interrupted(three, f"disk replace {before['host3']['name']} {three.disks[1]}")
+    assert not run_program("wipefs", three.disks[0]).stdout
+    healthy(one)
+
+    two.run("systemctl stop curve-chunkserver@1")
+    eventually(lambda: stores(one)["host2"]["state"] != "up")
+    assert "--erase" in two.run(f"curve disk replace chunkserver-1 {two.disks[0]}", code=1)
+    interrupted(two, f"disk replace {two.disks[0]} {two.disks[1]}")
+    after = stores(one)
+    assert after["host2"]["data_address"] == before["host2"]["data_address"]
+    assert all(after[name]["store_id"] != before[name]["store_id"] for name in ("host2", "host3"))
+    healthy(one)
+
+
+def reinstall_hosts(one, two, three, four, join):
+    before, ids = stores(one), metaservers(one)
+    three.run(f"{REINSTALL} /var/lib/curve")
+    interrupted(three, f"{join} --disk {three.disks[1]}")
+    healthy(one)
+    two.run(REINSTALL)  # its metaserver's directory survives
+    interrupted(two, f"{join} --disk {two.disks[1]}")
+    healthy(one)
+    four.run(f"{REINSTALL} /var/lib/curve && hostname localhost")
+    four.curve(f"{join} --disk /var/lib/store")
+    healthy(one)
+    after = stores(one)
+    assert {n: s["store_id"] for n, s in after.items()} == {
+        n: s["store_id"] for n, s in before.items()
+    }
+    assert [address for address, node in metaservers(one).items() if node != ids[address]] == [
+        "10.0.0.3"
+    ]
+
+
+def move_one_host(one, two):
+    assert "cannot listen" in two.run("curve host move 10.0.0.12", code=1)
+    assert "still answers" in one.run("curve host move 10.0.0.2=10.0.0.12", code=1)
+    two.run("ip addr del 10.0.0.2/24 dev eth0 && ip addr add 10.0.0.12/24 dev eth0")
+    assert interrupted(two, "host move 10.0.0.12")["finished"]
+    healthy(one)
+    one.run("systemctl restart curve-metaserver")  # its file has the old address, or none
+    healthy(one)
+    assert set(metaservers(one)) == {"10.0.0.1", "10.0.0.12", "10.0.0.3"}
+    assert stores(one)["host2"]["data_address"].startswith("10.0.0.12:")
+
+
+def leave_and_die(one, three, four, join):
+    interrupted(three, "leave")
+    assert (
+        three.run("ls -d /etc/curve /var/lib/curve* /etc/systemd/system/curve*; pgrep curve-; :")
+        == ""
+    )
+    assert not run_program("wipefs", three.disks[1]).stdout
+    assert set(metaservers(one)) == {"10.0.0.1", "10.0.0.12"}
+    three.curve(f"{join} --disk {three.disks[1]}")
+    healthy(one)
+
+    three.close()
+    eventually(lambda: stores(one)["host3"]["state"] != "up")
+    assert "--lost" in one.run("curve host remove host3", code=1)
+    interrupted(one, "host remove host3 --lost")
+    four.curve("join --metaserver")
+    healthy(one)
+    assert set(stores(one)) == {"host1", "host2", "host4"}
+
+
+def move_all_hosts(one, two, four):
+    numbers = {one: 1, two: 12, four: 4}
+    pairs = " ".join(f"10.0.0.{number}=10.1.0.{number}" for number in numbers.values())
+    for host, number in numbers.items():
+        host.run(f"ip addr flush eth0 && ip addr add 10.1.0.{number}/24 dev eth0")
+    assert not one.curve(f"host move {pairs}")["finished"]
+
+    one.curve("diagnostics /var/lib/without-quorum.tar.gz")
+    with tarfile.open(one.root / "var/lib/without-quorum.tar.gz") as archive:
+        read = {m.name.partition("/")[2]: archive.extractfile(m).read().decode() for m in archive}
+    assert "metaservers_no_quorum" in read["cluster/health.json"]
+    assert '"serving"' in read["host/logs/metaserver.log"]
+    assert "curve_" in read["metrics/10.1.0.1_7301.txt"]
+
+    assert all(host.curve(f"host move {pairs}")["finished"] for host in (two, four))
+    healthy(one)
+    assert set(metaservers(one)) == {"10.1.0.1", "10.1.0.12", "10.1.0.4"}
+
+
+def test_a_cluster_changes_its_shape_under_verified_io(hosts):
+    one, two, three, four = hosts
+    token = one.curve(f"init --disk-class ssd --disk {one.disks[0]}")["token"]
+    join = f"join {token} --disk-class ssd"
+    one.curve("pool create --replicas 1 --copysets 8")
+    one.curve("volume create data 256MiB --stripe-count 16")
+    client = one.spawn(VERIFIED_IO)
+    assert client.stdout.readline() == "attached\n", client.communicate()
+
+    grow_from_one_host_to_three(one, two, three, join)
+    grow_stores(one, two, four, join)
+    replace_disks(one, two, three)
+    reinstall_hosts(one, two, three, four, join)
+    move_one_host(one, two)
+    leave_and_die(one, three, four, join)
+    digest, errors = client.communicate()
+    assert client.returncode == 0, errors
+
+    move_all_hosts(one, two, four)
+    assert two.run(f"{VERIFIED_IO} digest") == digest
