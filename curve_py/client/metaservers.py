@@ -10,9 +10,10 @@ from dataclasses import dataclass
 from functools import partial
 
 from curve_py.addresses import numeric_address, parse_address
-from curve_py.client.calls import Blocking, Operation, Pause, feature_call, run, run_async
+from curve_py.client.calls import AskEach, Blocking, Operation, Pause, feature_call, run, run_async
 from curve_py.errors import CurveTimeoutError, InvalidError, NotFoundError
 from curve_py.proto import membership_pb2 as pb
+from curve_py.proto.meta_pb2 import GetNodeStatusRequest, NodeStatus
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
 from curve_py.types import new_uuid, uuid_bytes, uuid_text
 
@@ -57,7 +58,8 @@ class MetaserverList:
 class Metaservers:
     """The calls that change the metaservers. Each blocks and raises CurveError.
 
-    A metaserver is named by its gRPC address, its node id, or the first characters of that id.
+    A metaserver is named by its address, its node id, the first characters of that id, or while it
+    runs by its host name.
     """
 
     def __init__(self, client: MetaClient) -> None:
@@ -158,6 +160,11 @@ def _find(name: str, but: bytes = b"") -> Operation[bytes]:
             or member.node_id.startswith(name.lower())
         )
     ]
+    if not found and (host := name.removeprefix("metaserver on ")):  # as `curve status` has it
+        addresses = [each.grpc_address for each in listed.members if each.grpc_address]
+        nodes = yield AskEach(addresses, "GetNodeStatus", GetNodeStatusRequest)
+        there = (each for each in nodes if isinstance(each, NodeStatus) and each.hostname == host)
+        found = [uuid_text(each.node_id) for each in there if each.node_id != but]
     if len(found) > 1:
         raise InvalidError(f"{name!r} names several metaservers.", f"Give {' or '.join(found)}.")
     if not found:

@@ -9,7 +9,7 @@ from curve_py.client.directory import Description
 from curve_py.client.metaservers import MetaserverList
 from curve_py.errors import InvalidError
 
-ID_HELP = "Its node id or the beginning of it, its gRPC address, or a name like metaserver-2."
+ID_HELP = "Its node id or the beginning of it, its address, or its name in `curve status`."
 
 
 def id_of(description: Description, given: str) -> str:

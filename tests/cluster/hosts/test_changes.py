@@ -62,6 +62,8 @@ def test_a_store_is_taken_back_grows_and_leaves(second, other, tmp_path):
 
         assert "Add a chunkserver" in other.refusal("leave")
         assert "no majority of metaservers" in second.refusal("leave")
+        [listed] = (s for s in second.curve("status")["services"] if s["role"] == "leader")
+        assert "last metaserver" in second.refusal("metaserver", "remove", listed["name"])
         other.stop()
         eventually(lambda: cluster.chunkservers()[0].state != "up")
         assert "--lost" in second.refusal("host", "remove", "other")
