@@ -23,24 +23,24 @@ class PoolPage(shapes.Page):
     pools: Sequence[records.PoolInfo]
 
 
-class PoolSettings(shapes.Body):
-    """A setting that is left out stays, and "none" removes it. `overcommit` is a factor."""
-
+class _CommonSettings(shapes.Body):
     disk_class: shapes.Text | None = None
     quota: shapes.Size | None = None
     overcommit: float | shapes.Text | None = None
     trash_time: shapes.Duration | None = None
 
 
-class PoolChange(PoolSettings):
-    """Fewer than three replicas, or a narrower failure domain, need `accept_risk`."""
+class PoolSettings(_CommonSettings):
+    """A setting that is left out stays, and "none" removes it. `overcommit` is a factor. Fewer
+    than three replicas, or a narrower failure domain, need `accept_risk`.
+    """
 
     replica_count: shapes.Count | None = None
     failure_domain: Literal["", "zone", "server", "chunkserver"] = ""
     accept_risk: bool = False
 
 
-class NewPool(PoolSettings):
+class NewPool(_CommonSettings):
     name: shapes.Name
     replica_count: shapes.Count = 3
     copyset_count: shapes.Count | None = None
@@ -59,15 +59,15 @@ async def list_pools(cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEF
 @needs("CreatePool")
 async def create_pool(cluster: Cluster, body: NewPool) -> records.PoolInfo:
     layout = body.model_dump()
-    settings = pool_settings(**{name: layout.pop(name) for name in PoolSettings.model_fields})
+    settings = pool_settings(**{name: layout.pop(name) for name in _CommonSettings.model_fields})
     return await cluster.run(operations.create_pool(**layout, settings=settings))
 
 
 @router.patch("/pools/{name}")
 @needs("UpdatePool")
-async def update_pool(cluster: Cluster, name: PathName, body: PoolChange) -> records.PoolInfo:
+async def update_pool(cluster: Cluster, name: PathName, body: PoolSettings) -> records.PoolInfo:
     change = body.model_dump()
-    settings = pool_settings(**{key: change.pop(key) for key in PoolSettings.model_fields})
+    settings = pool_settings(**{key: change.pop(key) for key in _CommonSettings.model_fields})
     return await cluster.run(operations.update_pool(name, settings, **change))
 
 
