@@ -51,7 +51,7 @@ RPCS = {
     "AaPpNS": "ResizeVolume SetVolumeContent",
     "AaNS": "OpenHeadroom",
     "Aa": "CheckCopyset TraceVolume",
-    "AaPpNGW": "AttachVolume DetachVolume GetVolumeMap WatchVolumeMap",
+    "AaPpNGW": "AttachVolume DetachVolume GetVolumeMap WatchVolumeMap ReportStall",
     "AN": "RegisterNode FollowShares",
     "AS": "ShareHeartbeat TakeShare",
     "AG": "GatewayHeartbeat",

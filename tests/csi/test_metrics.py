@@ -19,6 +19,7 @@ from curve_py.client.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses
 from metaserver.features.gateways import metrics as gateway_metrics
 from metaserver.features.shares import metrics as share_metrics
+from metaserver.features.status import cluster_metrics
 
 PROMTOOL = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "promtool"
 ALERTS = Path(__file__).parents[2] / "deploy/helm/curve/files/alerts.yaml"
@@ -96,8 +97,10 @@ def test_promtool_objects_only_to_released_names_that_have_a_successor(pages):
 
 def test_every_series_that_an_alert_selects_is_exported(pages):
     exported = [sample for page in pages.values() for sample in samples(page)]
-    # This cluster has no share and no gateway, so the declarations stand for their series.
-    for spec in (*share_metrics.METRICS, *gateway_metrics.METRICS):
+    # This cluster has no share, no gateway and no host in maintenance, so the declarations stand
+    # for their series.
+    resting = (spec for spec in cluster_metrics.METRICS if "host" in spec.labels)
+    for spec in (*share_metrics.METRICS, *gateway_metrics.METRICS, *resting):
         exported += spec.family([(spec.labels, 0)]).samples
     for group in yaml.safe_load(ALERTS.read_text())["groups"]:
         for rule in group["rules"]:

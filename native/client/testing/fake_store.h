@@ -30,6 +30,7 @@ struct Truth {
   std::map<uint32_t, std::vector<std::byte>> chunks;  // 16 MiB each
   std::map<uint32_t, std::vector<bool>> written;      // by sector
   uint64_t changes = 0;
+  StoreId client = {};  // the first to connect; its tests of the links have another id
 };
 
 class FakeStore : public io::Listener {
@@ -161,6 +162,8 @@ class FakeStore : public io::Listener {
  private:
   bool opened(wire::Connection* connection) {
     EXPECT_EQ(connection->peer_role(), wire::PeerRole::kClient);
+    if (truth_.client == StoreId{}) truth_.client = connection->peer_id();
+    if (connection->peer_id() != truth_.client) return true;
     EXPECT_GT(connection->peer_counter(), highest_counter);  // R13
     highest_counter = connection->peer_counter();
     const auto older = connections_;
@@ -171,6 +174,10 @@ class FakeStore : public io::Listener {
   void on_frame(wire::Connection* connection, wire::Frame& frame) {
     Request request{frame.type, {}, frame.tag, connection};
     ASSERT_TRUE(wire::load_body(frame.body, request.body));
+    if (connection->peer_id() != truth_.client) {
+      EXPECT_EQ(request.body.flags, wire::kFlagEcho);
+      return answer(request, Code::kOk);
+    }
     seen.push_back(request);
     Decision decision;
     if (decide) decision = decide(request);

@@ -522,6 +522,12 @@ def test_it_always_comes_to_rest(drawn: tuple[Model, list[tuple[str, int]], int]
         if len(healthy) <= pool.replica_count // 2:
             assert any("nobody leads" in note for note in last.notes)
             continue
+        draining = {s for s in members if lives[s] is ChunkserverLife.DRAINING} & set(healthy)
+        if draining and any("which waits for a chunkserver" in note for note in last.notes):
+            # An intact replica stays where it is until a failure domain without one can take it.
+            assert members - draining <= set(usable)
+            assert any(lives[s] is ChunkserverLife.IN_SERVICE for s in lives.keys() - set(usable))
+            continue
         # Full replication, on chunkservers that are to stay, as far apart as can be.
         assert members <= set(usable)
         if not model.lazy:
