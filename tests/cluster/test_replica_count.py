@@ -56,6 +56,17 @@ def test_what_weakens_a_pool_needs_consent(running):
     reach(running, 1)
 
 
+@pytest.mark.parametrize(("servers", "domain"), [("aaa", "chunkserver"), ("abc", "server")])
+def test_a_pool_with_one_replica_takes_the_widest_domain_that_fits(running, servers, domain):
+    start(running, 1, servers)
+    running.curve("pool", "create", "lone", "--replicas", "1", "--copysets", "1")
+    update = ("pool", "update", "lone", "--replicas")
+    eventually(lambda: "different chunkservers" in refusal(running, *update, "4"))
+    running.curve(*update, "3")
+    with running.connect() as cluster:
+        assert [pool.failure_domain for pool in cluster.pools() if pool.name == "lone"] == [domain]
+
+
 @pytest.mark.long
 @pytest.mark.timeout(900)
 def test_the_count_changes_under_load_with_snapshots_failures_and_a_restore(running, tmp_path):

@@ -8,7 +8,7 @@ from curve_py.client.findings import NEARLY_FULL_PERCENT
 from curve_py.errors import ConflictError, InvalidError, NoSpaceError
 from curve_py.sizes import format_size
 from curve_py.types import REPLICAS_MAX
-from metaserver.domain.placement import count_domains, domain_of
+from metaserver.domain.placement import ImpossiblePlacementError, choose_domain, domain_of
 from metaserver.domain.state import MetaState
 from metaserver.features.pools.records import FailureDomain, Pool
 from metaserver.service.health import Heard
@@ -22,15 +22,16 @@ def check_replica_count(count: int) -> None:
         raise InvalidError(f"The number of replicas is 1 to {REPLICAS_MAX - 1}.")
 
 
-def implied_domain(state: MetaState, name: str) -> FailureDomain | None:
-    """A pool with one replica was created with the widest domain, because any fitted. In a cluster
-    without zones, its further replicas go to other servers.
+def implied_domain(state: MetaState, name: str, replica_count: int) -> FailureDomain | None:
+    """A pool with one replica was created with the widest domain, because any fitted. When it gets
+    more replicas, it takes the widest domain that fits them, as a new pool does.
     """
-    zone = FailureDomain.ZONE
     for pool in state.pools.values():
-        is_unspread = (pool.name, pool.replica_count, pool.failure_domain) == (name, 1, zone)
-        if is_unspread and count_domains(state.disks_for(pool), zone) == 1:
-            return FailureDomain.SERVER
+        if (pool.name, pool.replica_count, pool.failure_domain) == (name, 1, FailureDomain.ZONE):
+            try:
+                return choose_domain(state.disks_for(pool), replica_count, None)
+            except ImpossiblePlacementError:
+                return FailureDomain.CHUNKSERVER  # so that the refusal names the least that helps
     return None
 
 

@@ -124,7 +124,8 @@ class PoolCalls(Calls):
         if request.replica_count:
             check_replica_count(request.replica_count)
         state = await self._replicator.read_barrier()
-        domain = failure_domain_of(request.failure_domain) or implied_domain(state, command.name)
+        domain = failure_domain_of(request.failure_domain)
+        domain = domain or implied_domain(state, command.name, request.replica_count)
         changed = replace(command, replica_count=request.replica_count, failure_domain=domain or "")
         try:
             after = updated_pool(state, changed)
