@@ -33,7 +33,9 @@ def check_nvme_initiator(modules: Path = _MODULES) -> None:
             "and list the module in /etc/modules-load.d.",
         )
     multipath = modules / "nvme_core/parameters/multipath"
-    if not multipath.exists() or multipath.read_text().strip() != "Y":
+    # RHEL 10 has no such switch. Every kernel that is built with multipath has `iopolicy`.
+    is_built_in = multipath.with_name("iopolicy").exists()
+    if not (multipath.read_text().strip() == "Y" if multipath.exists() else is_built_in):
         raise CommandError(
             "refused",
             "Native NVMe multipath is off on this node, so a volume could not move between "
