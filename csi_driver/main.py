@@ -37,6 +37,7 @@ from csi_driver.shares.node import ShareNode
 from csi_driver.shares.takeover_watch import TakeoverWatch
 from csi_driver.snapshots.groups import GroupController
 from csi_driver.snapshots.metadata import SnapshotMetadata
+from csi_driver.snapshots.syncing import follow_sync_orders
 from csi_driver.upkeep import Upkeep
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
@@ -115,6 +116,9 @@ async def serve(settings: CsiSettings, credential: Credential, stop: asyncio.Eve
                 asyncio.create_task(watch.run()),
                 asyncio.create_task(PathWatch(routes, initiator, settings.watch_seconds).run()),
             ]
+            if settings.sync_before_snapshots:
+                syncing = follow_sync_orders(client, devices, mounter, settings.node_id)
+                tending.append(asyncio.create_task(syncing))
         listen(server, settings.socket)
         await server.start()
         _log.info(

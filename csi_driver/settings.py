@@ -61,6 +61,11 @@ class CsiSettings(ServiceSettings):
         description="How often mounted file systems are checked for automatic growth and trimming, "
         "and NVMe devices for missing paths.",
     )
+    sync_before_snapshots: bool = Field(
+        False,
+        description="Write out a volume's mounted file system before each snapshot or clone of it. "
+        "The snapshot waits up to 3 s for that.",
+    )
     server_claims: str = Field(
         "",
         description="Regular expression for NAMESPACE/NAME of the claims of Curve's own "

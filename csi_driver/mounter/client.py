@@ -219,8 +219,8 @@ class Mounter:
         """One statfs. Raises MountError: "timeout" without an answer, "failed" for a refusal."""
         await self._call("ask_nfs_server", seconds + 5, target=target, seconds=seconds)
 
-    async def flush_nfs(self, target: str, seconds: float) -> None:
-        await self._call("flush_nfs", seconds + 5, target=target, seconds=seconds)
+    async def sync(self, target: str, seconds: float) -> None:
+        await self._call("sync", seconds + 5, target=target, seconds=seconds)
 
     async def check_nvme_initiator(self) -> None:
         await self._call("check_nvme_initiator")

@@ -245,6 +245,11 @@ def trim(target: str, offset: int, length: int | None, seconds: float) -> int:
     return int(found) if found.isdigit() else 0
 
 
+def sync(target: str, seconds: float) -> None:
+    """Writes the mount's dirty data to its device or server. Raises CommandError."""
+    run(["sync", "--file-system", target], seconds)
+
+
 def trim_step(target: str, kind: str, seconds: float) -> int:
     """Bytes of a part that `trim` does at a time.
 
@@ -446,7 +451,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
         luks.luks_close,
         nfs.mount_nfs,
         nfs.ask_nfs_server,
-        nfs.flush_nfs,
+        sync,
         nvme.check_nvme_initiator,
         nvme.nvme_subsystems,
         nvme.nvme_connect,

@@ -46,8 +46,3 @@ def _why_not_mounted(options: list[str], output: str) -> str:
 def ask_nfs_server(target: str, seconds: float) -> None:
     """Calls statfs, which the NFS client never answers from its cache. Raises CommandError."""
     run(["stat", "--file-system", "--format=%b", target], seconds)
-
-
-def flush_nfs(target: str, seconds: float) -> None:
-    """Writes the mount's dirty data to the server. Raises CommandError."""
-    run(["sync", "--file-system", target], seconds)

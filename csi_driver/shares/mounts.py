@@ -78,7 +78,7 @@ async def _flush(mounter: Mounter, mount: Mount) -> bool:
         )
         return False
     try:
-        await mounter.flush_nfs(mount.target, _FLUSH_SECONDS)
+        await mounter.sync(mount.target, _FLUSH_SECONDS)
     except MountError as error:
         if error.kind == "timeout":
             raise unavailable(f"{mount.target} is still writing to its share; try again.") from None

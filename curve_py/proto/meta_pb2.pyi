@@ -1514,6 +1514,24 @@ class WatchVolumeMapRequest(_message.Message):
     known_ticket_generation: int
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_id: _Optional[int] = ..., attachment_id: _Optional[int] = ..., known_map_version: _Optional[int] = ..., epoch: _Optional[int] = ..., known_ticket_generation: _Optional[int] = ...) -> None: ...
 
+class TakeSyncOrdersRequest(_message.Message):
+    __slots__ = ("header", "node_id", "finished_batch")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    FINISHED_BATCH_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    node_id: str
+    finished_batch: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., node_id: _Optional[str] = ..., finished_batch: _Optional[int] = ...) -> None: ...
+
+class SyncOrders(_message.Message):
+    __slots__ = ("batch", "volume_ids")
+    BATCH_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_IDS_FIELD_NUMBER: _ClassVar[int]
+    batch: int
+    volume_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, batch: _Optional[int] = ..., volume_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+
 class Stall(_message.Message):
     __slots__ = ("waited_ms", "copyset_id", "store_id", "suspect")
     WAITED_MS_FIELD_NUMBER: _ClassVar[int]

@@ -278,6 +278,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.ReportStallRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
                 _registered_method=True)
+        self.TakeSyncOrders = channel.unary_unary(
+                '/curve.v1.MetaService/TakeSyncOrders',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.TakeSyncOrdersRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.SyncOrders.FromString,
+                _registered_method=True)
         self.CreateSnapshots = channel.unary_unary(
                 '/curve.v1.MetaService/CreateSnapshots',
                 request_serializer=curve__py_dot_proto_dot_snapshot__pb2.CreateSnapshotsRequest.SerializeToString,
@@ -803,6 +808,13 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def TakeSyncOrders(self, request, context):
+        """A node waits here for the volumes whose file systems it is to sync before a snapshot.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def CreateSnapshots(self, request, context):
         """Snapshots (snapshot.proto). All snapshots of one call show the same point in time (R15). The answer comes when they
         can be used. EXISTS: a name is in use. CONFLICT: a server has yet to be upgraded.
@@ -1322,6 +1334,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.ReportStall,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.ReportStallRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
+            'TakeSyncOrders': grpc.unary_unary_rpc_method_handler(
+                    servicer.TakeSyncOrders,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.TakeSyncOrdersRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.SyncOrders.SerializeToString,
             ),
             'CreateSnapshots': grpc.unary_unary_rpc_method_handler(
                     servicer.CreateSnapshots,
@@ -2798,6 +2815,33 @@ class MetaService:
             '/curve.v1.MetaService/ReportStall',
             curve__py_dot_proto_dot_meta__pb2.ReportStallRequest.SerializeToString,
             curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def TakeSyncOrders(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/TakeSyncOrders',
+            curve__py_dot_proto_dot_meta__pb2.TakeSyncOrdersRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.SyncOrders.FromString,
             options,
             channel_credentials,
             insecure,

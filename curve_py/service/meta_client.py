@@ -57,7 +57,14 @@ _PAUSE_SECONDS_MAX = 0.5
 # Keepalive ends it when the server is stopped.
 _LONG_TRY_SECONDS = 24 * 3600.0
 _LONG_METHODS = frozenset(
-    {"CheckCopyset", "EnableFeature", "ReadMetadata", "RestoreMetadata", "TraceVolume"}
+    {
+        "CheckCopyset",
+        "EnableFeature",
+        "ReadMetadata",
+        "RestoreMetadata",
+        "TakeSyncOrders",
+        "TraceVolume",
+    }
 )
 # Also those that wait for chunkservers, share servers or gateways, which may be stopped.
 _SLOW_METHODS = frozenset(

@@ -19,6 +19,7 @@ from metaserver.domain.health_view import StoreState
 from metaserver.features.chunkservers.records import Silence
 from metaserver.features.pools.records import Copyset
 from metaserver.service.stalls import Stalls
+from metaserver.service.sync_orders import SyncOrders
 
 DOWN_AFTER_SECONDS = 5.0
 GONE_AFTER_SECONDS = 600.0
@@ -196,6 +197,7 @@ class Health:
         # copysets for whose sake it may not start (StoreMarks).
         self.reverted: dict[bytes, frozenset[int]] = {}
         self.stalls = Stalls(now)
+        self.sync_orders = SyncOrders()
         self.disk_classes: dict[bytes, str] = {}  # as reported, which the state may not have yet
         self.in_maintenance: frozenset[bytes] = (
             frozenset()

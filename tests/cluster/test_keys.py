@@ -52,7 +52,7 @@ RPCS = {
     "AaNS": "OpenHeadroom",
     "Aa": "CheckCopyset TraceVolume",
     "AaPpNGW": "AttachVolume DetachVolume GetVolumeMap WatchVolumeMap ReportStall",
-    "AN": "RegisterNode FollowShares",
+    "AN": "RegisterNode FollowShares TakeSyncOrders",
     "AS": "ShareHeartbeat TakeShare",
     "AG": "GatewayHeartbeat",
     "AaPpW": "UpdateBackupNotes",

@@ -8,7 +8,7 @@ from typing import Any
 
 from curve_py.access.key import Role
 from curve_py.access.keyring import Adoption, Keyring
-from curve_py.errors import FencedError, InvalidError
+from curve_py.errors import FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.gateway_pb2 import HostAccess
@@ -186,6 +186,16 @@ class AttachmentCalls(Calls):
             command = replace(command, characters_max=node_characters_max(command))
             node = await self._meta.change(replace(command, instead_of=node_to_forget(state)))
         return node_message(node)
+
+    @rpc(to(Role.NODE, when=as_own_node))
+    async def TakeSyncOrders(self, request: pb.TakeSyncOrdersRequest, _: Any) -> pb.SyncOrders:
+        check_header(request.header)
+        if request.node_id not in (await self._replicator.read_barrier()).nodes:
+            raise NotFoundError("The node is not registered.")
+        batch, volume_ids = await self._meta.health.sync_orders.take(
+            request.node_id, request.finished_batch, self._replicator.require_leader
+        )
+        return pb.SyncOrders(batch=batch, volume_ids=sorted(volume_ids))
 
     @rpc(VIEWERS)
     async def ListNodes(self, request: pb.ListNodesRequest, _: Any) -> pb.ListNodesResponse:

@@ -33,6 +33,7 @@ from metaserver.features.snapshots.records import SnapshotsTaken
 from metaserver.features.volumes.records import Volume, facts_of
 from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of, now_ms
 from metaserver.service.passes import Pace, on_change, repeat
+from metaserver.service.sync_orders import SYNC_SECONDS
 
 _log = logging.getLogger(__name__)
 
@@ -60,6 +61,8 @@ class VolumeSnapshots:
         trouble, hold_ms = _NO_LEADER, HOLD_MS_MIN
         try:
             async with asyncio.timeout(seconds):
+                if request_id not in self._replicator.state.remembered:
+                    await self._sync(wanted, min(SYNC_SECONDS, 0.6 * seconds))
                 while request_id not in (await self._replicator.read_barrier()).remembered:
                     leaders = await self._prepare(wanted)
                     trouble = _NOT_IN_TIME
@@ -75,6 +78,15 @@ class VolumeSnapshots:
                 raise
         first = await self._meta.change(FinishSnapshots(request_id, 0))  # answered from memory
         return first.snapshot_ids
+
+    async def _sync(self, wanted: BeginSnapshots, seconds: float) -> None:
+        try:
+            volumes = volumes_of(self._replicator.state, wanted)
+        except RefusedError:
+            return  # `_prepare` says why
+        mounts = ((each.node_id, v.volume_id) for v in volumes for each in v.publications)
+        if late := await self._meta.health.sync_orders.sync(mounts, seconds):
+            _log.warning("a snapshot does not wait for a sync", extra={"nodes": " ".join(late)})
 
     async def _prepare(self, wanted: BeginSnapshots) -> dict[int, bytes]:
         """Returns the leaders. A request that cannot succeed ends or waits here, and uses no id."""

@@ -55,7 +55,7 @@ class Kernel:
     async def ask_nfs_server(self, target, _):
         self._run("statfs", target)
 
-    async def flush_nfs(self, target, _):
+    async def sync(self, target, _):
         self._run("flush", target)
 
     async def unmount(self, target, *, lazily, seconds):
