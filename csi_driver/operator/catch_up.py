@@ -62,8 +62,8 @@ def look(client: MetaClient, metaservers: Sequence[str]) -> View:
             if each.maintenance_until_ms
         ]
         view.copysets_by_host = {host: set() for host in hosts.values()}
-        for copyset in _copysets(client, status):
-            if not all(_votes(replica, hosts) for replica in copyset.replicas):
+        for copyset in all_copysets(client, status):
+            if not all(can_vote(replica, hosts) for replica in copyset.replicas):
                 raise NotCaughtUpError("Some replicas are down or catching up; see `curve status`.")
             view.is_unsettled |= not _is_settled(copyset)
             view.commit_indexes[copyset.id] = [r.report.commit_index for r in copyset.replicas]
@@ -84,13 +84,13 @@ def _look_at_metaservers(client: MetaClient, addresses: Sequence[str], view: Vie
     view.commit_indexes[_METASERVERS_GROUP] = [node.commit_index for node in nodes]
 
 
-def _copysets(client: MetaClient, status: pb.ClusterStatus) -> Iterator[pb.Copyset]:
+def all_copysets(client: MetaClient, status: pb.ClusterStatus) -> Iterator[pb.Copyset]:
     for pool in status.pools:
         request = pb.ListCopysetsRequest(pool_id=pool.id)
         yield from client.call("ListCopysets", request, _CALL_SECONDS).copysets
 
 
-def _votes(replica: pb.CopysetReplica, hosts: dict[bytes, str]) -> bool:
+def can_vote(replica: pb.CopysetReplica, hosts: dict[bytes, str]) -> bool:
     report = replica.report
     return replica.store_id in hosts and report.role in _VOTING_ROLES and not report.damaged
 

@@ -1,23 +1,26 @@
-"""Creates the pool `default`, as the chart's Job does after every install and upgrade. Blocks."""
+"""Creates or changes a pool, as the chart's Job does after every install and upgrade. Blocks."""
 
 from __future__ import annotations
 
 import logging
 import time
 
-from curve_py.errors import CurveError, ExistsError, InvalidError
+from curve_py.errors import CurveError, ExistsError, InvalidError, UnavailableError
 from curve_py.pool_settings import are_in_force
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
 
-POOL_NAME = "default"
 # A chunkserver that comes later than this gets its share of the replicas by rebalancing.
 _STRAGGLER_SECONDS = 60.0
 _log = logging.getLogger(__name__)
 
 
 def create_first_pool(
-    client: MetaClient, request: pb.CreatePoolRequest, chunkserver_count: int, seconds: float
+    client: MetaClient,
+    request: pb.CreatePoolRequest,
+    chunkserver_count: int,
+    seconds: float,
+    accept_risk: bool = False,
 ) -> None:
     """An existing pool gets only the settings that the request names. Raises the last CurveError
     when `seconds` are over.
@@ -29,6 +32,7 @@ def create_first_pool(
             status = client.call("GetClusterStatus", pb.GetClusterStatusRequest(), 10.0)
             if pool := next((each for each in status.pools if each.name == request.name), None):
                 _apply_settings(client, pool, request.settings)
+                _apply_counts(client, pool, request, accept_risk)
                 return
             up = sum(server.state == pb.CHUNKSERVER_STATE_UP for server in status.chunkservers)
             stragglers_deadline = stragglers_deadline or time.monotonic() + _STRAGGLER_SECONDS
@@ -51,3 +55,30 @@ def _apply_settings(client: MetaClient, pool: pb.Pool, settings: pb.PoolSettings
     if not are_in_force(settings, pool):
         client.call("UpdatePool", pb.UpdatePoolRequest(name=pool.name, settings=settings))
         _log.info("changed the pool's settings", extra={"pool": pool.name})
+
+
+def _apply_counts(
+    client: MetaClient, pool: pb.Pool, wanted: pb.CreatePoolRequest, accept_risk: bool
+) -> None:
+    if 0 < wanted.replica_count < pool.replica_count and not accept_risk:
+        raise InvalidError(
+            f"The pool '{pool.name}' has {pool.replica_count} replicas, and the values ask for "
+            f"{wanted.replica_count}.",
+            "Correct its `replicas`, or set its `acceptRisk` to drop replicas.",
+        )
+    if wanted.replica_count not in (0, pool.replica_count):
+        update = pb.UpdatePoolRequest(
+            name=pool.name,
+            replica_count=wanted.replica_count,
+            failure_domain=wanted.failure_domain,
+            accept_risk=accept_risk,
+        )
+        if client.call("UpdatePool", update).replica_count != wanted.replica_count:
+            raise UnavailableError("The leading metaserver is too old to change a replica count.")
+        _log.info("changed the pool's replica count", extra={"pool": pool.name})
+    if wanted.copyset_count > pool.copyset_count:
+        client.call(
+            "GrowPool", pb.GrowPoolRequest(name=pool.name, copyset_count=wanted.copyset_count)
+        )
+    elif 0 < wanted.copyset_count < pool.copyset_count:
+        _log.warning("a pool keeps its copysets", extra={"copysets": pool.copyset_count})

@@ -2,7 +2,8 @@
 
 The claim is what ties a server to its node, so a host directory behaves like a local
 PersistentVolume: the Pod returns to its data, and deleting the claim gives it an empty directory.
-The operator never deletes a volume or its directory.
+The operator never deletes a volume or its directory, so a new installation can take back the
+volumes of one whose namespace was deleted.
 """
 
 from __future__ import annotations
@@ -12,12 +13,54 @@ from collections.abc import Sequence
 
 from lightkube import ApiError
 from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolumeClaim
+from lightkube.types import PatchType
 
+from csi_driver.operator.nodes import HOSTNAME_LABEL
+from csi_driver.operator.places import SELECTED_NODE
 from csi_driver.operator.release import Release
 
-_SELECTED_NODE = "volume.kubernetes.io/selected-node"
-_HOSTNAME_LABEL = "kubernetes.io/hostname"
 _log = logging.getLogger(__name__)
+
+
+def earlier_volumes(
+    release: Release, claims: Sequence[PersistentVolumeClaim]
+) -> dict[str, PersistentVolume]:
+    """For each unbound claim, the newest volume that a claim of its name has had."""
+    names = {c.metadata.name for c in claims if c.metadata and c.spec and not c.spec.volumeName}
+    found: list[tuple[str, str, PersistentVolume]] = []
+    for volume in release.api.list(PersistentVolume) if names else ():
+        assert volume.metadata
+        assert volume.spec
+        reference, is_kept = (
+            volume.spec.claimRef,
+            volume.spec.persistentVolumeReclaimPolicy == "Retain",
+        )
+        if (
+            reference
+            and is_kept
+            and reference.namespace == release.namespace
+            and reference.name in names
+        ):
+            found.append((str(volume.metadata.creationTimestamp), reference.name or "", volume))
+    return {name: volume for _, name, volume in sorted(found, key=lambda each: each[0])}
+
+
+def take_back(
+    release: Release, claims: Sequence[PersistentVolumeClaim]
+) -> list[PersistentVolumeClaim]:
+    """Binds the claims of a new installation to their earlier volumes, and returns the others."""
+    earlier, others = earlier_volumes(release, claims), []
+    for claim in claims:
+        assert claim.metadata
+        volume = earlier.get(claim.metadata.name or "")
+        if not (volume and volume.metadata and volume.spec and volume.spec.claimRef):
+            others.append(claim)
+        elif volume.spec.claimRef.uid != claim.metadata.uid:
+            patch = {"spec": {"claimRef": {"uid": claim.metadata.uid, "resourceVersion": None}}}
+            name = volume.metadata.name or ""
+            release.api.patch(PersistentVolume, name, patch, patch_type=PatchType.MERGE)
+            _log.info("took back", extra={"claim": claim.metadata.name, "volume": name})
+    return others
 
 
 def provision(
@@ -27,7 +70,7 @@ def provision(
     for claim in claims:
         assert claim.metadata
         assert claim.spec
-        node = (claim.metadata.annotations or {}).get(_SELECTED_NODE)
+        node = (claim.metadata.annotations or {}).get(SELECTED_NODE)
         if claim.spec.storageClassName != storage_class or claim.spec.volumeName or not node:
             continue
         # The claim's UID is in the path, so a new claim never finds the files of an earlier one.
@@ -50,8 +93,8 @@ def _volume(
     assert claim.metadata
     assert claim.spec
     assert claim.spec.resources
-    hostname = (node.metadata.labels or {}).get(_HOSTNAME_LABEL, node_name)
-    on_node = {"key": _HOSTNAME_LABEL, "operator": "In", "values": [hostname]}
+    hostname = (node.metadata.labels or {}).get(HOSTNAME_LABEL, node_name)
+    on_node = {"key": HOSTNAME_LABEL, "operator": "In", "values": [hostname]}
     volume = PersistentVolume.from_dict(
         {
             "metadata": {"name": f"curve-host-{claim.metadata.uid}", "labels": release.labels},

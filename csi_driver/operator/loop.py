@@ -1,4 +1,4 @@
-"""The operator's loop: keyring, host directories, founding, rollout and security, in that order.
+"""The operator's loop: keyring, claims, drains, founding, rollout and security, in that order.
 
 Each pass reads the state anew, so the operator can be stopped at any moment. It is not on the path
 of any I/O, and a cluster that is formed and current runs without it. Its /readyz answers 200 once
@@ -11,15 +11,21 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
 
 import httpx2
-from lightkube.resources.core_v1 import Pod
+from lightkube.resources.core_v1 import ConfigMap, PersistentVolumeClaim, Pod
 from prometheus_client import CollectorRegistry
 
-from csi_driver.operator import host_directories
+from csi_driver.operator import auto_stores, host_directories
 from csi_driver.operator.catch_up import CatchUp, NotCaughtUpError, look
+from csi_driver.operator.drains import Drains
+from csi_driver.operator.failover import Failover
 from csi_driver.operator.founding import HAS_LOG, Founding, ask_token
+from csi_driver.operator.nodes import Nodes
+from csi_driver.operator.places import note_starts, places_of
 from csi_driver.operator.release import NotAppliedError, Release, ServerPod
 from csi_driver.operator.rollout import next_to_restart
 from csi_driver.operator.security import Security
@@ -36,6 +42,18 @@ _SWEEP_SECONDS = 60.0
 _log = logging.getLogger(__name__)
 
 
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """The chart's arguments of the same names."""
+
+    host_class: str
+    host_directory: str
+    pod_name: str
+    budget: str
+    node_failover: bool
+    auto_stores: Sequence[Mapping[str, Any]]  # the fields of AutoSet
+
+
 class Operator:
     def __init__(
         self,
@@ -43,14 +61,14 @@ class Operator:
         founding: Founding,
         security: Security,
         metaservers: Sequence[str],
-        host_class: str,
-        host_directory: str,
+        settings: Settings,
     ) -> None:
         self._release = release
         self._founding = founding
         self._metaservers = metaservers
-        self._host_class = host_class
-        self._host_directory = host_directory
+        self._settings = settings
+        self._nodes = Nodes(release.api)
+        self._drains = Drains(release, settings.budget, metaservers)
         self._security = security
         self._client: MetaClient | None = None
         self._catch_up: CatchUp | None = None
@@ -61,6 +79,7 @@ class Operator:
     async def run(self, http_listen: str, stop: asyncio.Event) -> None:
         http = HttpPort(CollectorRegistry(), lambda: Health(True, "running"), lambda: self._state)
         await http.start(http_listen)
+        self._nodes.start()
         stopped = asyncio.create_task(stop.wait())
         try:
             while not stop.is_set():
@@ -88,17 +107,20 @@ class Operator:
         return Health(False, problem)
 
     def _pass(self) -> Health:
+        if self._is_replaced():
+            return Health(False, "Another operator has taken over.")
         keyring = self._security.publish()
         if self._client is None or self._catch_up is None:
             client = self._client = MetaClient(self._metaservers, Credential(keyring))
             self._catch_up = CatchUp(lambda: look(client, self._metaservers))
+            if self._settings.node_failover:
+                api, driver_name = self._release.api, self._founding.driver_name
+                own = MetaClient(self._metaservers, client.credential)
+                Failover(api, self._nodes, own, driver_name).start()
         if keyring != self._client.credential.held():
             self._client.credential.update(keyring)
         claims = self._release.server_claims()
-        if self._host_directory:
-            host_directories.provision(
-                self._release, claims, self._host_class, self._host_directory
-            )
+        self._tend_claims(self._client, claims)
         pods = self._release.server_pods()
         metaservers = [pod for pod in pods if pod.component == "metaserver"]
         is_formed = self._founding.settle(metaservers, claims)
@@ -119,6 +141,32 @@ class Operator:
         if remaining := self._security.advance(self._client):
             return Health(False, remaining)
         return Health(True, "All servers are of the current release.")
+
+    def _is_replaced(self) -> bool:
+        """Kubernetes starts a successor without waiting for a Pod on a silent node."""
+        found = next(
+            (
+                p.metadata
+                for p in self._release.pods()
+                if p.metadata and p.metadata.name == self._settings.pod_name
+            ),
+            None,
+        )
+        return found is None or found.deletionTimestamp is not None
+
+    def _tend_claims(self, client: MetaClient, claims: Sequence[PersistentVolumeClaim]) -> None:
+        release, settings = self._release, self._settings
+        is_formed = release.find(ConfigMap, self._founding.record_name) is not None
+        new = claims if is_formed else host_directories.take_back(release, claims)
+        if settings.host_directory:
+            host_directories.provision(release, new, settings.host_class, settings.host_directory)
+        places = places_of(claims, release.pods())
+        note_starts(release, places)
+        for fields in settings.auto_stores if self._nodes.states else ():
+            auto_stores.tend(release, auto_stores.AutoSet(**fields), self._nodes.states, places)
+        if is_formed:
+            cordoned = {name for name, state in self._nodes.states.items() if state.is_cordoned}
+            self._drains.update(client, places, cordoned)
 
     def _sweep_keys(self, client: MetaClient) -> None:
         if time.monotonic() < self._sweep_due:

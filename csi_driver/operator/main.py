@@ -1,4 +1,6 @@
-"""`curve-operator run | await-founding | create-pool | log-in`. The chart gives all arguments.
+"""`curve-operator run | await-founding | create-pool | log-in | replace-node`.
+
+The chart gives all arguments but the name of a node.
 
 Each verb imports what it needs by itself: a metaserver's Pod does not load the Kubernetes client.
 """
@@ -6,17 +8,23 @@ Each verb imports what it needs by itself: a metaserver's Pod does not load the 
 from __future__ import annotations
 
 import argparse
+import json
 import logging
+import os
 import signal
 import sys
 from collections.abc import Sequence
 from dataclasses import fields
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from curve_py.addresses import parse_addresses
-from curve_py.errors import ConfigError, CurveError
+from curve_py.errors import ConfigError, CurveError, UnavailableError
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.structured_log import set_up_logging
+
+if TYPE_CHECKING:
+    import lightkube
 
 PROGRAM = "curve-operator"
 NOT_A_FOUNDER = 3
@@ -61,6 +69,16 @@ def _parser() -> argparse.ArgumentParser:
     run.add_argument("--secret-rotation", type=int, default=0)
     run.add_argument("--ca-rotation", type=int, default=0)
     run.add_argument("--force", action="store_true")
+    run.add_argument("--pod-name", required=True)
+    run.add_argument("--budget", required=True)
+    run.add_argument("--auto-stores", type=json.loads, action="append", default=[])
+    run.add_argument("--node-failover", action="store_true")
+
+    replace = verbs.add_parser(
+        "replace-node", help="give up the data on a node, and start its servers elsewhere"
+    )
+    replace.set_defaults(verb=_replace_node)
+    replace.add_argument("node", help="a node that is down, drained or deleted")
 
     login = verbs.add_parser("log-in", help="keep the credential of this Pod's service current")
     login.set_defaults(verb=_log_in)
@@ -79,52 +97,76 @@ def _parser() -> argparse.ArgumentParser:
     wait.add_argument("--pod-ip", required=True)
     wait.add_argument("--http-port", type=int, required=True)
 
-    pool = verbs.add_parser("create-pool", help="create the pool 'default' unless it exists")
+    pool = verbs.add_parser("create-pool", help="create a pool, or apply these settings to it")
     pool.set_defaults(verb=_create_pool)
     pool.add_argument("--secret-file", type=Path, required=True)
     pool.add_argument("--metaserver", action="append", required=True)
     for flag in ("copysets", "replicas", "chunkservers"):
         pool.add_argument(f"--{flag}", type=int, required=True)
+    pool.add_argument("--name", default="default")
+    pool.add_argument("--accept-risk", action="store_true")
     pool.add_argument("--failure-domain", default="")
     for flag in ("disk-class", "quota", "overcommit", "trash-time"):
         pool.add_argument(f"--{flag}")
     return parser
 
 
-def _run(given: argparse.Namespace) -> int:
+def _kubernetes() -> lightkube.Client:
     try:
         import lightkube
     except ImportError:
         raise ConfigError(
             "The Kubernetes client is not installed.", "Run: pip install '.[kubernetes]'"
         ) from None
-    from csi_driver.operator.founding import Founding
-    from csi_driver.operator.keyring_plan import Wanted
-    from csi_driver.operator.loop import Operator
-    from csi_driver.operator.release import Release
-    from csi_driver.operator.security import Security
-
     logging.getLogger("httpx2").setLevel(logging.WARNING)
     try:
-        api = lightkube.Client(lightkube.KubeConfig.from_service_account(), trust_env=False)
+        return lightkube.Client(lightkube.KubeConfig.from_service_account(), trust_env=False)
     except lightkube.ConfigError as error:
         raise ConfigError(
             f"There is no service account: {error}.", "The operator runs in the chart's Pod."
         ) from None
+
+
+def _run(given: argparse.Namespace) -> int:
+    api = _kubernetes()
+    from csi_driver.operator.founding import Founding
+    from csi_driver.operator.keyring_plan import Wanted
+    from csi_driver.operator.loop import Operator, Settings
+    from csi_driver.operator.release import Release
+    from csi_driver.operator.security import Security
+
     release = Release(api, given.namespace, given.release, given.values_digest, given.statefulsets)
     founding = Founding(release, given.record, given.secret, given.create_secret, given.driver_name)
     wanted = Wanted(**{each.name: getattr(given, each.name) for each in fields(Wanted)})
     security = Security(release, founding, given.keyring_secret, given.clients_secret, wanted)
-    operator = Operator(
-        release,
-        founding,
-        security,
-        parse_addresses(given.metaserver),
-        given.host_class,
-        given.host_directory,
-    )
+    settings = Settings(**{each.name: getattr(given, each.name) for each in fields(Settings)})
+    operator = Operator(release, founding, security, parse_addresses(given.metaserver), settings)
     host = f"[{given.pod_ip}]" if ":" in given.pod_ip else given.pod_ip
     return run_service(PROGRAM, lambda stop: operator.run(f"{host}:{given.http_port}", stop))
+
+
+def _replace_node(given: argparse.Namespace) -> int:
+    api = _kubernetes()
+    import httpx2
+
+    from csi_driver.operator.release import Release
+    from csi_driver.operator.replacement import Replacement
+    from curve_py.client import Cluster
+
+    if "OPERATOR_RELEASE" not in (known := os.environ):
+        raise ConfigError("This is not the operator's Pod.", "Run the command there.")
+    release = Release(api, known["OPERATOR_NAMESPACE"], known["OPERATOR_RELEASE"], "", 0)
+    addresses, ids = known["CURVE_METASERVERS"].split(","), known["OPERATOR_METASERVER_IDS"].split()
+    with Cluster.connect(metaservers=addresses, secret=known["CURVE_SECRET_FILE"]) as cluster:
+        try:
+            pods = Replacement(release, cluster, known["OPERATOR_RECORD"], ids).replace(given.node)
+        except httpx2.HTTPError as error:
+            problem = f"A call of the Kubernetes API failed: {error}"
+            raise UnavailableError(problem, "Repeat the command.") from None
+    print(f"The data on {given.node} is given up.")
+    if pods:
+        print(f"{', '.join(pods)} start empty on other nodes. `curve health` shows the progress.")
+    return 0
 
 
 def _log_in(given: argparse.Namespace) -> int:
@@ -150,14 +192,14 @@ def _await_founding(given: argparse.Namespace) -> int:
 
 
 def _create_pool(given: argparse.Namespace) -> int:
-    from csi_driver.operator.first_pool import POOL_NAME, create_first_pool
+    from csi_driver.operator.first_pool import create_first_pool
     from curve_py.access.credential import Credential
     from curve_py.pool_settings import pool_settings
     from curve_py.proto import meta_pb2 as pb
     from curve_py.service.meta_client import MetaClient
 
     request = pb.CreatePoolRequest(
-        name=POOL_NAME,
+        name=given.name,
         copyset_count=given.copysets,
         auto_grow=not given.copysets,
         replica_count=given.replicas,
@@ -167,5 +209,5 @@ def _create_pool(given: argparse.Namespace) -> int:
     with MetaClient(
         parse_addresses(given.metaserver), Credential.load(given.secret_file)
     ) as client:
-        create_first_pool(client, request, given.chunkservers, _POOL_SECONDS)
+        create_first_pool(client, request, given.chunkservers, _POOL_SECONDS, given.accept_risk)
     return 0

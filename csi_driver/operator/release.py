@@ -6,6 +6,8 @@ and raises the Kubernetes client's errors.
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Literal, TypeVar
 
@@ -17,8 +19,8 @@ from lightkube.resources.core_v1 import ConfigMap, PersistentVolumeClaim, Pod, S
 
 Component = Literal["metaserver", "chunkserver"]
 
-_INSTANCE_LABEL = "app.kubernetes.io/instance"
-_COMPONENT_LABEL = "app.kubernetes.io/component"
+INSTANCE_LABEL = "app.kubernetes.io/instance"
+COMPONENT_LABEL = "app.kubernetes.io/component"
 _ZONE_LABEL = "curve.storage/zone"
 _VALUES_ANNOTATION = "curve.storage/values-digest"
 _Named = TypeVar("_Named", ConfigMap, Secret)
@@ -37,6 +39,16 @@ class ServerPod:
     is_outdated: bool = False  # The Pod is of an earlier template, and is not being deleted.
 
 
+@contextlib.contextmanager
+def unless_gone() -> Iterator[None]:
+    """Ends the block if an object does not exist."""
+    try:
+        yield
+    except ApiError as error:
+        if error.status.code != 404:
+            raise
+
+
 class NotAppliedError(Exception):
     """The StatefulSets are not those of this operator's revision of the release."""
 
@@ -52,19 +64,16 @@ class Release:
     @property
     def labels(self) -> dict[str, str]:
         """For the objects that the operator creates."""
-        return {"app.kubernetes.io/name": "curve", _INSTANCE_LABEL: self.name}
+        return {"app.kubernetes.io/name": "curve", INSTANCE_LABEL: self.name}
 
     def find(self, kind: type[_Named], name: str) -> _Named | None:
-        try:
+        with unless_gone():
             return self.api.get(kind, name, namespace=self.namespace)
-        except ApiError as error:
-            if error.status.code == 404:
-                return None
-            raise
+        return None
 
     def server_claims(self) -> list[PersistentVolumeClaim]:
         servers = in_(["metaserver", "chunkserver"])
-        labels: LabelSelector = {_INSTANCE_LABEL: self.name, _COMPONENT_LABEL: servers}
+        labels: LabelSelector = {INSTANCE_LABEL: self.name, COMPONENT_LABEL: servers}
         return list(self.api.list(PersistentVolumeClaim, namespace=self.namespace, labels=labels))
 
     def pods(self) -> list[Pod]:
@@ -98,7 +107,7 @@ def _servers_of(statefulset: StatefulSet, pods: dict[str | None, Pod]) -> list[S
     assert statefulset.metadata
     assert statefulset.spec
     assert statefulset.status
-    kind = (statefulset.spec.selector.matchLabels or {})[_COMPONENT_LABEL]
+    kind = (statefulset.spec.selector.matchLabels or {})[COMPONENT_LABEL]
     component: Component = "metaserver" if kind == "metaserver" else "chunkserver"
     servers = []
     for ordinal in range(statefulset.spec.replicas or 0):

@@ -25,6 +25,7 @@ from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.resources.core_v1 import ConfigMap, Pod, Secret
 
 from csi_driver.operator.founding import Founding
+from csi_driver.operator.host_directories import earlier_volumes
 from csi_driver.operator.keyring_plan import Kept, Wanted, planned
 from csi_driver.operator.login import SECRET_ITEM, TRUSTED_ITEM
 from csi_driver.operator.release import Release
@@ -105,6 +106,13 @@ class Security:
                 _RESTORE,
             )
         is_new = not record and not self.release.find(Secret, founding.secret_name)
+        if is_new and (earlier := earlier_volumes(self.release, self.release.server_claims())):
+            names = " ".join(sorted(v.metadata.name or "" for v in earlier.values() if v.metadata))
+            raise ConfigError(
+                f"The volumes of an earlier installation exist, and its Secret "
+                f"{self.keyring_secret} is missing.",
+                f"Restore it from your copy. To begin anew instead, run: kubectl delete pv {names}",
+            )
         if is_new and founding.creates_secret and wanted.strict is not False:
             keyring = steps.new_keyring(
                 data_tls=bool(wanted.data_tls), authority=self._users_authority()

@@ -33,14 +33,14 @@ def template(values, version="1.34.0", chart=CHART, apis=()):
 
 
 def render(values=None, **options):
-    """The objects by kind and name, without the hook that runs at an uninstall."""
+    """The objects by kind and name. That of the Job is without its digest."""
     done = template(values or {}, **options)
     assert done.returncode == 0, done.stderr
-    return {
-        (each["kind"], each["metadata"]["name"]): each
-        for each in yaml.load_all(done.stdout, yaml.CSafeLoader)
-        if each and each["metadata"].get("annotations", {}).get("helm.sh/hook") != "pre-delete"
-    }
+    objects = list(filter(None, yaml.load_all(done.stdout, yaml.CSafeLoader)))
+    names = [re.sub("-pool-[0-9a-f]{8}$", "-pool", each["metadata"]["name"]) for each in objects]
+    found = {(each["kind"], name): each for each, name in zip(objects, names, strict=True)}
+    assert len(found) == len(objects)
+    return found
 
 
 def pods(objects):
@@ -152,7 +152,7 @@ def test_a_chunkserver_requests_the_memory_of_its_full_store(values, store_bytes
         capacity_bytes=store_bytes, wal_bytes=log_bytes(store_bytes), data_bytes=store_bytes
     )
     memory = f"{max(512, -(-needed // 2**20))}Mi"
-    assert chunkserver_resources(values) == {"requests": {"cpu": "500m", "memory": memory}}
+    assert chunkserver_resources(values) == {"requests": {"cpu": "200m", "memory": memory}}
 
 
 @pytest.mark.parametrize(
@@ -184,22 +184,30 @@ def test_the_values_of_a_release_are_enough(tmp_path, version):
     large = {"dataBytes": "4TiB"}
     assert chunkserver_resources(large, chart=chart)["requests"]["memory"] == "512Mi"
     automatic = large | {"resources": {"requests": {"memory": "auto"}}}
-    assert chunkserver_resources(automatic, chart=chart) == chunkserver_resources(large)
+    memory = chunkserver_resources(large)["requests"]["memory"]
+    requests = chunkserver_resources(automatic, chart=chart)["requests"]
+    assert requests == {"cpu": "500m", "memory": memory}
     key = ("Deployment", "curve-share-server")
-    assert objects[key] == render()[key]
+    requested = {"requests": {"cpu": "1", "memory": "1Gi"}}  # the releases had other defaults
+    alike = {"csi": {"sidecarResources": requested}}
+    alike |= {name: {"resources": requested} for name in ("shares", "workers")}
+    assert render(alike, chart=chart)[key] == render(alike)[key]
     assert render({"shares": {"replicas": 2}}, chart=chart)[key]["spec"]["replicas"] == 2
     assert key not in render({"shares": {"enabled": False}}, chart=chart)
     changed_blocks = {"snapshots": {"metadata": METADATA}}
-    old = controller_containers(render(changed_blocks, chart=chart))
-    new = controller_containers(render(changed_blocks))
+    old = controller_containers(
+        render(changed_blocks, chart=chart, apis=["cbt.storage.k8s.io/v1alpha1"])
+    )
+    new = controller_containers(render(changed_blocks, apis=["cbt.storage.k8s.io/v1alpha1"]))
     for name in ("snapshotter", "snapshot-metadata"):
         assert (old[name]["image"], old[name]["args"]) == (new[name]["image"], new[name]["args"])
     key = ("VolumeSnapshotClass", "curve")
     assert render(chart=chart, apis=SNAPSHOT_APIS)[key] == render(apis=SNAPSHOT_APIS)[key]
     key = ("StatefulSet", "curve-gateway")
     assert key not in objects
-    assert render(GATEWAYS, chart=chart)[key] == render(GATEWAYS)[key]
-    old, new = (render({"backups": BACKUPS}, chart=c, apis=SNAPSHOT_APIS) for c in (chart, CHART))
+    assert render(GATEWAYS | alike, chart=chart)[key] == render(GATEWAYS | alike)[key]
+    backups = {"backups": BACKUPS} | alike
+    old, new = (render(backups, chart=c, apis=SNAPSHOT_APIS) for c in (chart, CHART))
     for key in (("Deployment", "curve-worker"), ("VolumeSnapshotClass", "curve-backup")):
         assert old[key] == new[key]
     name = "curve-csi-controller"
@@ -216,7 +224,7 @@ def test_the_values_of_a_release_are_enough(tmp_path, version):
 )
 def test_a_restore_begins_only_empty_metaservers_and_creates_nothing(tmp_path, files, flag):
     objects = render({"metaserver": {"restore": True, "joined": {"1": 1}}})
-    assert ("Job", "curve-pool") not in objects
+    assert "Job" not in {kind for kind, _ in objects}
     assert objects["Deployment", "curve-csi-controller"]["spec"]["replicas"] == 0
     script = objects["ConfigMap", "curve-config"]["data"]["metaserver.sh"]
     script = script[script.index("first=") : script.index("# The token")] + 'printf %s "$first"'
@@ -250,7 +258,8 @@ def test_every_pod_takes_pull_secrets_tolerations_and_a_node_selector():
     values |= {"csi": place | controller, "imagePullSecrets": ["one", {"name": "two"}]}
     for name, pod in pods(render(values)).items():
         assert pod["imagePullSecrets"] == [{"name": "one"}, {"name": "two"}], name
-        assert {key: pod[key] for key in place} == place, name
+        assert pod["nodeSelector"] == place["nodeSelector"], name
+        assert pod["tolerations"][-1:] == place["tolerations"], name
         assert all(container["resources"]["requests"] for container in pod["containers"]), name
 
 
@@ -258,6 +267,30 @@ def test_unprivileged_pods_run_in_their_own_group():
     for name, pod in pods(render(GATEWAYS)).items():
         if name not in ("curve-agent", "curve-csi-node", "curve-share-server"):
             assert pod["securityContext"]["runAsGroup"] == 7100, name
+
+
+def test_every_object_of_a_namespace_names_it():
+    values = GATEWAYS | {"monitoring": MONITORED, "dashboard": {"ingress": {"host": "a.example"}}}
+    values["networkPolicy"] = {"enabled": True, "clientNetworks": ["10.0.0.0/24"]}
+    for (kind, name), each in render(values).items():
+        is_global = kind.startswith("Cluster") or kind in ("StorageClass", "CSIDriver")
+        assert each["metadata"].get("namespace") == (None if is_global else "storage"), name
+
+
+def test_each_pool_has_a_container_in_a_job_whose_name_follows_the_values():
+    pools = {"pools": [{"name": "fast", "diskClass": "nvme"}]}
+    jobs = [render(values)["Job", "curve-pool"] for values in ({}, {}, pools)]
+    assert jobs[0]["metadata"]["name"] == jobs[1]["metadata"]["name"] != jobs[2]["metadata"]["name"]
+    _, fast = jobs[2]["spec"]["template"]["spec"]["containers"]
+    assert {"--name=fast", "--replicas=3", "--disk-class=nvme"} <= set(fast["args"])
+    assert "two named" in template({"pools": [{"name": "default"}]}).stderr
+
+
+def test_every_priority_class_can_be_set():
+    classes = dict.fromkeys(("controllerPriorityClassName", "nodePriorityClassName"), "mine")
+    owners = ("metaserver", "chunkserver", "operator", "shares", "workers")
+    done = template({"csi": classes} | {each: {"priorityClassName": "mine"} for each in owners})
+    assert set(re.findall(r'priorityClassName: "?([\w-]+)', done.stdout)) == {"mine"}
 
 
 def test_an_uninstall_keeps_nothing_that_runs():
@@ -273,8 +306,10 @@ def test_the_resizer_fits_the_version_of_kubernetes(version, is_off):
 
 @pytest.mark.parametrize(("api", "gated"), [("v1beta1", ["provisioner", "resizer"]), ("v1", [])])
 def test_the_sidecars_read_attributes_classes_only_where_their_api_is_served(api, gated):
-    objects = render(apis=[f"storage.k8s.io/{api}/VolumeAttributesClass"])
+    version, provisioner = ("1.34.0", ":v6.") if api == "v1" else ("1.33.0", ":v5.")
+    objects = render(version=version, apis=[f"storage.k8s.io/{api}/VolumeAttributesClass"])
     containers = pods(objects)["curve-csi-controller"]["containers"]
+    assert provisioner in containers[1]["image"]
     gate = "--feature-gates=VolumeAttributesClass=true"
     assert [each["name"] for each in containers if gate in each.get("args", ())] == gated
 

@@ -6,12 +6,14 @@ The tests use a bed that is already up and leave it up. Otherwise they start one
 from __future__ import annotations
 
 import signal
+import uuid
 from pathlib import Path
 
 import pytest
 from harness.kubernetes.bed.cluster import Bed
 from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.example_namespace import Namespace
+from harness.kubernetes.workload import Workload
 
 TEST_SECONDS_MAX = 3600  # the first test may have to build the bed
 
@@ -21,10 +23,6 @@ def pytest_collection_modifyitems(items):
         if Path(__file__).parent in item.path.parents and not item.get_closest_marker("timeout"):
             # A signal, unlike the default method, lets the fixtures stop the bed.
             item.add_marker(pytest.mark.timeout(TEST_SECONDS_MAX, method="signal"))
-
-
-def pytest_terminal_summary(terminalreporter):
-    terminalreporter.write_line("On the Kubernetes test bed, external-attacher is a stand-in.")
 
 
 @pytest.fixture(scope="session")
@@ -70,3 +68,11 @@ def example(curve):
         return all(claim.get("namespace") != namespace.name for claim in claims)
 
     eventually_on_bed(volumes_are_deleted, "the example's volumes to be deleted")
+
+
+@pytest.fixture
+def workload(curve):
+    running = Workload(curve, f"writer-{uuid.uuid4().hex[:8]}")
+    running.start(curve.nodes[1])
+    yield running
+    running.delete()

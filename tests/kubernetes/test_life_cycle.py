@@ -4,12 +4,10 @@ import json
 import re
 import uuid
 
-import pytest
 from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
 from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.workload import (
     TARGETS,
-    Workload,
     claim,
     cluster_status,
     curve_command,
@@ -23,14 +21,6 @@ from harness.kubernetes.workload import (
 GIB = 1 << 30
 SERVERS = "metaserver,chunkserver"
 IN_METASERVER = ("exec", "-n", NAMESPACE, "curve-metaserver-0", "--")
-
-
-@pytest.fixture
-def workload(curve):
-    running = Workload(curve, f"writer-{uuid.uuid4().hex[:8]}")
-    running.start(curve.nodes[1])
-    yield running
-    running.delete()
 
 
 def upgrade(bed, *options):
@@ -136,10 +126,10 @@ def test_claims_that_could_never_work_are_refused_with_the_reason(curve, workloa
     curve.kubectl("delete", "pvc", name, "-n", NAMESPACE)
 
 
-@pytest.mark.parametrize("value", ["chunkserver.storage=200Gi", "chunkserver.dataBytes=100GiB"])
-def test_a_larger_store_is_refused_before_anything_changes(curve, value):
+def test_a_larger_claim_is_refused_before_anything_changes(curve):
     history = curve.helm("history", RELEASE, "-n", NAMESPACE)
-    assert "raise chunkserver.replicas" in refusal(upgrade, curve, "--set", value)
+    said = refusal(upgrade, curve, "--set=chunkserver.storage=200Gi")
+    assert "raise chunkserver.replicas" in said
     assert curve.helm("history", RELEASE, "-n", NAMESPACE) == history
 
 

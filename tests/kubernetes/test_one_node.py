@@ -7,6 +7,7 @@ from harness.kubernetes.example_namespace import Namespace
 from harness.kubernetes.share_access import mount, served, volume_of, wait_for_mount
 from harness.kubernetes.workload import Workload, curve_command, refusal
 
+COMPONENT = "app.kubernetes.io/component"
 APART = ("--set=allowSharedNodes=false", "--set=metaserver.replicas=1")
 
 
@@ -40,12 +41,17 @@ def test_a_failed_installation_can_be_removed_or_corrected(one_node):
     assert bed.get("jobs", "-n", NAMESPACE)["items"]
     bed.helm("uninstall", RELEASE, "-n", NAMESPACE)
     eventually_on_bed(
-        lambda: not bed.get("pods,jobs", "-n", NAMESPACE)["items"], "the Pods to go", seconds=300
+        lambda: not bed.get("pods", "-n", NAMESPACE, f"-l{COMPONENT}!=pool")["items"],
+        "the Pods to go",
+        seconds=300,
     )
+    [left] = bed.get("jobs", "-n", NAMESPACE)["items"]
+    assert left["spec"]["activeDeadlineSeconds"]
+    bed.kubectl("delete", "jobs", "--all", "-n", NAMESPACE)
 
     # Three chunkservers on one node are not three servers, so the pool is refused.
     refusal(bed.install_chart, "--timeout=10s", *APART)
-    log = ("logs", "job/curve-pool", "-n", NAMESPACE)
+    log = ("logs", f"-l{COMPONENT}=pool", "-n", NAMESPACE)
     eventually_on_bed(lambda: "different servers" in bed.kubectl(*log), "the refusal", seconds=300)
 
     corrected = ("--reuse-values", "--set=allowSharedNodes=true")

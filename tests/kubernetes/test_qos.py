@@ -2,19 +2,9 @@
 
 import json
 
-import pytest
 from harness.kubernetes.bed.commands import eventually_on_bed
 from harness.kubernetes.share_access import events, volume_of
 from harness.kubernetes.workload import claim, curve_command, pod
-
-
-@pytest.fixture
-def bed(session_bed):
-    """Replaces the usual bed, whose API server lacks the beta API that these sidecars read."""
-    session_bed.down()
-    session_bed.up(nodes=1, beta_apis=["storage.k8s.io/v1beta1"])
-    yield session_bed
-    session_bed.down()
 
 
 def attributes_class(name, **parameters):

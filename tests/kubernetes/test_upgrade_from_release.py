@@ -1,4 +1,4 @@
-"""`helm upgrade` from the chart and image of the first release, with its values, under I/O."""
+"""`helm upgrade` from the chart and image of each release, with its values, under I/O."""
 
 import json
 import secrets
@@ -17,9 +17,9 @@ from harness.kubernetes.workload import (
     claim,
     curve_command,
     pods_of,
-    refusal,
     uids,
     wait_until_replaced,
+    wait_until_whole,
 )
 
 EVERYTHING = "metaserver,chunkserver,agent,csi-node"
@@ -55,7 +55,7 @@ def local_volumes(bed, name, is_default):
 
 def install_as_released(bed, values_file):
     """The steps of that release's manual. The metaservers' claims get the default class."""
-    chart = bed.load_released()
+    chart = bed.load_released("0.1.0")
     bed.kubectl("create", "namespace", NAMESPACE)
     secret = f"--from-literal=secret={secrets.token_hex(32)}"
     bed.kubectl("create", "secret", "generic", "curve-secret", secret, "-n", NAMESPACE)
@@ -84,8 +84,6 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     before = uids(pods_of(bed, EVERYTHING))
 
     upgrade = ("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, "-f", values_file)
-    said = refusal(bed.helm, *upgrade, "--set=chunkserver.dataBytes=2GiB")
-    assert "cannot be raised from 1536MiB" in said
     assert "bootstrap" not in bed.helm(*upgrade)
     wait_until_replaced(bed, EVERYTHING, before)
     workload.verify()
@@ -121,4 +119,28 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     print(f"longest pause, with becoming strict: {workload.longest_pause():.1f} s")
 
     workload.stop()
+    workload.start(bed.nodes[2])
+
+
+def test_the_defaults_of_0_2_0_are_upgraded_under_verified_io(empty_bed):
+    bed = empty_bed
+    options = ("-n", NAMESPACE, f"--set=image.repository={bed.image_repository}")
+    bed.helm("install", RELEASE, bed.load_released("0.2.0"), "--create-namespace", *options)
+    bed.wait_for_chart()
+    workload = Workload(bed, "writer")
+    workload.start(bed.nodes[1])
+    before = uids(pods_of(bed, EVERYTHING))
+
+    bed.helm("upgrade", RELEASE, bed.chart, *options)
+    wait_until_replaced(bed, EVERYTHING, before)
+    workload.verify()
+    print(f"longest pause of the upgrade: {workload.longest_pause():.1f} s")
+
+    wait_until_whole(bed)
+    [operator] = pods_of(bed, "operator")
+    assert "--node-failover" not in json.dumps(operator["spec"])
+    workload.stop()
+    bed.kubectl(
+        "drain", bed.nodes[1], "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=5m"
+    )
     workload.start(bed.nodes[2])

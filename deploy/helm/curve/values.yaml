@@ -83,7 +83,7 @@ metaserver:
   priorityClassName: system-cluster-critical
   # Resources of each metaserver.
   resources:
-    requests: { cpu: 250m, memory: 256Mi }
+    requests: { cpu: 100m, memory: 256Mi }
   # Nodes that may run metaservers.
   nodeSelector: {}
   # Tolerations of the metaservers.
@@ -92,6 +92,9 @@ metaserver:
 chunkserver:
   # Chunkservers in each zone that has no `replicas` of its own. Each Pod has one store on one disk.
   replicas: 3
+  # Each node with these labels that has no chunkserver gets one by itself, in addition to `replicas`.
+  # The value cannot be taken back once such chunkservers exist.
+  autoNodeSelector: {}
   # Set it if nodes with chunkservers also use volumes. The chunkserver then runs as root with only
   # IPC_LOCK and SYS_RESOURCE, so that it never waits for memory that its own clients must free.
   besideClients: false
@@ -105,29 +108,32 @@ chunkserver:
   # With `Block`, the size of the WAL's claim.
   logStorage: 16Gi
   # With `Filesystem`, the size of a store; its WAL takes a tenth more. Empty: 80GiB, and in a host
-  # directory at most half of the free space.
+  # directory at most half of the free space. Existing stores grow to a larger value, and never shrink.
   dataBytes: ""
   # Class of the disks, such as nvme, ssd or hdd. Empty: each chunkserver detects it.
   diskClass: ""
   # Priority class of the chunkservers.
   priorityClassName: system-cluster-critical
   # Resources of each chunkserver. The memory request `auto` is what a full store needs, and at
-  # least 512Mi. It stays within a memory limit, if you set one.
+  # least 512Mi. It stays within a memory limit, if you set one. A busy chunkserver uses a whole
+  # CPU; request that much where other Pods compete for it.
   resources:
-    requests: { cpu: 500m, memory: auto }
+    requests: { cpu: 200m, memory: auto }
   # Nodes that may run chunkservers.
   nodeSelector: {}
   # Tolerations of the chunkservers.
   tolerations: []
 
 pool:
-  # Create the pool `default` after an install or upgrade, unless it exists.
+  # Create the pool `default`, and apply the values below to it at each upgrade.
   create: true
   # Copysets of that pool, a power of two. 0 chooses the number from the disks, and lets the pool grow with them.
   copysets: 0
-  # Replicas of each copyset. It cannot change later.
+  # Replicas of each copyset.
   replicas: 3
-  # Use only disks of this class. Each upgrade applies this value and the next three. Empty leaves
+  # Allow an upgrade to lower `replicas`, or to change it to 2.
+  acceptRisk: false
+  # Use only disks of this class. For this value and the next three, empty leaves
   # the pool's setting as it is, and `none` removes it.
   diskClass: ""
   # Limit of the sum of the volumes' sizes, such as 10Ti.
@@ -137,7 +143,16 @@ pool:
   # How long the volume of a deleted claim stays in the trash, such as 7d.
   trashTime: ""
 
+# Further pools, such as `[{name: fast, diskClass: nvme}]`. Each takes the keys of `pool` except `create`.
+# A StorageClass selects one by its parameter `pool`. A pool that you take off the list stays.
+pools: []
+
 operator:
+  # Fence a node that has stopped reporting, and let its Pods start elsewhere. With `auto`, this is on
+  # unless the installation began with a version before 0.3.0.
+  nodeFailover: auto
+  # Priority class of the operator.
+  priorityClassName: system-cluster-critical
   # Resources of the operator, and of the Job that creates the pool.
   resources:
     requests: { cpu: 20m, memory: 128Mi }
@@ -155,6 +170,10 @@ csi:
   controllerNodeSelector: {}
   # Tolerations of the controller.
   controllerTolerations: []
+  # Priority class of the controller.
+  controllerPriorityClassName: system-cluster-critical
+  # Priority class of the agent and the node plugin.
+  nodePriorityClassName: system-node-critical
   # The kubelet's root directory on the nodes.
   kubeletDir: /var/lib/kubelet
   # The node agent's directory on the nodes.
@@ -184,24 +203,27 @@ csi:
     requests: { cpu: 100m, memory: 256Mi }
   # Resources of the node plugin.
   driverResources:
-    requests: { cpu: 50m, memory: 128Mi }
+    requests: { cpu: 10m, memory: 128Mi }
   # Resources of the controller.
   controllerResources:
-    requests: { cpu: 50m, memory: 128Mi }
+    requests: { cpu: 10m, memory: 128Mi }
   # Resources of each sidecar.
   sidecarResources:
-    requests: { cpu: 10m, memory: 32Mi }
+    requests: { cpu: 5m, memory: 32Mi }
   sidecars:
-    # Image of external-provisioner.
-    provisioner: registry.k8s.io/sig-storage/csi-provisioner:v5.3.0
+    # Image of external-provisioner. Empty: `registry.k8s.io/sig-storage/csi-provisioner:v6.4.1`, or
+    # `v5.3.0` before Kubernetes 1.34.
+    provisioner: ""
     # Image of external-attacher.
-    attacher: registry.k8s.io/sig-storage/csi-attacher:v4.10.0
-    # Image of external-resizer.
-    resizer: registry.k8s.io/sig-storage/csi-resizer:v1.14.0
+    attacher: registry.k8s.io/sig-storage/csi-attacher:v4.13.1
+    # Image of external-resizer. Empty: `registry.k8s.io/sig-storage/csi-resizer:v2.3.1`, or `v1.14.0`
+    # before Kubernetes 1.34.
+    resizer: ""
     # Image of external-snapshotter's sidecar.
     snapshotter: registry.k8s.io/sig-storage/csi-snapshotter:v8.4.0
-    # Image of external-snapshot-metadata.
-    snapshotMetadata: registry.k8s.io/sig-storage/csi-snapshot-metadata:v0.1.0
+    # Image of external-snapshot-metadata. Empty: `registry.k8s.io/sig-storage/csi-snapshot-metadata:v1.0.0`,
+    # or `v0.1.0` if the cluster has only the CRD of version `v1alpha1`.
+    snapshotMetadata: ""
     # Image of node-driver-registrar.
     registrar: registry.k8s.io/sig-storage/csi-node-driver-registrar:v2.15.0
     # Image of livenessprobe.
@@ -211,6 +233,9 @@ snapshots:
   # Run the snapshotter, which serves VolumeSnapshots. It waits while the cluster has no snapshot
   # CRDs. Clones of claims and scheduled snapshots do not need it.
   enabled: true
+  # Sync a mounted file system before each snapshot, for up to 3 s. With `auto`, this is on unless the
+  # installation began with a version before 0.3.0.
+  syncFirst: auto
   # Also serve VolumeGroupSnapshots. Install their CRDs (`v1beta2`) first, because the snapshotter
   # otherwise waits for them and takes no snapshots at all.
   groups: false
@@ -225,7 +250,7 @@ snapshots:
   deletionPolicy: Delete
   metadata:
     # Serve the allocated and changed blocks of snapshots to backup programs. It needs the CRD
-    # SnapshotMetadataService (`v1alpha1`), and gives the controller the servers' seccomp profile.
+    # SnapshotMetadataService, and gives the controller the servers' seccomp profile.
     enabled: false
     # A Secret of type `kubernetes.io/tls`, for the name `RELEASE-snapshot-metadata.NAMESPACE.svc`.
     tlsSecret: ""
@@ -274,7 +299,7 @@ workers:
   priorityClassName: system-cluster-critical
   # Resources of each worker.
   resources:
-    requests: { cpu: 100m, memory: 400Mi }
+    requests: { cpu: 10m, memory: 400Mi }
   # Nodes that may run workers.
   nodeSelector: {}
   # Tolerations of the workers. Empty: those of the metaservers.
@@ -299,7 +324,7 @@ shares:
   priorityClassName: system-cluster-critical
   # Resources of each share server, with the Ganesha processes of all its shares.
   resources:
-    requests: { cpu: 100m, memory: 256Mi }
+    requests: { cpu: 10m, memory: 256Mi }
   # Nodes that may run share servers. They run only on nodes that may also use volumes.
   nodeSelector: {}
   # Tolerations of the share servers, which `csi.tolerations` must cover. Empty: those that the
@@ -326,6 +351,17 @@ gateways:
   nodeSelector: {}
   # Tolerations of the gateways. Empty: those of the metaservers.
   tolerations: []
+
+dashboard:
+  ingress:
+    # The host name of an Ingress for the dashboard and the REST API of a strict cluster. Empty: no Ingress.
+    host: ""
+    # Its IngressClass. Empty: the cluster's default.
+    className: ""
+    # The Secret with the certificate for that host. Empty: the controller's default certificate.
+    tlsSecret: ""
+    # Further annotations. The controller must reach the metaservers by HTTPS.
+    annotations: {}
 
 monitoring:
   # Further labels of the PodMonitor and the PrometheusRule, by which your Prometheus selects them.
@@ -357,7 +393,8 @@ seccomp:
   localhostProfile: ""
 
 # The StorageClasses to create. Each has `name`, `default`, `fsType`, `reclaimPolicy` and
-# `parameters` (docs/reference/csi.md#storageclass-parameters).
+# `parameters` (docs/reference/csi.md#storageclass-parameters). A new class without parameters gets
+# `trimInterval: 24h`, so that deleted files return their space.
 storageClasses:
   - name: curve
     default: false

@@ -54,8 +54,27 @@ def pod(name, script, node=None, mounts=(), devices=(), read_only=False):
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
 
 
+def stateful_set(one_pod, node):
+    """A StatefulSet of this Pod, which prefers the node."""
+    name = one_pod["metadata"]["name"]
+    there = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
+    wish = [{"weight": 100, "preference": {"matchExpressions": [there]}}]
+    spec = one_pod["spec"] | {"restartPolicy": "Always"}
+    spec["affinity"] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": wish}}
+    metadata = {"labels": {"app": name}, "annotations": one_pod["metadata"].get("annotations", {})}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "metadata": {"name": name},
+        "spec": {
+            "selector": {"matchLabels": {"app": name}},
+            "template": {"metadata": metadata, "spec": spec},
+        },
+    }
+
+
 def curve_command(bed, *words):
-    return bed.kubectl("exec", "-n", NAMESPACE, "curve-metaserver-0", "--", "curve", *words)
+    return bed.kubectl("exec", "-n", NAMESPACE, "service/curve-metaserver", "--", "curve", *words)
 
 
 def cluster_status(bed):
@@ -83,6 +102,16 @@ def wait_until_replaced(bed, component, old_uids):
         return is_ready and len(pods) >= len(old_uids) and not uids(pods) & old_uids
 
     eventually_on_bed(is_replaced, f"new Pods of {component}", seconds=900)
+
+
+def wait_until_whole(bed):
+    """The budget lets a server go only while all replicas are healthy."""
+    bed.wait_for_chart()
+    eventually_on_bed(
+        lambda: bed.get("pdb", "curve-servers", "-n", NAMESPACE)["status"]["disruptionsAllowed"],
+        "a whole cluster",
+        seconds=600,
+    )
 
 
 class Workload:
@@ -114,6 +143,25 @@ class Workload:
         self.bed.apply(pod(self.name, script, node, ["ext4", "xfs"], ["raw"]), self.namespace)
         self.kubectl("wait", "--for=condition=Ready", f"pod/{self.name}", "--timeout=10m")
         self.verify()
+
+    def start_stateful(self, node):
+        """Starts a StatefulSet on this node. Each later Pod goes on at the last record."""
+        last = f"$(( $(stat -c %s {TARGETS['ext4']} || echo {RECORD_BYTES}) / {RECORD_BYTES} - 1 ))"
+        template = pod("writer", f"FIRST={last}{SCRIPT}", None, ["ext4", "xfs"], ["raw"])
+        self.bed.apply(stateful_set(template, node), self.namespace)
+        self.follow("writer-0")
+
+    def follow(self, name):
+        """Waits until a Pod of this name runs on another node than the last one did."""
+
+        def node():
+            found = self.bed.get("-n", self.namespace, "pod", name)
+            return found["status"]["phase"] == "Running" and found["spec"]["nodeName"]
+
+        self.name = name
+        self.node = eventually_on_bed(
+            node, name, holds=lambda found: found and found != self.node, pause_seconds=0.5
+        )
 
     def stop(self):
         self.verify()

@@ -9,7 +9,7 @@ from harness.paths import TESTS
 
 WAIT_NAMES = re.compile(r"_?(eventually(_async)?|until|wait_for|wait_until)")
 # The first is the wait, the second holds the examples, and the third runs alone in an image.
-EXEMPT = {"harness/wait.py", "unit/harness/test_conventions.py", "kubernetes/stand_ins/attacher.py"}
+EXEMPT = {"harness/wait.py", "unit/harness/test_conventions.py"}
 
 
 def is_test_module(name):

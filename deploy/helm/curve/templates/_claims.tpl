@@ -68,7 +68,7 @@ initContainers:
 {{- end -}}
 
 {{- define "curve.addCapacity" -}}
-Nothing was changed. To add capacity, add chunkservers: raise chunkserver.replicas, or a zone's replicas. For larger disks see docs/guides/kubernetes-operating.md, Adding capacity.
+Nothing was changed. To add capacity, raise chunkserver.replicas or a zone's replicas, or chunkserver.dataBytes if the disks have room. For larger disks see docs/guides/kubernetes-operating.md, Adding capacity.
 {{- end -}}
 
 {{/* A store must not land on a Curve volume. Also takes `existing`, the StatefulSet if there is one. */}}
@@ -104,7 +104,7 @@ Nothing was changed. To add capacity, add chunkservers: raise chunkserver.replic
 {{- if eq .metadata.name $.name -}}
 {{- $was := .spec.resources.requests.storage -}}
 {{- if ne (include "curve.bytes" (dict "size" $was "bare" 1000)) (include "curve.bytes" (dict "size" $size "bare" 1000)) -}}
-{{- fail (printf "%s.%s cannot change from %s to %s: the servers' claims and stores keep their size. %s" $.component $.sizeKey $was $size (include "curve.addCapacity" .)) -}}
+{{- fail (printf "%s.%s cannot change from %s to %s: Kubernetes does not let a StatefulSet's claims change. %s" $.component $.sizeKey $was $size (include "curve.addCapacity" .)) -}}
 {{- end -}}
 {{- if ne (default "" .spec.storageClassName) $class -}}
 {{- fail (printf "%s.storageClassName cannot change from %q to %q: the servers' data is on their claims. Nothing was changed. Give the values of the installation again (helm get values)." $.component (default "" .spec.storageClassName) $class) -}}
@@ -127,21 +127,4 @@ Nothing was changed. To add capacity, add chunkservers: raise chunkserver.replic
     resources:
       requests:
         storage: {{ $size | quote }}
-{{- end -}}
-
-{{/* A store keeps the size that it was formatted with. Takes `root` and `existing`. */}}
-{{- define "curve.checkDataBytes" -}}
-{{- $wanted := include "curve.dataBytes" .root -}}
-{{- if and .existing $wanted -}}
-{{- $annotations := default dict .existing.metadata.annotations -}}
-{{- $was := get $annotations "curve.storage/data-bytes" -}}
-{{- if not (hasKey $annotations "curve.storage/data-bytes") -}}
-{{- /* Version 0.1.0 has the size only in its script. */ -}}
-{{- $config := lookup "v1" "ConfigMap" .root.Release.Namespace (printf "%s-config" (include "curve.name" .root)) -}}
-{{- $was = dig "data" "chunkserver.sh" "" $config | regexFind "data_bytes = \"[^\"]*" | trimPrefix "data_bytes = \"" | default $wanted -}}
-{{- end -}}
-{{- if gt (include "curve.bytes" (dict "size" $wanted "bare" 1024) | int64) (include "curve.bytes" (dict "size" $was "bare" 1024) | int64) -}}
-{{- fail (printf "chunkserver.dataBytes cannot be raised from %s to %s: a store keeps the size that it was formatted with. %s" (default "its automatic size" $was) $wanted (include "curve.addCapacity" .)) -}}
-{{- end -}}
-{{- end -}}
 {{- end -}}

@@ -105,6 +105,15 @@ curve.storage/zone: {{ .zone.name }}
 {{- end -}}
 {{- end -}}
 
+{{/* The StatefulSet of a `zone` whose size the operator sets, and the labels of its nodes, as JSON. Empty: none. */}}
+{{- define "curve.autoNodes" -}}
+{{- with .root.Values.chunkserver.autoNodeSelector -}}
+{{- $set := printf "%s-chunkserver%s-auto" (include "curve.name" $.root) (include "curve.zoneSuffix" $.zone) -}}
+{{- if gt (len $set) 52 }}{{ fail (printf "%s is longer than 52 characters: a shorter name of the release or the zone is needed" $set) }}{{ end -}}
+{{- dict "name" $set "labels" (merge (dict) (default dict $.zone.nodeSelector) . $.root.Values.chunkserver.nodeSelector) | toJson -}}
+{{- end -}}
+{{- end -}}
+
 {{- define "curve.chunkserverCount" -}}
 {{- $count := 0 -}}
 {{- range .Values.zones -}}
@@ -141,14 +150,14 @@ curve.storage/zone: {{ .zone.name }}
 {{- end -}}
 {{- end -}}
 
-{{/* What the first pool must keep its replicas apart by. Empty: the widest domain that is possible. */}}
+{{/* What keeps a pool's `replicas` apart. Empty: the widest domain that is possible. */}}
 {{- define "curve.failureDomain" -}}
 {{- $count := 0 -}}
-{{- range .Values.zones -}}
-{{- if ne (include "curve.zoneReplicas" (dict "root" $ "zone" .)) "0" }}{{ $count = add1 $count }}{{ end -}}
+{{- range .root.Values.zones -}}
+{{- if ne (include "curve.zoneReplicas" (dict "root" $.root "zone" .)) "0" }}{{ $count = add1 $count }}{{ end -}}
 {{- end -}}
-{{- if and (gt $count 1) (ge $count (int .Values.pool.replicas)) }}zone
-{{- else if not (include "curve.sharedNodes" .) }}server
+{{- if and (gt $count 1) (ge $count (int .replicas)) }}zone
+{{- else if not (include "curve.sharedNodes" .root) }}server
 {{- end -}}
 {{- end -}}
 
@@ -184,10 +193,33 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
+{{/* The same for a Pod without data, on which other nodes depend. It leaves a silent node at once, and
+     not after Kubernetes' five minutes. */}}
+{{- define "curve.promptScheduling" -}}
+{{- $leaves := dict "key" "node.kubernetes.io/unreachable" "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 0 -}}
+{{- include "curve.scheduling" (dict "nodeSelector" .nodeSelector "tolerations" (prepend (default list .tolerations) $leaves)) -}}
+{{- end -}}
+
+{{/* Takes `values`, the `key` of the class in them, and its `default` for the values of earlier versions. */}}
+{{- define "curve.priorityClass" -}}
+{{- with dig .key .default (default dict .values) }}priorityClassName: {{ quote . }}{{ end -}}
+{{- end -}}
+
+{{/* "true" unless the installation began with a version before 0.3.0, whose behaviour then stays. */}}
+{{- define "curve.hasNewDefaults" -}}
+{{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-metaserver" (include "curve.name" .)) -}}
+{{- if $existing }}{{ dig "metadata" "annotations" "curve.storage/new-defaults" "" $existing }}{{ else }}true{{ end -}}
+{{- end -}}
+
+{{/* "true" if `value` is true, or is `auto` or missing in an installation with the new defaults. */}}
+{{- define "curve.isOn" -}}
+{{- if kindIs "bool" .value }}{{ if .value }}true{{ end }}{{ else }}{{ include "curve.hasNewDefaults" .root }}{{ end -}}
+{{- end -}}
+
 {{/* Of the operator and the pool's Job. By default they may run wherever the metaservers may. */}}
 {{- define "curve.operatorScheduling" -}}
 {{- $operator := default dict .Values.operator -}}
-{{- include "curve.scheduling" (dict "nodeSelector" $operator.nodeSelector "tolerations" (default .Values.metaserver.tolerations $operator.tolerations)) -}}
+{{- include "curve.promptScheduling" (dict "nodeSelector" $operator.nodeSelector "tolerations" (default .Values.metaserver.tolerations $operator.tolerations)) -}}
 {{- end -}}
 
 {{- define "curve.operatorResources" -}}
@@ -197,7 +229,7 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{/* The values of `shares` as YAML. `helm upgrade --reuse-values` from 0.1.0 ignores values.yaml, so its
      defaults are repeated here. */}}
 {{- define "curve.shares" -}}
-{{- $shares := dict "enabled" true "replicas" 3 "directory" "/var/lib/curve-share-server" "leaseSeconds" 15 "graceSeconds" 20 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "100m" "memory" "256Mi")) -}}
+{{- $shares := dict "enabled" true "replicas" 3 "directory" "/var/lib/curve-share-server" "leaseSeconds" 15 "graceSeconds" 20 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "10m" "memory" "256Mi")) -}}
 {{- range $key, $value := .Values.shares }}{{ $_ := set $shares $key $value }}{{ end -}}
 {{- toYaml $shares -}}
 {{- end -}}
@@ -211,7 +243,7 @@ tolerations: {{- toYaml . | nindent 2 }}
 
 {{/* The values of `workers` as YAML, with their defaults for the same reason. */}}
 {{- define "curve.workers" -}}
-{{- $workers := dict "enabled" true "replicas" 1 "backupsMax" 2 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "100m" "memory" "400Mi")) -}}
+{{- $workers := dict "enabled" true "replicas" 1 "backupsMax" 2 "priorityClassName" "system-cluster-critical" "resources" (dict "requests" (dict "cpu" "10m" "memory" "400Mi")) -}}
 {{- range $key, $value := .Values.workers }}{{ $_ := set $workers $key $value }}{{ end -}}
 {{- toYaml $workers -}}
 {{- end -}}
@@ -228,7 +260,11 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- $snapshots := dict "enabled" true "groups" false "createClasses" "auto" "className" "curve" "defaultClass" true "deletionPolicy" "Delete" "metadata" (dict "enabled" false) -}}
 {{- range $key, $value := .Values.snapshots }}{{ $_ := set $snapshots $key $value }}{{ end -}}
 {{- $_ := set $snapshots "image" (.Values.csi.sidecars.snapshotter | default "registry.k8s.io/sig-storage/csi-snapshotter:v8.4.0") -}}
-{{- $_ := set $snapshots "metadataImage" (.Values.csi.sidecars.snapshotMetadata | default "registry.k8s.io/sig-storage/csi-snapshot-metadata:v0.1.0") -}}
+{{- /* The sidecar and the object that announces it must both fit the CRD. */ -}}
+{{- $isAlpha := and (.Capabilities.APIVersions.Has "cbt.storage.k8s.io/v1alpha1") (not (.Capabilities.APIVersions.Has "cbt.storage.k8s.io/v1beta1")) -}}
+{{- $image := .Values.csi.sidecars.snapshotMetadata | default (print "registry.k8s.io/sig-storage/csi-snapshot-metadata:" ($isAlpha | ternary "v0.1.0" "v1.0.0")) -}}
+{{- $_ := set $snapshots "metadataImage" $image -}}
+{{- $_ := set $snapshots "metadataVersion" (contains ":v0." $image | or $isAlpha | ternary "v1alpha1" "v1beta1") -}}
 {{- toYaml $snapshots -}}
 {{- end -}}
 

@@ -4,6 +4,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-chunkserver
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   clusterIP: None
@@ -12,38 +13,63 @@ spec:
     app.kubernetes.io/component: chunkserver
   ports:
     - { name: http, port: 7601 }
+{{- $sets := list }}
 {{- range .Values.zones }}
-{{- $selector := dict "root" $ "component" "chunkserver" "zone" . }}
 {{- $set := printf "%s-chunkserver%s" $name (include "curve.zoneSuffix" .) }}
+{{- $sets = append $sets (merge (dict "set" $set) .) }}
+{{- $auto := include "curve.autoNodes" (dict "root" $ "zone" .) | default "{}" | fromJson }}
+{{- if $auto }}
+{{- $sets = append $sets (dict "set" $auto.name "name" .name "nodeSelector" $auto.labels "isAuto" true) }}
+{{- else if dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" $.Release.Namespace (print $set "-auto")) }}
+{{- fail (printf "chunkserver.autoNodeSelector is empty, which would stop the chunkservers of %s-auto. To add no further ones, give a label that only their nodes have." $set) }}
+{{- end }}
+{{- end }}
+{{- range $sets }}
+{{- $selector := dict "root" $ "component" "chunkserver" "zone" . }}
+{{- $set := .set }}
 {{- $existing := lookup "apps/v1" "StatefulSet" $.Release.Namespace $set }}
 {{- $claims := dict "root" $ "component" "chunkserver" "existing" $existing }}
 {{- $onHost := include "curve.usesHostDirectory" $claims }}
-{{- include "curve.checkDataBytes" $claims }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $set }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" $ | nindent 4 }}
   annotations:
     curve.storage/values-digest: {{ include "curve.valuesDigest" $ | quote }}
     curve.storage/data-bytes: {{ include "curve.dataBytes" $ | quote }}
 spec:
   serviceName: {{ $name }}-chunkserver
+  {{- if not .isAuto }}
   replicas: {{ include "curve.zoneReplicas" (dict "root" $ "zone" .) }}
+  {{- end }}
   podManagementPolicy: Parallel
   # The operator restarts the Pods, each after all replicas have caught up.
   updateStrategy: { type: OnDelete, rollingUpdate: null }
   selector:
-    matchLabels: {{- include "curve.zoneSelector" $selector | nindent 6 }}
+    matchLabels:
+      {{- include "curve.zoneSelector" $selector | nindent 6 }}
+      {{- if .isAuto }}
+      curve.storage/auto: "true"
+      {{- end }}
   template:
     metadata:
-      annotations: { kubectl.kubernetes.io/default-container: chunkserver }
+      annotations:
+        kubectl.kubernetes.io/default-container: chunkserver
+        curve.storage/data-bytes: {{ include "curve.dataBytes" $ | quote }}   # A store grows at a restart.
       labels:
         {{- include "curve.labels" $ | nindent 8 }}
         app.kubernetes.io/component: chunkserver
         curve.storage/zone: {{ .name }}
+        {{- if .isAuto }}
+        curve.storage/auto: "true"
+        {{- end }}
     spec:
+      {{- if .isAuto }}
+      schedulingGates: [{ name: curve.storage/place }]   # The operator chooses a node without a store.
+      {{- end }}
       automountServiceAccountToken: false
       {{- with $.Values.chunkserver.priorityClassName }}
       priorityClassName: {{ . }}
@@ -100,6 +126,7 @@ spec:
             # An empty disk is a new store; what was a store once is never made again. (Here, and not in the
             # ConfigMap: a pod of an earlier version that restarts would not know it.)
             - { name: CURVE_FORMAT_ONCE, value: "true" }
+            - { name: FORMAT_PERMIT, value: /etc/curve/permit/may-format }
             {{- with $.Values.chunkserver.diskClass }}
             - { name: CURVE_DISK_CLASS, value: {{ quote . }} }
             {{- end }}
@@ -116,23 +143,31 @@ spec:
             - { name: data, containerPort: 7401 }
             - { name: admin, containerPort: 7501 }
             - { name: http, containerPort: 7601 }
+          startupProbe:   # It tells the operator that the claim holds a store, and never gives up.
+            httpGet: { path: /healthz, port: http }
+            periodSeconds: 2
+            failureThreshold: 1000000
           readinessProbe:
             # Not while replicas are filled there. Nobody needs a Service to reach one that is not ready.
             httpGet: { path: /readyz, port: http }
-            # Replicas catch up for a minute before a drain of nodes stops the next one.
-            periodSeconds: 10
-            successThreshold: 6
+            periodSeconds: 5
+            successThreshold: 2
           resources: {{- include "curve.chunkserverResources" $ | nindent 12 }}
           volumeMounts:
             - { name: {{ eq $.Values.chunkserver.volumeMode "Block" | ternary "log" "data" }}, mountPath: /data }
             - { name: run, mountPath: /run/curve }
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
             - { name: keyring, mountPath: /etc/curve/keyring, readOnly: true }
+            - { name: permit, mountPath: /etc/curve/permit, readOnly: true }
           {{- if eq $.Values.chunkserver.volumeMode "Block" }}
           volumeDevices:
             - { name: data, devicePath: /dev/curve-data }
           {{- end }}
       volumes:
+        - name: permit
+          downwardAPI:
+            items:
+              - { path: may-format, fieldRef: { fieldPath: "metadata.annotations['curve.storage/may-format']" } }
         - { name: run, emptyDir: { medium: Memory } }
         - { name: config, configMap: { name: {{ $name }}-config } }
         {{- include "curve.keyringVolume" $ | nindent 8 }}
@@ -142,15 +177,3 @@ spec:
     {{- include "curve.claim" (merge (dict "name" "log" "sizeKey" "logStorage") $claims) | nindent 4 }}
     {{- end }}
 {{- end }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}-chunkserver
-  labels: {{- include "curve.labels" . | nindent 4 }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/instance: {{ .Release.Name }}
-      app.kubernetes.io/component: chunkserver

@@ -6,6 +6,7 @@ metadata:
   # programs would refuse is in the Pod's own specification, or depends on a variable that is set there.
   #
   name: {{ $name }}-config
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 data:
   # Peers are dialled by number: each metaserver has a Service of its own, whose address stays. So is
@@ -21,6 +22,12 @@ data:
         *) echo "$found" ;;
       esac
     }
+    # `curve-operator replace-node` gives a metaserver another id than the chart's. Its volume keeps that too.
+    identity() {
+      if [ "$1" = "$ordinal" ] && [ -e /data/node-id ]; then cat /data/node-id
+      elif [ -e "/etc/curve/founding/$2" ]; then cat "/etc/curve/founding/$2"
+      else echo "$2"; fi
+    }
     service=$(number {{ $name }}-metaserver-0.{{ .Release.Namespace }}.svc)
     case $service${POD_IP:-} in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
     {
@@ -34,13 +41,15 @@ data:
       echo 'wal_bytes = {{ .Values.metaserver.walBytes | quote }}'
       case $ordinal in
       {{- range $i := until (int .Values.metaserver.replicas) }}
-      {{ $i }}) echo 'node_id = {{ include "curve.metaserverId" (dict "root" $ "i" $i) | quote }}' ;;
+      {{ $i }}) given={{ include "curve.metaserverId" (dict "root" $ "i" $i) }} ;;
       {{- end }}
       esac
+      own=$(identity "$ordinal" "$given")
+      echo "node_id = \"$own\""
       {{- range $i := until (int .Values.metaserver.replicas) }}
       {{- $host := printf "%s-metaserver-%d.%s.svc" $name $i $.Release.Namespace }}
       echo '[[members]]'
-      echo 'node_id = {{ include "curve.metaserverId" (dict "root" $ "i" $i) | quote }}'
+      echo "node_id = \"$(identity {{ $i }} {{ include "curve.metaserverId" (dict "root" $ "i" $i) }})\""
       address=$(number {{ $host }})
       echo "peer_address = \"$address:7201\""
       echo "grpc_address = \"$address:7101\""
@@ -54,6 +63,9 @@ data:
     [ "$ordinal" != {{ $ordinal }} ] || first=--join
     {{- end }}
     {{- end }}
+    {{- if not (include "curve.recovery" .) }}
+    [ "$own" = "$given" ] || first=--join
+    {{- end }}
     if ls -A /data/meta | grep -qvx -e 'wal\.new' -e awaiting-restore -e 'instance\..*'; then
       first=
     elif [ -n "${FOUNDING_RECORD:-}" ] && [ "$first" != --rescue ] && [ "$first" != --restore ]; then
@@ -62,6 +74,7 @@ data:
         --pod-ip "$POD_IP" --http-port 7301 &
       if wait $!; then first=--bootstrap; elif [ $? != 3 ]; then exit 1; fi
     fi
+    if [ -n "$first" ] && [ "$own" != "$given" ]; then echo "$own" > /data/id.new; sync /data/id.new; mv /data/id.new /data/node-id; fi
     # The token is spent as soon as the metaserver has a log.
     (until [ -e /data/meta/wal ]; do sleep 0.2; done; rm -f /data/founding-token) &
     umask 077
@@ -95,9 +108,22 @@ data:
       {{- $nodes := include "curve.nodeCount" . | int | default 3 }}
       # The new stores of a node share half of its free space, each between 256 MiB and 80 GiB.
       mib=$(( $(df --output=avail --block-size=1M /data | tail -n 1) / 2 / {{ div (add $stores $nodes -1) $nodes }} ))
-      echo "data_bytes = \"$(( mib < 256 ? 256 : mib > 81920 ? 81920 : mib / 64 * 64 ))MiB\""
+      [ -e /data/store/identity.json ] || echo "data_bytes = \"$(( mib < 256 ? 256 : mib > 81920 ? 81920 : mib / 64 * 64 ))MiB\""
       {{- end }}
     } > /run/curve/chunkserver.toml
+    # An empty directory is a new claim, or a disk that is not mounted. The operator knows which.
+    if [ -n "${FORMAT_PERMIT:-}" ] && [ ! -e /data/store/identity.json ] && [ ! -e /data/store/wal ]; then
+      trap 'exit 143' TERM
+      tries=0
+      until [ "$(cat "$FORMAT_PERMIT")" = true ]; do
+        if [ $((tries += 1)) -gt 30 ]; then
+          echo "There is no store on this claim, and the operator has not permitted a new one. Check that the" \
+            "data disk of $NODE_NAME is mounted. If it is lost, see docs/guides/kubernetes-recovering.md." >&2
+          exit 1
+        fi
+        sleep 1
+      done
+    fi
     exec curve-chunkserver --config /run/curve/chunkserver.toml
   whole.py: |
     """Exits when all replicas have caught up: then another node with servers may stop."""

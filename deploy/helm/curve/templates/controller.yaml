@@ -1,12 +1,17 @@
 {{- $name := include "curve.name" . -}}
 {{- $snapshots := include "curve.snapshots" . | fromYaml -}}
 {{- $backups := include "curve.backups" . | fromYaml -}}
-{{- /* The default sidecars read the beta API, and the resizer would wait for it for ever. */ -}}
+{{- /* The newer sidecars read attributes classes by the API of Kubernetes 1.34. The older ones read the beta
+       API, and their resizer would wait for it for ever where it is not served. */ -}}
+{{- $isOlder := semverCompare "<1.34.0-0" .Capabilities.KubeVersion.Version -}}
+{{- $provisioner := .Values.csi.sidecars.provisioner | default (print "registry.k8s.io/sig-storage/csi-provisioner:" ($isOlder | ternary "v5.3.0" "v6.4.1")) -}}
+{{- $resizer := .Values.csi.sidecars.resizer | default (print "registry.k8s.io/sig-storage/csi-resizer:" ($isOlder | ternary "v1.14.0" "v2.3.1")) -}}
 {{- $attributes := .Capabilities.APIVersions.Has "storage.k8s.io/v1beta1/VolumeAttributesClass" -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}-csi-controller
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   # The sidecars elect one that works. In a recovery none does: it would make volumes, and take others for theirs.
@@ -22,7 +27,7 @@ spec:
         app.kubernetes.io/component: csi-controller
     spec:
       serviceAccountName: {{ $name }}-csi-controller
-      priorityClassName: system-cluster-critical
+      {{ include "curve.priorityClass" (dict "values" .Values.csi "key" "controllerPriorityClassName" "default" "system-cluster-critical") }}
       securityContext:
         {{- include "curve.user" . | nindent 8 }}
         fsGroupChangePolicy: OnRootMismatch   # A repository on a volume has many files.
@@ -37,7 +42,7 @@ spec:
                   matchLabels:
                     app.kubernetes.io/instance: {{ .Release.Name }}
                     app.kubernetes.io/component: csi-controller
-      {{- include "curve.scheduling" (dict "nodeSelector" .Values.csi.controllerNodeSelector "tolerations" .Values.csi.controllerTolerations) | nindent 6 }}
+      {{- include "curve.promptScheduling" (dict "nodeSelector" .Values.csi.controllerNodeSelector "tolerations" .Values.csi.controllerTolerations) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       initContainers:
         {{- include "curve.loginContainer" (dict "root" $ "ofNode" false "once" true) | nindent 8 }}
@@ -89,7 +94,7 @@ spec:
             - {{ toJson . }}
             {{- end }}
         - name: provisioner
-          image: {{ .Values.csi.sidecars.provisioner }}
+          image: {{ $provisioner }}
           args:
             - --csi-address=/csi/csi.sock
             - --leader-election
@@ -110,13 +115,18 @@ spec:
         - name: attacher
           image: {{ .Values.csi.sidecars.attacher }}
           # Longer than an unpublish waits for the fence of a node that is gone.
-          args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=120s, --worker-threads=32]
+          args:
+            - --csi-address=/csi/csi.sock
+            - --leader-election
+            - --timeout=120s
+            - --worker-threads=32
+            - --retry-interval-max=15s   # Pods must not wait for minutes after an outage has ended.
           securityContext: *restricted
           resources: {{- toYaml .Values.csi.sidecarResources | nindent 12 }}
           volumeMounts:
             - { name: socket, mountPath: /csi }
         - name: resizer
-          image: {{ .Values.csi.sidecars.resizer }}
+          image: {{ $resizer }}
           args:
             - --csi-address=/csi/csi.sock
             - --leader-election

@@ -8,6 +8,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-gateway-{{ $i }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" $ | nindent 4 }}
 spec:
   publishNotReadyAddresses: true   # A gateway also serves while the metaservers are down.
@@ -21,6 +22,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-gateway
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   clusterIP: None
@@ -32,6 +34,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}-gateway
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-gateway
@@ -132,6 +135,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}-gateway
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
@@ -143,6 +147,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}-gateway
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" $ | nindent 4 }}
 spec:
   podSelector:

@@ -8,6 +8,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-metaserver-{{ $i }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" $ | nindent 4 }}
 spec:
   publishNotReadyAddresses: true
@@ -23,6 +24,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-metaserver
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   clusterIP: None
@@ -36,9 +38,11 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}-metaserver
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
   annotations:
     curve.storage/values-digest: {{ include "curve.valuesDigest" . | quote }}
+    curve.storage/new-defaults: {{ include "curve.hasNewDefaults" . | quote }}
     curve.storage/shared-nodes: {{ $sharedNodes | quote }}
 spec:
   serviceName: {{ $name }}-metaserver
@@ -97,6 +101,7 @@ spec:
             - { name: KEYRING_FILE, value: /etc/curve/keyring/keyring }
             - name: CURVE_TLS_NAMES
               value: {{ $name }}-metaserver.{{ .Release.Namespace }}.svc,$(POD_NAME).{{ .Release.Namespace }}.svc
+                {{- if dig "ingress" "host" "" (default dict .Values.dashboard) }},{{ $name }}-dashboard.{{ .Release.Namespace }}.svc{{ end }}
             - { name: CURVE_KUBERNETES_AUDIENCE, value: {{ include "curve.audience" . | quote }} }
             - { name: CURVE_KUBERNETES_ACCOUNTS, value: {{ include "curve.accountRoles" . | quote }} }
             {{- if (include "curve.workers" . | fromYaml).enabled }}
@@ -136,15 +141,3 @@ spec:
         {{- include "curve.keyringVolume" $ | nindent 8 }}
   volumeClaimTemplates:
     {{- include "curve.claim" (merge (dict "name" "data" "sizeKey" "storage") $claims) | nindent 4 }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}-metaserver
-  labels: {{- include "curve.labels" . | nindent 4 }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/instance: {{ .Release.Name }}
-      app.kubernetes.io/component: metaserver

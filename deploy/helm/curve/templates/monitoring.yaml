@@ -16,6 +16,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- toYaml $labels | nindent 4 }}
 spec:
   selector:
@@ -73,6 +74,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- toYaml $labels | nindent 4 }}
 spec:
   groups: {{- toYaml $groups | nindent 4 }}
@@ -84,6 +86,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-grafana
+  namespace: {{ $.Release.Namespace }}
   labels: {{- toYaml (merge (include "curve.labels" . | fromYaml) $selected) | nindent 4 }}
 data:
   curve.json: {{ .Files.Get "files/grafana-dashboard.json" | quote }}

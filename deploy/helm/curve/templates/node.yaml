@@ -8,6 +8,7 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: {{ $name }}-agent
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   updateStrategy:
@@ -28,7 +29,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}-node
       automountServiceAccountToken: false
-      priorityClassName: system-node-critical
+      {{ include "curve.priorityClass" (dict "values" $.Values.csi "key" "nodePriorityClassName" "default" "system-node-critical") }}
       {{- include "curve.imagePullSecrets" $ | nindent 6 }}
       # A minute for a successor, a minute for volumes that are being unmounted, then the last sync.
       terminationGracePeriodSeconds: 180
@@ -99,6 +100,7 @@ apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: {{ $name }}-csi-node{{ include "curve.zoneSuffix" . }}
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" $ | nindent 4 }}
 spec:
   selector:
@@ -114,7 +116,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}-node
       automountServiceAccountToken: false
-      priorityClassName: system-node-critical
+      {{ include "curve.priorityClass" (dict "values" $.Values.csi "key" "nodePriorityClassName" "default" "system-node-critical") }}
       {{- include "curve.imagePullSecrets" $ | nindent 6 }}
       terminationGracePeriodSeconds: 90   # the keeper waits a minute if no agent runs
       hostNetwork: true
@@ -141,6 +143,9 @@ spec:
             - name: NODE_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: ZONE, value: {{ .name | quote }} }
+            {{- if include "curve.isOn" (dict "root" $ "value" (default dict $.Values.snapshots).syncFirst) }}
+            - { name: CURVE_SYNC_BEFORE_SNAPSHOTS, value: "true" }
+            {{- end }}
           securityContext:
             privileged: true   # mounts that the kubelet sees
             runAsUser: 0

@@ -4,16 +4,19 @@
 {{- if has .Values.existingSecret (list (print $name "-keyring") (print $name "-clients")) }}
 {{- fail (printf "The operator writes the Secret %s. Copy yours to another name, and give that as existingSecret." .Values.existingSecret) }}
 {{- end -}}
-# Keeps the keyring, provisions host directories, lets the cluster form once, and restarts the
-# servers after an upgrade (csi_driver/operator). No I/O depends on it.
+{{- $failover := include "curve.isOn" (dict "root" . "value" (default dict .Values.operator).nodeFailover) }}
+# Keeps the keyring, provisions host directories, lets the cluster form once, restarts the servers
+# after an upgrade, guards drains and releases the Pods of dead nodes (csi_driver/operator).
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}-operator
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   replicas: 1
-  strategy: { type: Recreate }
+  # Recreate would wait for ever for a Pod on a dead node. An operator that is replaced stops acting.
+  strategy: { type: RollingUpdate, rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } }
   progressDeadlineSeconds: 86400   # It is ready only when the last server has restarted.
   selector:
     matchLabels:
@@ -26,7 +29,7 @@ spec:
         app.kubernetes.io/component: operator
     spec:
       serviceAccountName: {{ $name }}-operator
-      priorityClassName: system-cluster-critical
+      {{ include "curve.priorityClass" (dict "values" .Values.operator "key" "priorityClassName" "default" "system-cluster-critical") }}
       securityContext:
         {{- include "curve.user" . | nindent 8 }}
         fsGroupChangePolicy: OnRootMismatch   # A repository on a volume has many files.
@@ -42,7 +45,7 @@ spec:
             - --namespace={{ .Release.Namespace }}
             - --release={{ .Release.Name }}
             - --values-digest={{ include "curve.valuesDigest" . }}
-            - --statefulsets={{ len .Values.zones | add1 }}
+            - --statefulsets={{ len .Values.zones | mul (.Values.chunkserver.autoNodeSelector | empty | ternary 1 2) | add1 }}
             - --record={{ $name }}-founding
             - --secret={{ .Values.existingSecret }}
             {{- if .Values.createSecret }}
@@ -67,12 +70,30 @@ spec:
             - --host-class={{ include "curve.hostClass" $ }}
             - {{ printf "--host-directory=%s" (clean .) | quote }}
             {{- end }}
+            {{- if $failover }}
+            - --node-failover
+            {{- end }}
+            {{- range .Values.zones }}
+            {{- with include "curve.autoNodes" (dict "root" $ "zone" .) }}
+            - {{ printf "--auto-stores=%s" . | quote }}
+            {{- end }}
+            {{- end }}
+            - --budget={{ $name }}-servers
+            - --pod-name=$(POD_NAME)
             - --pod-ip=$(POD_IP)
             - --http-port=7701
             {{- include "curve.metaserverFlags" . | nindent 12 }}
           env:
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            # For `curve-operator replace-node`.
+            - { name: OPERATOR_NAMESPACE, value: {{ quote .Release.Namespace }} }
+            - { name: OPERATOR_RELEASE, value: {{ quote .Release.Name }} }
+            - { name: OPERATOR_RECORD, value: {{ $name }}-founding }
+            - name: OPERATOR_METASERVER_IDS
+              value: {{ range $i := until (int .Values.metaserver.replicas) }} {{ include "curve.metaserverId" (dict "root" $ "i" $i) }}{{ end }}
             # For people: `curve metadata` needs both full access and the backups' repository.
             - { name: CURVE_METASERVERS, value: {{ include "curve.metaservers" . | fromJsonArray | join "," | quote }} }
             - { name: CURVE_SECRET_FILE, value: /etc/curve/keyring/keyring }
@@ -104,10 +125,19 @@ spec:
         - {{ toJson . }}
         {{- end }}
 ---
+# The operator keeps the servers' disruption budget. That belongs to this object, and so goes with it.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-servers
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "curve.labels" . | nindent 4 }}
+---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}-operator
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
   {{- with $backups.serviceAccountAnnotations }}
   annotations: {{- toYaml . | nindent 4 }}
@@ -117,11 +147,15 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-operator
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 rules:
   - { apiGroups: [""], resources: [pods], verbs: [list, patch, delete] }
-  - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list] }
+  - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, patch, delete] }
+  - { apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch, delete] }
+  - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-servers], verbs: [get] }
   - { apiGroups: [apps], resources: [statefulsets], verbs: [list] }
+  - { apiGroups: [apps], resources: [statefulsets/scale], verbs: [get, patch] }
   - { apiGroups: [""], resources: [configmaps, secrets], verbs: [create] }
   # Kubernetes may ask for `delete` from a client that adds owners to an object.
   - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founding], verbs: [get, patch, delete] }
@@ -132,6 +166,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}-operator
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-operator }
 subjects:
@@ -143,8 +178,13 @@ metadata:
   name: {{ .Release.Namespace }}-{{ $name }}-operator
   labels: {{- include "curve.labels" . | nindent 4 }}
 rules:
-  - { apiGroups: [""], resources: [persistentvolumes], verbs: [list, create] }
-  - { apiGroups: [""], resources: [nodes], verbs: [get] }
+  - { apiGroups: [""], resources: [persistentvolumes], verbs: [get, list, create, patch] }
+  - { apiGroups: [""], resources: [nodes], verbs: [get, list, watch] }
+  {{- if $failover }}
+  - { apiGroups: [""], resources: [nodes/status], verbs: [patch] }
+  - { apiGroups: [""], resources: [pods], verbs: [get, list, delete] }
+  - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get] }
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -1,23 +1,34 @@
 {{- $name := include "curve.name" . -}}
-{{- if and .Values.pool.create (not (include "curve.recovery" .)) }}
-# Helm waits for this Job, so an installation is done when volumes can be created.
+{{- $pools := .Values.pool.create | ternary (list (merge (dict "name" "default") .Values.pool)) list -}}
+{{- range $pool := .Values.pools }}
+{{- range $pools }}{{ if eq .name $pool.name }}{{ fail (printf "pools: there are two named %q" .name) }}{{ end }}{{ end }}
+{{- $pools = append $pools (merge (dict) $pool (dict "replicas" 3)) }}
+{{- end }}
+{{- if and $pools (not (include "curve.recovery" .)) }}
+# Helm waits for this Job, so an installation is done when volumes can be created. A Job cannot be
+# changed, so its name follows the values. `helm uninstall` does not delete it, so it ends by itself.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-pool
-  labels: {{- include "curve.labels" . | nindent 4 }}
+  name: {{ $name }}-pool-{{ include "curve.valuesDigest" . | trunc 8 }}
+  namespace: {{ $.Release.Namespace }}
+  labels:
+    {{- include "curve.labels" . | nindent 4 }}
+    app.kubernetes.io/component: pool
   annotations:
     helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
-  backoffLimit: 3
+  backoffLimit: 2
+  activeDeadlineSeconds: 1800
+  ttlSecondsAfterFinished: 3600
   template:
     metadata:
       labels:
         {{- include "curve.labels" . | nindent 8 }}
         app.kubernetes.io/component: pool
     spec:
-      restartPolicy: OnFailure
+      restartPolicy: Never   # The Pod of a failure stays, with its log.
       automountServiceAccountToken: false
       securityContext:
         {{- include "curve.user" . | nindent 8 }}
@@ -25,48 +36,35 @@ spec:
       {{- include "curve.operatorScheduling" . | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       containers:
-        - name: pool
-          image: {{ include "curve.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+        {{- range $number, $pool := $pools }}
+        - name: pool{{ if $number }}-{{ $number }}{{ end }}
+          image: {{ include "curve.image" $ }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
           command: [curve-operator, create-pool]
           args:
             - --secret-file=/etc/curve/keyring/keyring
-            - --copysets={{ int .Values.pool.copysets }}
-            - --replicas={{ int .Values.pool.replicas }}
-            - --chunkservers={{ include "curve.chunkserverCount" . }}
-            - --failure-domain={{ include "curve.failureDomain" . }}
-            {{- range $key, $value := pick .Values.pool "diskClass" "quota" "overcommit" "trashTime" }}
+            - {{ printf "--name=%s" .name | quote }}
+            - --copysets={{ int .copysets }}
+            - --replicas={{ int .replicas }}
+            - --chunkservers={{ include "curve.chunkserverCount" $ }}
+            - --failure-domain={{ include "curve.failureDomain" (dict "root" $ "replicas" .replicas) }}
+            {{- if .acceptRisk }}
+            - --accept-risk
+            {{- end }}
+            {{- range $key, $value := pick . "diskClass" "quota" "overcommit" "trashTime" }}
             {{- if toString $value }}
             - {{ printf "--%s=%v" (kebabcase $key) $value | quote }}
             {{- end }}
             {{- end }}
-            {{- include "curve.metaserverFlags" . | nindent 12 }}
+            {{- include "curve.metaserverFlags" $ | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
-          resources: {{- include "curve.operatorResources" . | nindent 12 }}
+          resources: {{- include "curve.operatorResources" $ | nindent 12 }}
           volumeMounts:
             - { name: keyring, mountPath: /etc/curve/keyring, readOnly: true }
+        {{- end }}
       volumes:
         {{- include "curve.keyringVolume" $ | nindent 8 }}
 {{- end }}
----
-# `helm uninstall` does not delete hooks, so the Job of a failed installation would run on. This
-# one has the same name and replaces it. It starts no Pod, and is complete at once.
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ $name }}-pool
-  labels: {{- include "curve.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-delete
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec:
-  completions: 0
-  template:
-    spec:
-      restartPolicy: Never
-      automountServiceAccountToken: false
-      containers:
-        - { name: none, image: {{ include "curve.image" . | quote }} }

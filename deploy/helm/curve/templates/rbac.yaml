@@ -5,6 +5,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}-csi-controller
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
   {{- with $backups.serviceAccountAnnotations }}
   annotations: {{- toYaml . | nindent 4 }}
@@ -57,6 +58,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-csi-controller
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 rules:
   - { apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, watch, list, create, update, patch, delete] }
@@ -65,6 +67,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}-csi-controller
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io

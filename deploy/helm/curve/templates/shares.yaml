@@ -25,6 +25,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}-share-server
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   replicas: {{ int $shares.replicas }}
@@ -121,6 +122,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}-share-server
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1

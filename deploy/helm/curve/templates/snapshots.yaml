@@ -28,6 +28,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-snapshot-metadata
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   selector:
@@ -37,7 +38,7 @@ spec:
     - { name: metadata, port: 50051, targetPort: metadata }
 ---
 # Backup programs find the Service through this object, which must have the driver's name.
-apiVersion: cbt.storage.k8s.io/v1alpha1
+apiVersion: cbt.storage.k8s.io/{{ $snapshots.metadataVersion }}
 kind: SnapshotMetadataService
 metadata:
   name: {{ .Values.csi.driverName }}

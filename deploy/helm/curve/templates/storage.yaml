@@ -41,5 +41,11 @@ parameters:
   csi.storage.k8s.io/fstype: {{ .fsType }}
   {{- with .parameters }}
   {{- toYaml . | nindent 2 }}
+  {{- else }}
+  {{- /* The parameters of a class that exists cannot change. */}}
+  {{- $existing := lookup "storage.k8s.io/v1" "StorageClass" "" .name }}
+  {{- if or (not $existing) (eq (dig "parameters" "trimInterval" "" $existing) "24h") }}
+  trimInterval: 24h
+  {{- end }}
   {{- end }}
 {{- end }}

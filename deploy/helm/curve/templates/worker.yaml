@@ -8,6 +8,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}-worker
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
   {{- with $backups.serviceAccountAnnotations }}
   annotations: {{- toYaml . | nindent 4 }}
@@ -18,6 +19,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}-worker
+  namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   replicas: {{ int $workers.replicas }}
@@ -46,7 +48,7 @@ spec:
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
                 labelSelector: { matchLabels: {{ toJson $selector }} }
-      {{- include "curve.scheduling" (dict "nodeSelector" $workers.nodeSelector "tolerations" (default .Values.metaserver.tolerations $workers.tolerations)) | nindent 6 }}
+      {{- include "curve.promptScheduling" (dict "nodeSelector" $workers.nodeSelector "tolerations" (default .Values.metaserver.tolerations $workers.tolerations)) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       initContainers:
         {{- include "curve.loginContainer" (dict "root" $ "ofNode" false "once" true) | nindent 8 }}

@@ -12,7 +12,7 @@ from harness.kubernetes.bed.cluster import NAMESPACE, NODES_MAX, Bed
 from harness.kubernetes.bed.commands import FAILURES, BedError, note
 
 _HOW_TO_USE = f"""\
-Kubernetes {programs.KUBERNETES_VERSION} is up. Its CSI attacher is a stand-in.
+Kubernetes {programs.KUBERNETES_VERSION} is up.
 
   tools/kubernetes kubectl get pods -n {NAMESPACE}
   tools/kubernetes kubectl apply -f deploy/examples/statefulset-independent-volumes.yaml

@@ -141,10 +141,10 @@ class Bed:
         """Builds Curve's image again if the checkout has changed, and loads it."""
         self.load(*images.for_chart())
 
-    def load_released(self) -> Path:
-        """Loads the image of the last release, and returns the directory of its chart."""
-        self.load(images.released_curve())
-        return images.released_source() / images.CHART
+    def load_released(self, version: str) -> Path:
+        """Loads the image of a release, and returns the directory of its chart."""
+        self.load(images.released_curve(version))
+        return images.released_source(version) / images.CHART
 
     def install_chart(self, *options: Word) -> str:
         """Installs the checkout's chart as the manual says, and returns Helm's output."""

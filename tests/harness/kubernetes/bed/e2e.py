@@ -85,7 +85,7 @@ def _summary(tests: Sequence[Mapping[str, Any]]) -> str:
     lines = [f"left out {count:4}  {reason}" for reason, count in skipped.most_common()]
     for test in failed:
         lines.append(" ".join(["FAILED", *test["ContainerHierarchyTexts"], test["LeafNodeText"]]))
-    lines.append(f"The report is {_REPORT}. external-attacher was a stand-in.")
+    lines.append(f"The report is {_REPORT}.")
     lines.append(f"{passed_count} passed, {len(failed)} failed, {skipped.total()} left out")
     return "\n".join(lines)
 

@@ -1,7 +1,6 @@
 """The images that the chart needs: Curve, the CSI sidecars, pause and busybox.
 
 The bed reaches no registry, so each image is built here under the name that manifests use for it.
-The image named csi-attacher holds a stand-in, tests/kubernetes/stand_ins/attacher.py.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from harness.kubernetes.bed.oci import Image
 REPOSITORY = "registry.test/curve"
 PAUSE = "registry.test/pause:1"
 BUSYBOX = "docker.io/library/busybox:1.37"
-RELEASED_COMMIT = "0366fcb"
+RELEASED_COMMITS = {"0.1.0": "0366fcb", "0.2.0": "cb46f4d"}
 CHART = Path("deploy/helm/curve")
 STAND_INS = CHECKOUT / "tests/kubernetes/stand_ins"
 
@@ -33,7 +32,8 @@ SNAPSHOT_VERSION = "v8.4.0"
 SNAPSHOT_CLIENT = f"{_CSI}/external-snapshotter/client/v8 {SNAPSHOT_VERSION}"  # it has the CRDs
 SNAPSHOTTER = f"{_CSI}/external-snapshotter/v8 {SNAPSHOT_VERSION}"
 SNAPSHOT_CONTROLLER = f"{_SIG_STORAGE}/snapshot-controller:{SNAPSHOT_VERSION}"
-_CONTROLLER_SIDECARS = {
+# The chart uses this provisioner and resizer where attributes classes have only their beta API.
+_OLDER_SIDECARS = {
     "csi-provisioner:v5.3.0": _PROVISIONER,
     "csi-resizer:v1.14.0": f"{_CSI}/external-resizer v1.14.0",
     f"csi-snapshotter:{SNAPSHOT_VERSION}": SNAPSHOTTER,
@@ -44,8 +44,13 @@ _OF_THE_PROVISIONER = {
     "k8s.io/kube-openapi": "v0.0.0-20250318190949-c8a335a9a2ff",
     "github.com/google/gnostic-models": "v0.6.9",
 }
-# The v2 tags of these two are not valid Go module versions, so commits stand for them.
-_NODE_SIDECARS = {
+_NEWER_PROVISIONER = f"{_CSI}/external-provisioner/v6 v6.4.1"
+_ATTACHER, _RELEASED_ATTACHER = "csi-attacher:v4.13.1", "csi-attacher:v4.10.0"
+_NEWER_SIDECARS = {
+    "csi-provisioner:v6.4.1": _NEWER_PROVISIONER,
+    "csi-resizer:v2.3.1": f"{_CSI}/external-resizer/v2 v2.3.1",
+    _ATTACHER: f"{_CSI}/external-attacher/v4 v4.13.1",
+    # The v2 tags of these two are not valid Go module versions, so commits stand for them.
     "csi-node-driver-registrar:v2.15.0": (
         f"{_CSI}/node-driver-registrar v1.3.1-0.20261123145223-94d9281501c9"
     ),
@@ -55,8 +60,7 @@ _NODE_SIDECARS = {
 
 def for_chart() -> list[Image]:
     """Returns all that the checkout's chart runs, busybox and the snapshot controller."""
-    current = curve()
-    return [current, _attacher(current), *_sidecars(), pause(), busybox()]
+    return [curve(), *_sidecars(), pause(), busybox()]
 
 
 def assembled(
@@ -73,7 +77,7 @@ def assembled(
             fill(Path(files))
             oci.assemble(directory, Path(files), settings, base)
 
-    entry = "images/" + name.rpartition("/")[2].partition(":")[0]
+    entry = "images/" + name.rpartition("/")[2].replace(":", "-")
     return Image(name, cached(entry, (inputs, settings, base and base.manifest), build))
 
 
@@ -86,17 +90,19 @@ def foreign_curve(builder: buildah.Builder) -> Image:
     return _curve(f"images/curve-{builder.foreign}", CHECKOUT, builder)
 
 
-def released_curve() -> Image:
-    return _curve("images/curve-released", released_source(), buildah.Builder())
+def released_curve(version: str) -> Image:
+    return _curve(f"images/curve-{version}", released_source(version), buildah.Builder())
 
 
-def released_source() -> Path:
+def released_source(version: str) -> Path:
+    commit = RELEASED_COMMITS[version]
+
     def export(directory: Path) -> None:
         with tempfile.NamedTemporaryFile() as archive:
-            run("git", "-C", CHECKOUT, "archive", f"--output={archive.name}", RELEASED_COMMIT)
+            run("git", "-C", CHECKOUT, "archive", f"--output={archive.name}", commit)
             run("tar", "--extract", "--file", archive.name, "-C", directory)
 
-    return cached("released", RELEASED_COMMIT, export)
+    return cached(f"released-{version}", commit, export)
 
 
 def _curve(entry: str, source: Path, builder: buildah.Builder) -> Image:
@@ -156,30 +162,20 @@ def pause() -> Image:
     return assembled(PAUSE, None, lambda _: None, settings, busybox())
 
 
-def _attacher(base: Image) -> Image:
-    script = STAND_INS / "attacher.py"
-    return assembled(
-        f"{_SIG_STORAGE}/csi-attacher:v4.10.0",
-        file_digest(script),
-        lambda root: shutil.copy(script, root),
-        {"Entrypoint": ["python", "-u", "/attacher.py"], "Cmd": []},
-        base,
-    )
-
-
 def _sidecars() -> list[Image]:
-    return [
-        *_go_images("controller-sidecars", _CONTROLLER_SIDECARS),
-        *_go_images("node-sidecars", _NODE_SIDECARS),
-    ]
+    newer = _go_images("newer-sidecars", _NEWER_SIDECARS, _NEWER_PROVISIONER)
+    # The attacher of the released charts is no Go module, so today's also gets that name.
+    [attacher] = (each for each in newer if each.name.endswith(_ATTACHER))
+    renamed = attacher.named(f"{_SIG_STORAGE}/{_RELEASED_ATTACHER}")
+    return [*newer, renamed, *_go_images("older-sidecars", _OLDER_SIDECARS, _PROVISIONER)]
 
 
-def _go_images(entry: str, modules: Mapping[str, str]) -> list[Image]:
+def _go_images(entry: str, modules: Mapping[str, str], provisioner: str) -> list[Image]:
     """Builds the programs in one Go module, so that they share their compiled dependencies."""
     commands = {name: name.partition(":")[0] for name in modules}
 
     def build(directory: Path) -> None:
-        pinned = programs.go_replacements(_PROVISIONER) if _PROVISIONER in modules.values() else {}
+        pinned = programs.go_replacements(provisioner)
         requirements = list(dict.fromkeys(modules.values()))
         if SNAPSHOTTER in requirements:  # its go.mod names an older client than it needs
             requirements.append(SNAPSHOT_CLIENT)

@@ -1,0 +1,101 @@
+"""Gives a chunkserver to each node that matches a selector and has none.
+
+These chunkservers have a StatefulSet of their own, whose size the chart leaves open. Its Pods wait
+behind a scheduling gate until the operator has given a new one its node. Invariant: the
+StatefulSet never shrinks past a Pod that has had a node. Blocks, and raises the Kubernetes client's
+errors.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from lightkube.resources.apps_v1 import StatefulSet
+from lightkube.resources.core_v1 import Pod
+from lightkube.types import PatchType
+
+from csi_driver.operator.nodes import HOSTNAME_LABEL, NodeState
+from csi_driver.operator.places import Place
+from csi_driver.operator.release import Release, unless_gone
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class AutoSet:
+    name: str
+    labels: Mapping[str, str]  # of its nodes
+
+
+def free_nodes(
+    labels: Mapping[str, str], nodes: Mapping[str, NodeState], places: Sequence[Place]
+) -> list[str]:
+    """None while another chunkserver has yet to be scheduled, because that may take one."""
+    stores = [place for place in places if not place.is_metaserver]
+    if any(place.pod and not place.node and not _is_gated(place.pod) for place in stores):
+        return []
+    taken = {place.node for place in stores}
+    return sorted(
+        name
+        for name, state in nodes.items()
+        if labels.items() <= state.labels.items() and state.is_usable and name not in taken
+    )
+
+
+def tend(
+    release: Release, auto: AutoSet, nodes: Mapping[str, NodeState], places: Sequence[Place]
+) -> None:
+    own = {
+        int(ordinal): place
+        for place in places
+        for name, _, ordinal in [place.name.rpartition("-")]
+        if name == auto.name
+    }
+    free = free_nodes(auto.labels, nodes, places)
+    placed = {ordinal for ordinal, place in own.items() if place.node or _is_placed(place)}
+    wanted = max(len(placed) + len(free), max(placed, default=-1) + 1)
+    with unless_gone():
+        scale = release.api.get(StatefulSet.Scale, auto.name, namespace=release.namespace)
+        if ((scale.spec and scale.spec.replicas) or 0) != wanted:
+            patch = {"spec": {"replicas": wanted}}
+            release.api.patch(
+                StatefulSet.Scale,
+                auto.name,
+                patch,
+                namespace=release.namespace,
+                patch_type=PatchType.MERGE,
+            )
+    for ordinal, place in sorted(own.items()):
+        if (
+            place.pod
+            and _is_gated(place.pod)
+            and (ordinal in placed or (free and ordinal < wanted))
+        ):
+            node = "" if ordinal in placed else free.pop(0)
+            _admit(
+                release, place.name, nodes[node].labels.get(HOSTNAME_LABEL, node) if node else ""
+            )
+
+
+def _is_gated(pod: Pod) -> bool:
+    return bool(pod.spec and pod.spec.schedulingGates)
+
+
+def _is_placed(place: Place) -> bool:
+    """Its claim is bound, or the scheduler is about to bind it."""
+    is_bound = bool(place.claim.spec and place.claim.spec.volumeName)
+    return is_bound or bool(place.pod and not _is_gated(place.pod))
+
+
+def _admit(release: Release, pod: str, hostname: str) -> None:
+    """Without a host name, the Pod follows its claim."""
+    spec: dict[str, object] = {"schedulingGates": None}
+    if hostname:
+        spec["nodeSelector"] = {HOSTNAME_LABEL: hostname}
+        _log.info("a node gets a store", extra={"node": hostname, "pod": pod})
+    with unless_gone():
+        release.api.patch(
+            Pod, pod, {"spec": spec}, namespace=release.namespace, patch_type=PatchType.MERGE
+        )

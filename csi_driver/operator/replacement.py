@@ -1,0 +1,109 @@
+"""`curve-operator replace-node`: gives the servers of a node that is gone new, empty claims.
+
+A metaserver cannot return empty under its id (R1). The founding record therefore maps the id that
+the chart gives a metaserver to that of its successor, which the Pod's start script reads.
+
+Invariants: nothing changes unless every Raft group has a majority without the node. Every step can
+be repeated. Blocks, and raises CurveError and the Kubernetes client's errors.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from lightkube.resources.core_v1 import ConfigMap, Node, PersistentVolumeClaim, Pod
+
+from csi_driver.operator.nodes import state_of
+from csi_driver.operator.places import Place, places_of
+from csi_driver.operator.release import Release, unless_gone
+from curve_py.addresses import numeric_address
+from curve_py.client import Cluster
+from curve_py.client.metaservers import ListedMetaserver
+from curve_py.errors import ConflictError, NotFoundError
+from curve_py.host import retiring
+
+
+@dataclass(frozen=True, slots=True)
+class Replacement:
+    release: Release
+    cluster: Cluster
+    record_name: str
+    metaserver_ids: Sequence[str]  # the chart's, in the order of `cluster.metaservers`
+
+    def replace(self, node: str) -> list[str]:
+        """Returns the Pods that have got new claims."""
+        claims = self.release.server_claims()
+        places = [each for each in places_of(claims, self.release.pods()) if each.node == node]
+        stores = [s for s in retiring.settled_stores(self.cluster) if s.server == node]
+        if not (places or stores or self._joining()):
+            raise NotFoundError(
+                f"The node {node} has no data of this cluster.", "See: kubectl get pods -o wide"
+            )
+        self._check_is_out(node)
+        retiring.check_dispensable(self.cluster, [store.store_id for store in stores])
+        for place in (each for each in places if each.is_metaserver):
+            self._check_majority_without(self._member(_ordinal(place)))
+        for store in stores:
+            self.cluster.remove_chunkserver(store.store_id, lost=True)
+        for place in places:
+            self._renew(place)
+        self._admit_successors()
+        return [place.name for place in places]
+
+    def _admit_successors(self) -> None:
+        for ordinal, node_id in self._joining().items():
+            old = self._member(ordinal)
+            self.cluster.membership().add(
+                old.grpc_address, old.peer_address, node_id=node_id, replaces=old.node_id
+            )
+
+    def _check_is_out(self, node: str) -> None:
+        with unless_gone():
+            state = state_of(self.release.api.get(Node, node))
+            if not (state.is_silent or state.is_cordoned):
+                raise ConflictError(
+                    f"The node {node} is in service, so its servers would come back to it.",
+                    f"If its data is to be given up, first run: kubectl drain {node}",
+                )
+
+    def _check_majority_without(self, old: ListedMetaserver) -> None:
+        voters = [m for m in self.cluster.membership().list().members if m.state == "voter"]
+        if 2 * sum(m.is_up and m.node_id != old.node_id for m in voters) <= len(voters):
+            raise ConflictError(
+                "The metaservers have no majority without the one on this node.",
+                "Start those that are down, or see docs/guides/kubernetes-recovering.md.",
+            )
+
+    def _member(self, ordinal: int) -> ListedMetaserver:
+        address = numeric_address(self.cluster.metaservers[ordinal])
+        members = [m for m in self.cluster.membership().list().members if m.grpc_address == address]
+        if not members:
+            raise NotFoundError(f"No metaserver has the address {address}.", "See `curve health`.")
+        return min(members, key=lambda member: member.state == "leaving")
+
+    def _joining(self) -> dict[int, str]:
+        """The successors that are no members yet, by ordinal."""
+        record = self.release.find(ConfigMap, self.record_name)
+        successors = (record.data if record else None) or {}
+        members = {member.node_id for member in self.cluster.membership().list().members}
+        wanted = {ordinal: successors.get(each) for ordinal, each in enumerate(self.metaserver_ids)}
+        return {ordinal: each for ordinal, each in wanted.items() if each and each not in members}
+
+    def _renew(self, place: Place) -> None:
+        api, namespace = self.release.api, self.release.namespace
+        assert place.claim.metadata
+        if place.is_metaserver:  # a repetition arrives at the same id
+            successor = uuid.uuid5(uuid.UUID(place.claim.metadata.uid), "successor")
+            patch = {"data": {self.metaserver_ids[_ordinal(place)]: str(successor)}}
+            api.patch(ConfigMap, self.record_name, patch, namespace=namespace)
+        for kind in ("log", "data"):
+            with unless_gone():
+                api.delete(PersistentVolumeClaim, f"{kind}-{place.name}", namespace=namespace)
+        with unless_gone():
+            api.delete(Pod, place.name, namespace=namespace, grace_period=0)
+
+
+def _ordinal(place: Place) -> int:
+    return int(place.name.rpartition("-")[2])

@@ -1,0 +1,85 @@
+"""Which servers a drain may stop, and which Pods leave a silent node."""
+
+import pytest
+from lightkube.resources.core_v1 import PersistentVolumeClaim, Pod
+
+from csi_driver.operator.drains import Group, exempt_pods
+from csi_driver.operator.failover import Tenant, movable, silent_nodes, wants_to_move
+from csi_driver.operator.nodes import NodeState
+from csi_driver.operator.places import Place
+
+RUNNING = {
+    "containerStatuses": [
+        {"name": "", "image": "", "imageID": "", "ready": True, "restartCount": 0, "started": True}
+    ],
+    "conditions": [{"type": "Ready", "status": "True"}],
+}
+
+
+def places(stopped=""):
+    """Each node a, b and c has the servers 1 and 2."""
+    pod = Pod.from_dict({"metadata": {}, "status": RUNNING})
+    names = [node + number for node in "abc" for number in "12"]
+    return [
+        Place(name, False, name[0], PersistentVolumeClaim(), None if name in stopped else pod)
+        for name in names
+    ]
+
+
+def group(voting, size=3, behind=""):
+    pods = frozenset(voting.split())
+    return Group(size, pods, pods - {behind})
+
+
+@pytest.mark.parametrize(
+    ("stopped", "cordoned", "groups", "exempt"),
+    [
+        ("b1", "ab", [group("a1 c1"), group("a2 b2 c2")], "b1 b2"),  # the drain that has begun
+        ("c1", "a", [group("a1 b1"), group("a2 b2 c2")], ""),
+        ("c1", "a", [group("a1 b1 c2")], "a1 a2"),  # after a rebuild
+        ("", "ab", [group("a1 b1 c1")], "a1 a2"),
+        ("", "a", [group("a1 b1 c1", behind="b1")], ""),
+        ("", "a", [group("a1 b1 c1", behind="a1")], "a1 a2"),
+        ("a2", "a", [group("a1", size=1)], "a1 a2"),
+        ("a2", "a", None, "a1 a2"),  # it had the only metaserver
+        ("a2 b2", "a", None, "a2"),
+    ],
+)
+def test_a_drain_stops_only_what_no_group_needs(stopped, cordoned, groups, exempt):
+    found = exempt_pods(places(stopped), set(cordoned), groups and set(groups))
+    assert found == set(exempt.split())
+
+
+@pytest.mark.parametrize(("silent", "expected"), [("a", ["a"]), ("ab", []), ("abc", [])])
+def test_nothing_is_released_when_half_of_the_nodes_are_silent(silent, expected):
+    assert silent_nodes({name: NodeState(name in silent, False) for name in "abcd"}) == expected
+
+
+def test_a_pod_stays_with_those_that_share_its_volumes():
+    tenants = [
+        Tenant("", name, "", frozenset(name), may_move=name != "a")
+        for name in ("a", "ab", "b", "c")
+    ]
+    assert [each.name for each in movable(tenants)] == ["c"]
+
+
+@pytest.mark.parametrize(
+    ("owner", "labels", "toleration", "moves"),
+    [
+        (
+            "StatefulSet",
+            {},
+            {"key": "node.kubernetes.io/unreachable", "tolerationSeconds": 300},
+            True,
+        ),
+        ("ReplicaSet", {"curve.storage/node-failover": "false"}, {"key": "other"}, False),
+        ("ReplicaSet", {}, {"operator": "Exists"}, False),
+        ("DaemonSet", {}, {"key": "other"}, False),
+        ("", {}, {"key": "other"}, False),
+    ],
+)
+def test_only_a_pod_that_will_return_is_released(owner, labels, toleration, moves):
+    reference = {"apiVersion": "", "kind": owner, "name": "", "uid": "", "controller": True}
+    metadata = {"labels": labels, "ownerReferences": [reference] if owner else []}
+    spec = {"containers": [], "tolerations": [toleration]}
+    assert wants_to_move(Pod.from_dict({"metadata": metadata, "spec": spec})) == moves
