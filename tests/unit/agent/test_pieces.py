@@ -117,12 +117,13 @@ import os, sys, time
 from node_agent.handover import Holder
 holder = Holder.inherited()
 held = holder.held()
-with open(sys.argv[1], "a") as log:
-    print(os.getpid(), *(os.fstat(fd).st_ino for fd in held.values()), file=log)
+inodes = [os.fstat(fd).st_ino for fd in held.values()]
 if not held:
     descriptor = os.open(sys.argv[1], os.O_RDONLY)
     holder.put("key", descriptor, 7)
 holder.serving()
+with open(sys.argv[1], "a") as log:  # last, because the test sends its signal when it sees the line
+    print(os.getpid(), *inodes, file=log)
 while True:
     time.sleep(1)
 """
