@@ -285,7 +285,7 @@ class Recovery:
         return await self._change(move.copyset_id, MemberChange.REMOVE, move.leaving, heir)
 
     def _heir(self, move: Move) -> bytes:
-        """Who is to lead in place of the one that leaves."""
+        """Returns the replica that is to lead in place of the one that leaves."""
         staying = [s for s in self._state.copysets[move.copyset_id].replicas if s != move.leaving]
         turn = move.copyset_id % max(len(staying), 1)
         other_end = move.source if move.step is MoveStep.CANCEL else move.target
