@@ -60,6 +60,9 @@ struct ServerOptions {
   uint64_t waiting_bytes_max = 64u << 20;
   uint32_t waiting_requests_max = 4096;
   uint32_t unauthenticated_max = 256;
+  // A leader hands over when its device has been silent for so long (server/device_watchdog.h).
+  // Disks stall for a quarter of a second and go on; to hand over takes some milliseconds.
+  uint64_t device_silent_ns = 400'000'000;
   uint64_t data_bytes = 0;        // the store grows to it when it opens (chunkstore::Growth)
   uint32_t headroom_percent = 0;  // space/headroom.h
   uint64_t sync_bytes_inflight_max = 4u << 20;

@@ -9,8 +9,6 @@ namespace curve::copyset {
 namespace {
 
 constexpr uint64_t kLookAtDeviceNs = 50'000'000;
-// Disks stall for a quarter of a second and go on; to hand over takes some milliseconds.
-constexpr uint64_t kDeviceSilentNs = 400'000'000;
 
 }  // namespace
 
@@ -22,12 +20,13 @@ void DeviceWatchdog::poll() {
   const uint64_t silent = silence_ns();
   if (silent < silent_ns_) usual_silence_.note(now, silent_ns_);
   silent_ns_ = silent;
+  const uint64_t limit_ns = store_.options.device_silent_ns;
   // If the device is usually this slow, the others probably are too, and a hand-over would not
   // help.
   const bool hangs =
-      silent >= kDeviceSilentNs && (!usual_silence_.known() || usual_silence_.is_late(silent));
+      silent >= limit_ns && (!usual_silence_.known() || usual_silence_.is_late(silent));
   const uint64_t append_ns = store_.replica.append_is_late() ? store_.replica.append_age_ns() : 0;
-  if (!hangs && append_ns < kDeviceSilentNs) return;
+  if (!hangs && append_ns < limit_ns) return;
   uint64_t handed = 0;
   for (const auto& [id, group] : store_.replica.groups())
     handed += group->is_leader() && group->raft().transfer_away(store_.now_ns());

@@ -17,6 +17,7 @@ using sim::kMillisecond;
 using sim::kSecond;
 
 struct SimulatedSpine : Spine {
+  bool has_real_disks() const override { return false; }
   Result<std::unique_ptr<io::Loop>> make_loop() override {
     sim::WorldOptions even;
     even.disk.slow_op_chance = even.network.slow_segment_chance = even.slow_turn_chance = 0;

@@ -52,10 +52,14 @@ struct Spine : testing::Test {
     secret.assign(32, std::byte{7});
     timer.owner = this;
     options.raft.lease_ns *= kSlower;
+    // The machine's disk may stall, and a store that hands over then leads again only after a
+    // minute. Silent devices are tested on simulated machines.
+    if (has_real_disks()) options.device_silent_ns = kGiveUpNs;
     format();
     start_servers();
   }
 
+  virtual bool has_real_disks() const { return true; }
   virtual Result<std::unique_ptr<io::Loop>> make_loop() { return io::make_loop(); }
   virtual io::Loop& loop_of(int) { return *loop; }  // of a server; the client's is `loop`
 
