@@ -61,12 +61,9 @@ Result<bool> ChunkStore::State::grow(const Growth& growth) {
 }
 
 Outcome ChunkStore::State::prepare_growth(const Superblock& grown, const Geometry& to) {
-  const uint64_t had_bytes = file.size_bytes();
-  if (const int error = file.allocate_sync(std::max(grown.bytes, had_bytes))) {
-    (void)file.allocate_sync(had_bytes);  // gives back what it got
+  if (const int error = file.allocate_sync(std::max(grown.bytes, file.size_bytes())))
     return Error{Code::kNoSpace, path + " cannot have " + std::to_string(grown.bytes) +
                                      " bytes: " + std::strerror(-error)};
-  }
   return copy_root(to);
 }
 

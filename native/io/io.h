@@ -107,7 +107,8 @@ class File {
   // Makes the file `bytes` long with every byte written as zero (so that later writes change no
   // file-system metadata).
   int allocate_zeroed_sync(uint64_t bytes);
-  // Reserves the space (fallocate); contents zero but not necessarily written.
+  // Reserves the space (fallocate); contents zero but not necessarily written. If either of the two
+  // fails, the file has its earlier length, so that it does not keep its file system full.
   int allocate_sync(uint64_t bytes);
 
  private:

@@ -449,6 +449,12 @@ int truncate_to(int fd, uint64_t bytes) {
   return ftruncate(fd, static_cast<off_t>(bytes)) == 0 ? 0 : -errno;
 }
 
+// A file system keeps what it could allocate of a request that has failed. Returns `error`.
+int give_back(int fd, uint64_t had_bytes, int error) {
+  (void)truncate_to(fd, had_bytes);
+  return error;
+}
+
 }  // namespace
 
 int File::allocate_zeroed_sync(uint64_t bytes) {
@@ -461,9 +467,11 @@ int File::allocate_zeroed_sync(uint64_t bytes) {
   } else {
     // First in one piece, so that the extents are few; then written, so that none stays
     // "unwritten".
-    if (fallocate(fd, 0, 0, static_cast<off_t>(bytes)) != 0 && errno == ENOSPC) return -ENOSPC;
-    result = truncate_to(fd, bytes);
+    const uint64_t had_bytes = size_bytes();
+    if (fallocate(fd, 0, 0, static_cast<off_t>(bytes)) != 0 && errno == ENOSPC) result = -ENOSPC;
+    if (result == 0) result = truncate_to(fd, bytes);
     if (result == 0) result = write_zeros(*this, 0, bytes);
+    if (result != 0) return give_back(fd, had_bytes, result);
   }
   return result == 0 ? sync_sync() : result;
 }
@@ -474,10 +482,10 @@ int File::allocate_sync(uint64_t bytes) {
   if (handle_ & kBlockDevice) return bytes > now_bytes ? -ENOSPC : 0;
   int result = 0;
   if (fallocate(fd, 0, 0, static_cast<off_t>(bytes)) != 0) {
-    if (errno != EOPNOTSUPP) return -errno;
-    result = write_zeros(*this, now_bytes, bytes);
+    result = errno == EOPNOTSUPP ? write_zeros(*this, now_bytes, bytes) : -errno;
+    if (result != 0) return give_back(fd, now_bytes, result);
   }
-  if (result == 0 && now_bytes > bytes) result = truncate_to(fd, bytes);
+  if (now_bytes > bytes) result = truncate_to(fd, bytes);
   return result == 0 ? sync_sync() : result;
 }
 

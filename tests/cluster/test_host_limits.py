@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import resource
+import shutil
 import subprocess
 import sys
 import uuid
@@ -199,6 +200,23 @@ def start(program: str, cluster, *arguments: str) -> str:
     assert done.returncode == 1, done.stderr
     assert "Traceback" not in done.stderr
     return "\n".join(done.stderr.splitlines()[-2:])
+
+
+@pytest.mark.parametrize("too_large", ["--data-bytes", "--wal-bytes"])
+def test_a_store_that_does_not_fit_gives_its_space_back(cluster, tmp_path, too_large):
+    described = json.loads((cluster.directory / "cluster.json").read_text())
+    flags = {"--data-bytes": "64MiB", "--wal-bytes": "64MiB", too_large: "1GiB"}
+    flags |= {"--cluster-id": described["cluster_id"], "--metaservers": "127.0.0.1:1"}
+    flags |= {"--admin-listen": "127.0.0.1:0", "--data-listen": "127.0.0.1:1"}
+    (disk := tmp_path / "disk").mkdir()
+    shell(f"mkfs.ext4 -q {disk}.img 256M && mount -o loop {disk}.img {disk}")
+    try:
+        arguments = (f"{flag}={value}" for flag, value in flags.items())
+        said = start("curve-chunkserver", cluster, *arguments, f"--store-path={disk}/s", "--format")
+        assert f"{HOST}has run out of disk space" in said
+        assert shutil.disk_usage(disk).free > 128 << 20
+    finally:
+        shell(f"umount {disk}")
 
 
 def test_services_that_cannot_start(cluster, tmp_path):
