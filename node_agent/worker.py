@@ -25,6 +25,7 @@ from curve_py.access.key import Role
 from curve_py.client import AsyncCluster
 from curve_py.client.doctor import choose
 from curve_py.client.enrolment import keep_refreshed
+from curve_py.client.pod_login import Login
 from curve_py.config import load_settings
 from curve_py.errors import ConflictError, CurveError
 from curve_py.host_errors import explain, host_error
@@ -53,11 +54,13 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """What the holder starts; returns the exit code."""
     try:
         settings = load_settings(AgentSettings, PROGRAM, "The node agent of Curve.", arguments)
-        credential = Credential.load(settings.secret_file, f"agent-{settings.node_id}")
         set_up_logging("agent", settings.log_level)
         settings.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         for sentence in memory.prepare():
             _log.warning("short of memory the devices may stand still", extra={"why": sentence})
+        if login := Login.of_this_pod(settings.secret_file, settings.metaservers):
+            login.run(once=True)
+        credential = Credential.load(settings.secret_file, f"agent-{settings.node_id}")
         holder = Holder.inherited()
         _claim_directory(settings, holder)
         if settings.socket:  # the lock of the directory protects only the default socket

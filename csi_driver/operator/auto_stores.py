@@ -9,7 +9,7 @@ errors.
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 
 from lightkube.resources.apps_v1 import StatefulSet
@@ -28,13 +28,18 @@ class AutoSet:
     name: str
     labels: Mapping[str, str]  # of its nodes
 
+    def ordinals(self, claims: Iterable[str]) -> set[int]:
+        """Of those claims, given by name, that belong to this set."""
+        parts = (claim.rpartition("-") for claim in claims)
+        return {int(last) for rest, _, last in parts if rest == f"data-{self.name}"}
+
 
 def free_nodes(
     labels: Mapping[str, str], nodes: Mapping[str, NodeState], places: Sequence[Place]
 ) -> list[str]:
     """None while another chunkserver has yet to be scheduled, because that may take one."""
     stores = [place for place in places if not place.is_metaserver]
-    if any(place.pod and not place.node and not _is_gated(place.pod) for place in stores):
+    if any(place.pod and not place.node and _is_placed(place) for place in stores):
         return []
     taken = {place.node for place in stores}
     return sorted(
@@ -45,16 +50,26 @@ def free_nodes(
 
 
 def tend(
-    release: Release, auto: AutoSet, nodes: Mapping[str, NodeState], places: Sequence[Place]
-) -> None:
+    release: Release,
+    auto: AutoSet,
+    nodes: Mapping[str, NodeState],
+    places: Sequence[Place],
+    earlier: Set[int],
+) -> bool:
+    """`earlier` has the ordinals whose stores are left from an earlier installation.
+
+    Returns whether each of those has returned to its claim.
+    """
     own = {
         int(ordinal): place
         for place in places
         for name, _, ordinal in [place.name.rpartition("-")]
         if name == auto.name
     }
-    free = free_nodes(auto.labels, nodes, places)
-    placed = {ordinal for ordinal, place in own.items() if place.node or _is_placed(place)}
+    # The nodes of the earlier stores look free until their Pods are there.
+    free = [] if earlier else free_nodes(auto.labels, nodes, places)
+    settled = {ordinal for ordinal, place in own.items() if place.node or _is_placed(place)}
+    placed = settled | earlier
     wanted = max(len(placed) + len(free), max(placed, default=-1) + 1)
     with unless_gone():
         scale = release.api.get(StatefulSet.Scale, auto.name, namespace=release.namespace)
@@ -77,6 +92,7 @@ def tend(
             _admit(
                 release, place.name, nodes[node].labels.get(HOSTNAME_LABEL, node) if node else ""
             )
+    return earlier <= settled
 
 
 def _is_gated(pod: Pod) -> bool:

@@ -3,11 +3,14 @@
 The founding record is a ConfigMap that lists the tokens of the volumes that may form the cluster
 (founder.py). Invariants:
 
-- The list is written when the record is created, and never changes.
+- The list is written once, and never changes. A record that has it says that the cluster is formed.
 - It has tokens only if every metaserver was empty at that moment. For a cluster that is older than
   its record, the list is empty.
 - The record belongs to all claims of the servers, so Kubernetes deletes it only with the last one.
   Helm does not know it, and an uninstall leaves it.
+
+The record's other entries name the successors of replaced metaservers (replacement.py). The
+metaservers' volumes have a copy of those, because the record is deleted with its namespace.
 """
 
 from __future__ import annotations
@@ -15,11 +18,12 @@ from __future__ import annotations
 import base64
 import contextlib
 import http.client
+import json
 import logging
 import re
 import secrets
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
 
 from lightkube import ApiError
 from lightkube.models.meta_v1 import ObjectMeta, OwnerReference
@@ -32,12 +36,14 @@ from lightkube.resources.core_v1 import (
 )
 
 from csi_driver.operator.founder import TOKEN_ROUTE
-from csi_driver.operator.release import Release, ServerPod
+from csi_driver.operator.release import COMPONENT_LABEL, Release, ServerPod, unless_gone
 from curve_py.access.keyring import SECRET_BYTES
 from curve_py.errors import ConfigError
 
 METASERVER_HTTP_PORT = 7301
 HAS_LOG = "has a log"
+_FOUNDERS = "founders"
+_SUCCESSORS = "curve.storage/successors"  # on volumes
 _log = logging.getLogger(__name__)
 
 
@@ -63,6 +69,10 @@ def founders(answers: Sequence[str | None]) -> list[str] | None:
     return tokens if tokens and len(tokens) == len(answers) else None
 
 
+def is_formed(record: ConfigMap | None) -> bool:
+    return record is not None and _FOUNDERS in (record.data or {})
+
+
 @dataclass(frozen=True, slots=True)
 class Founding:
     """Calls block, and raise the Kubernetes client's errors."""
@@ -72,6 +82,10 @@ class Founding:
     secret_name: str
     creates_secret: bool
     driver_name: str
+    _copies: dict[str, str] = field(default_factory=dict)  # the successors, by volume
+
+    def record(self) -> ConfigMap | None:
+        return self.release.find(ConfigMap, self.record_name)
 
     def secret(self) -> bytes:
         """The cluster's secret, which is created if the cluster is new. Raises ConfigError."""
@@ -87,7 +101,7 @@ class Founding:
 
     def _create_secret(self) -> Secret:
         missing = f"The Secret {self.secret_name} is missing."
-        if self.release.find(ConfigMap, self.record_name):
+        if self.record():
             # Servers that restart with a new secret would be refused by those that still run.
             raise ConfigError(
                 f"{missing} The cluster was formed with it, so it is not created again.",
@@ -104,26 +118,36 @@ class Founding:
             )
         )
 
+    def recall_successors(
+        self, volumes: Iterable[PersistentVolume], claims: Sequence[PersistentVolumeClaim]
+    ) -> None:
+        """For an installation without a record. Call it before any volume is bound."""
+        noted = (_annotations(volume).get(_SUCCESSORS) for volume in volumes)
+        if successors := next(filter(None, noted), None):
+            self._create_record(json.loads(successors), claims)
+
     def settle(
         self, metaservers: Sequence[ServerPod], claims: Sequence[PersistentVolumeClaim]
     ) -> bool:
-        """Writes the record if it is time to; returns whether there is one. Raises ConfigError."""
-        owners = [
-            OwnerReference("v1", "PersistentVolumeClaim", metadata.name, metadata.uid)
-            for metadata in (claim.metadata for claim in claims)
-            if metadata and metadata.name and metadata.uid
-        ]
-        if record := self.release.find(ConfigMap, self.record_name):
-            self._add_owners(record, owners)
+        """Writes the list if it is time to; returns whether there is one. Raises ConfigError."""
+        record = self.record()
+        if record and is_formed(record):
+            self._add_owners(record, _owners(claims))
+            self._copy_successors(record, claims)
             return True
         tokens = founders([ask_token(pod.ip) if pod.ip else None for pod in metaservers])
         if tokens is None:
             return False
         if tokens:
             self._refuse_if_volumes_exist()
-        metadata = self._metadata(self.record_name)
-        metadata.ownerReferences = owners
-        self.release.api.create(ConfigMap(metadata=metadata, data={"founders": "\n".join(tokens)}))
+        data = {_FOUNDERS: "\n".join(tokens)}
+        if record and record.metadata:
+            patch = {"metadata": {"resourceVersion": record.metadata.resourceVersion}, "data": data}
+            self.release.api.patch(
+                ConfigMap, self.record_name, patch, namespace=self.release.namespace
+            )
+        else:
+            self._create_record(data, claims)
         _log.info("forming the cluster" if tokens else "the cluster was formed earlier")
         for pod in metaservers:
             # The kubelet refreshes a Pod's ConfigMaps once a minute, or when the Pod changes.
@@ -131,6 +155,24 @@ class Founding:
             with contextlib.suppress(ApiError):
                 self.release.api.patch(Pod, pod.name, touch, namespace=self.release.namespace)
         return True
+
+    def _create_record(self, data: dict[str, str], claims: Sequence[PersistentVolumeClaim]) -> None:
+        metadata = self._metadata(self.record_name)
+        metadata.ownerReferences = _owners(claims)
+        self.release.api.create(ConfigMap(metadata=metadata, data=data))
+
+    def _copy_successors(self, record: ConfigMap, claims: Sequence[PersistentVolumeClaim]) -> None:
+        successors = {key: each for key, each in (record.data or {}).items() if key != _FOUNDERS}
+        text = json.dumps(successors, sort_keys=True)
+        for claim in claims if successors else ():
+            assert claim.metadata
+            is_metaserver = (claim.metadata.labels or {}).get(COMPONENT_LABEL) == "metaserver"
+            volume = claim.spec.volumeName if claim.spec else None
+            if is_metaserver and volume and self._copies.get(volume) != text:
+                with unless_gone():
+                    patch = {"metadata": {"annotations": {_SUCCESSORS: text}}}
+                    self.release.api.patch(PersistentVolume, volume, patch)
+                self._copies[volume] = text
 
     def _add_owners(self, record: ConfigMap, owners: Sequence[OwnerReference]) -> None:
         assert record.metadata
@@ -154,3 +196,15 @@ class Founding:
 
     def _metadata(self, name: str) -> ObjectMeta:
         return ObjectMeta(name=name, namespace=self.release.namespace, labels=self.release.labels)
+
+
+def _owners(claims: Sequence[PersistentVolumeClaim]) -> list[OwnerReference]:
+    return [
+        OwnerReference("v1", "PersistentVolumeClaim", metadata.name, metadata.uid)
+        for metadata in (claim.metadata for claim in claims)
+        if metadata and metadata.name and metadata.uid
+    ]
+
+
+def _annotations(volume: PersistentVolume) -> dict[str, str]:
+    return (volume.metadata.annotations if volume.metadata else None) or {}

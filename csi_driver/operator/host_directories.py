@@ -9,7 +9,7 @@ volumes of one whose namespace was deleted.
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from lightkube import ApiError
 from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolumeClaim
@@ -22,34 +22,34 @@ from csi_driver.operator.release import Release
 _log = logging.getLogger(__name__)
 
 
-def earlier_volumes(
-    release: Release, claims: Sequence[PersistentVolumeClaim]
-) -> dict[str, PersistentVolume]:
-    """For each unbound claim, the newest volume that a claim of its name has had."""
-    names = {c.metadata.name for c in claims if c.metadata and c.spec and not c.spec.volumeName}
+def kept_volumes(release: Release) -> dict[str, PersistentVolume]:
+    """For each name that a claim of the namespace has had, the newest volume that is retained."""
     found: list[tuple[str, str, PersistentVolume]] = []
-    for volume in release.api.list(PersistentVolume) if names else ():
+    for volume in release.api.list(PersistentVolume):
         assert volume.metadata
         assert volume.spec
-        reference, is_kept = (
-            volume.spec.claimRef,
-            volume.spec.persistentVolumeReclaimPolicy == "Retain",
-        )
-        if (
-            reference
-            and is_kept
-            and reference.namespace == release.namespace
-            and reference.name in names
-        ):
+        reference = volume.spec.claimRef
+        is_kept = volume.spec.persistentVolumeReclaimPolicy == "Retain"
+        if reference and is_kept and reference.namespace == release.namespace:
             found.append((str(volume.metadata.creationTimestamp), reference.name or "", volume))
     return {name: volume for _, name, volume in sorted(found, key=lambda each: each[0])}
 
 
+def earlier_volumes(
+    kept: Mapping[str, PersistentVolume], claims: Sequence[PersistentVolumeClaim]
+) -> dict[str, PersistentVolume]:
+    """Those of the kept volumes for which an unbound claim waits."""
+    names = {c.metadata.name for c in claims if c.metadata and c.spec and not c.spec.volumeName}
+    return {name: volume for name, volume in kept.items() if name in names}
+
+
 def take_back(
-    release: Release, claims: Sequence[PersistentVolumeClaim]
+    release: Release,
+    earlier: Mapping[str, PersistentVolume],
+    claims: Sequence[PersistentVolumeClaim],
 ) -> list[PersistentVolumeClaim]:
     """Binds the claims of a new installation to their earlier volumes, and returns the others."""
-    earlier, others = earlier_volumes(release, claims), []
+    others = []
     for claim in claims:
         assert claim.metadata
         volume = earlier.get(claim.metadata.name or "")

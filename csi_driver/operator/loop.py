@@ -16,16 +16,17 @@ from dataclasses import dataclass
 from typing import Any
 
 import httpx2
-from lightkube.resources.core_v1 import ConfigMap, PersistentVolumeClaim, Pod
+from lightkube.resources.core_v1 import PersistentVolumeClaim, Pod
 from prometheus_client import CollectorRegistry
 
 from csi_driver.operator import auto_stores, host_directories
 from csi_driver.operator.catch_up import CatchUp, NotCaughtUpError, look
+from csi_driver.operator.claim_growth import ClaimGrowth
 from csi_driver.operator.drains import Drains
 from csi_driver.operator.failover import Failover
-from csi_driver.operator.founding import HAS_LOG, Founding, ask_token
+from csi_driver.operator.founding import HAS_LOG, Founding, ask_token, is_formed
 from csi_driver.operator.nodes import Nodes
-from csi_driver.operator.places import note_starts, places_of
+from csi_driver.operator.places import Place, note_starts, places_of
 from csi_driver.operator.release import NotAppliedError, Release, ServerPod
 from csi_driver.operator.rollout import next_to_restart
 from csi_driver.operator.security import Security
@@ -48,6 +49,7 @@ class Settings:
 
     host_class: str
     host_directory: str
+    claim_size: str  # empty where the chunkservers have host directories
     pod_name: str
     budget: str
     node_failover: bool
@@ -69,6 +71,7 @@ class Operator:
         self._settings = settings
         self._nodes = Nodes(release.api)
         self._drains = Drains(release, settings.budget, metaservers)
+        self._growth = ClaimGrowth(release, settings.claim_size)
         self._security = security
         self._client: MetaClient | None = None
         self._catch_up: CatchUp | None = None
@@ -107,7 +110,8 @@ class Operator:
         return Health(False, problem)
 
     def _pass(self) -> Health:
-        if self._is_replaced():
+        claims, all_pods = self._release.server_claims(), self._release.pods()
+        if self._is_replaced(all_pods):
             return Health(False, "Another operator has taken over.")
         keyring = self._security.publish()
         if self._client is None or self._catch_up is None:
@@ -119,13 +123,14 @@ class Operator:
                 Failover(api, self._nodes, own, driver_name).start()
         if keyring != self._client.credential.held():
             self._client.credential.update(keyring)
-        claims = self._release.server_claims()
-        self._tend_claims(self._client, claims)
-        pods = self._release.server_pods()
+        places = places_of(claims, all_pods)
+        if not self._tend_claims(self._client, claims, places):
+            return Health(False, "Waiting: The stores of the earlier installation return.")
+        growing = self._growth.tend(places) if self._settings.claim_size else []
+        pods = self._release.server_pods()  # anew, since a restart must not rest on old news
         metaservers = [pod for pod in pods if pod.component == "metaserver"]
-        is_formed = self._founding.settle(metaservers, claims)
         outdated = [pod for pod in pods if pod.is_outdated]
-        if not is_formed:
+        if not self._founding.settle(metaservers, claims):
             # Until a metaserver has a log, it serves nothing that a restart could interrupt.
             self._restart([pod for pod in outdated if not pod.is_running or _is_empty(pod)])
             return Health(False, "Waiting: The cluster forms when all metaservers have started.")
@@ -140,33 +145,39 @@ class Operator:
             self._sweep_keys(self._client)
         if remaining := self._security.advance(self._client):
             return Health(False, remaining)
+        if growing:
+            return Health(False, f"Waiting: The claim of {growing[0]} is growing; see its events.")
         return Health(True, "All servers are of the current release.")
 
-    def _is_replaced(self) -> bool:
+    def _is_replaced(self, pods: Sequence[Pod]) -> bool:
         """Kubernetes starts a successor without waiting for a Pod on a silent node."""
-        found = next(
-            (
-                p.metadata
-                for p in self._release.pods()
-                if p.metadata and p.metadata.name == self._settings.pod_name
-            ),
-            None,
+        return not any(
+            each and each.name == self._settings.pod_name and not each.deletionTimestamp
+            for each in (pod.metadata for pod in pods)
         )
-        return found is None or found.deletionTimestamp is not None
 
-    def _tend_claims(self, client: MetaClient, claims: Sequence[PersistentVolumeClaim]) -> None:
-        release, settings = self._release, self._settings
-        is_formed = release.find(ConfigMap, self._founding.record_name) is not None
-        new = claims if is_formed else host_directories.take_back(release, claims)
+    def _tend_claims(
+        self, client: MetaClient, claims: Sequence[PersistentVolumeClaim], places: Sequence[Place]
+    ) -> bool:
+        """Returns whether all stores that an earlier installation has left are in use again."""
+        release, settings, nodes = self._release, self._settings, self._nodes.states
+        record = self._founding.record()
+        kept = {} if is_formed(record) else host_directories.kept_volumes(release)
+        earlier = host_directories.earlier_volumes(kept, claims)
+        if record is None:
+            self._founding.recall_successors(earlier.values(), claims)
+        new = host_directories.take_back(release, earlier, claims)
         if settings.host_directory:
             host_directories.provision(release, new, settings.host_class, settings.host_directory)
-        places = places_of(claims, release.pods())
         note_starts(release, places)
-        for fields in settings.auto_stores if self._nodes.states else ():
-            auto_stores.tend(release, auto_stores.AutoSet(**fields), self._nodes.states, places)
-        if is_formed:
-            cordoned = {name for name, state in self._nodes.states.items() if state.is_cordoned}
+        have_returned = [
+            auto_stores.tend(release, auto, nodes, places, auto.ordinals(kept))
+            for auto in (auto_stores.AutoSet(**fields) for fields in settings.auto_stores)
+        ]
+        if is_formed(record):
+            cordoned = {name for name, state in nodes.items() if state.is_cordoned}
             self._drains.update(client, places, cordoned)
+        return all(have_returned)
 
     def _sweep_keys(self, client: MetaClient) -> None:
         if time.monotonic() < self._sweep_due:

@@ -59,6 +59,7 @@ def _parser() -> argparse.ArgumentParser:
     run.add_argument("--create-secret", action="store_true")
     run.add_argument("--host-class", default="")
     run.add_argument("--host-directory", default="")
+    run.add_argument("--claim-size", default="")
     run.add_argument("--pod-ip", required=True)
     run.add_argument("--http-port", type=int, required=True)
     run.add_argument("--keyring-secret", required=True)
@@ -79,6 +80,12 @@ def _parser() -> argparse.ArgumentParser:
     )
     replace.set_defaults(verb=_replace_node)
     replace.add_argument("node", help="a node that is down, drained or deleted")
+    replace.add_argument(
+        "--in-place", action="store_true", help="the node stays, and its servers start empty on it"
+    )
+    replace.add_argument(
+        "--accept-risk", action="store_true", help="also if two replicas would then share a node"
+    )
 
     login = verbs.add_parser("log-in", help="keep the credential of this Pod's service current")
     login.set_defaults(verb=_log_in)
@@ -158,19 +165,20 @@ def _replace_node(given: argparse.Namespace) -> int:
     release = Release(api, known["OPERATOR_NAMESPACE"], known["OPERATOR_RELEASE"], "", 0)
     addresses, ids = known["CURVE_METASERVERS"].split(","), known["OPERATOR_METASERVER_IDS"].split()
     with Cluster.connect(metaservers=addresses, secret=known["CURVE_SECRET_FILE"]) as cluster:
+        replacement = Replacement(release, cluster, known["OPERATOR_RECORD"], ids)
         try:
-            pods = Replacement(release, cluster, known["OPERATOR_RECORD"], ids).replace(given.node)
+            pods = replacement.replace(given.node, given.in_place, given.accept_risk)
         except httpx2.HTTPError as error:
             problem = f"A call of the Kubernetes API failed: {error}"
             raise UnavailableError(problem, "Repeat the command.") from None
     print(f"The data on {given.node} is given up.")
     if pods:
-        print(f"{', '.join(pods)} start empty on other nodes. `curve health` shows the progress.")
+        print(f"{', '.join(pods)} start with empty claims. `curve health` shows the progress.")
     return 0
 
 
 def _log_in(given: argparse.Namespace) -> int:
-    from csi_driver.operator.login import Login
+    from curve_py.client.pod_login import Login
 
     login = Login(given.directory, given.key_file, given.output, parse_addresses(given.metaserver))
     login.run(given.once)

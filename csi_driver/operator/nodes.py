@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 
 import httpx2
 from lightkube import Client
+from lightkube.models.core_v1 import PodSpec, Taint, Toleration
 from lightkube.resources.core_v1 import Node
 
 HOSTNAME_LABEL = "kubernetes.io/hostname"
@@ -38,6 +39,28 @@ def state_of(node: Node) -> NodeState:
     is_cordoned = bool(node.spec and node.spec.unschedulable)
     labels = (node.metadata.labels if node.metadata else None) or {}
     return NodeState(ready == "Unknown", is_cordoned, ready == "True" and not is_cordoned, labels)
+
+
+def admits(node: Node, pod: PodSpec) -> bool:
+    """Whether the node's state, labels and taints let the scheduler put this Pod there."""
+    state, taints = state_of(node), (node.spec.taints if node.spec else None) or []
+    return (
+        state.is_usable
+        and (pod.nodeSelector or {}).items() <= state.labels.items()
+        and all(
+            any(_tolerates(each, taint) for each in pod.tolerations or ())
+            for taint in taints
+            if taint.effect != "PreferNoSchedule"
+        )
+    )
+
+
+def _tolerates(toleration: Toleration, taint: Taint) -> bool:
+    if toleration.effect and toleration.effect != taint.effect:
+        return False
+    if toleration.operator == "Exists":
+        return not toleration.key or toleration.key == taint.key
+    return (toleration.key, toleration.value or "") == (taint.key, taint.value or "")
 
 
 class Nodes:

@@ -75,12 +75,12 @@ def note_starts(release: Release, places: Sequence[Place]) -> None:
         noted = (place.claim.metadata.annotations or {}).get(_STARTED_ON)
         if place.pod and not place.is_metaserver:
             is_new = not (noted or place.has_started or place.claim.metadata.deletionTimestamp)
-            _annotate(release, place.pod, _MAY_FORMAT, "true" if is_new else None)
+            annotate(release, place.pod, _MAY_FORMAT, "true" if is_new else None)
         if place.has_started:
-            _annotate(release, place.claim, _STARTED_ON, place.node)
+            annotate(release, place.claim, _STARTED_ON, place.node)
 
 
-def _annotate(
+def annotate(
     release: Release, target: Pod | PersistentVolumeClaim, key: str, value: str | None
 ) -> None:
     assert target.metadata

@@ -21,6 +21,7 @@ Component = Literal["metaserver", "chunkserver"]
 
 INSTANCE_LABEL = "app.kubernetes.io/instance"
 COMPONENT_LABEL = "app.kubernetes.io/component"
+CLAIM_ANNOTATION, CLAIM_HAS_GROWN = "curve.storage/claim", "grown"  # on Pods (claim_growth.py)
 _ZONE_LABEL = "curve.storage/zone"
 _VALUES_ANNOTATION = "curve.storage/values-digest"
 _Named = TypeVar("_Named", ConfigMap, Secret)
@@ -36,7 +37,7 @@ class ServerPod:
     node: str = ""
     ip: str = ""
     is_running: bool = False  # The server's container runs, and the Pod is not being deleted.
-    is_outdated: bool = False  # The Pod is of an earlier template, and is not being deleted.
+    is_outdated: bool = False  # Its template or its claim has changed, and it is not being deleted.
 
 
 @contextlib.contextmanager
@@ -118,6 +119,8 @@ def _servers_of(statefulset: StatefulSet, pods: dict[str | None, Pod]) -> list[S
             continue
         labels = pod.metadata.labels or {}
         containers = pod.status.containerStatuses or []
+        is_current = labels["controller-revision-hash"] == statefulset.status.updateRevision
+        has_grown = (pod.metadata.annotations or {}).get(CLAIM_ANNOTATION) == CLAIM_HAS_GROWN
         servers.append(
             ServerPod(
                 name,
@@ -126,7 +129,7 @@ def _servers_of(statefulset: StatefulSet, pods: dict[str | None, Pod]) -> list[S
                 node=pod.spec.nodeName or "",
                 ip=pod.status.podIP or "",
                 is_running=any(each.state and each.state.running for each in containers),
-                is_outdated=labels["controller-revision-hash"] != statefulset.status.updateRevision,
+                is_outdated=has_grown or not is_current,
             )
         )
     return servers

@@ -3,8 +3,9 @@
 A metaserver cannot return empty under its id (R1). The founding record therefore maps the id that
 the chart gives a metaserver to that of its successor, which the Pod's start script reads.
 
-Invariants: nothing changes unless every Raft group has a majority without the node. Every step can
-be repeated. Blocks, and raises CurveError and the Kubernetes client's errors.
+Invariants: nothing changes unless every Raft group has a majority without the node. Two replicas
+come to share a node only with consent. Every step can be repeated. Blocks, and raises CurveError
+and the Kubernetes client's errors.
 """
 
 from __future__ import annotations
@@ -13,9 +14,11 @@ import uuid
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from lightkube.models.core_v1 import PodSpec
+from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import ConfigMap, Node, PersistentVolumeClaim, Pod
 
-from csi_driver.operator.nodes import state_of
+from csi_driver.operator.nodes import admits, state_of
 from csi_driver.operator.places import Place, places_of
 from csi_driver.operator.release import Release, unless_gone
 from curve_py.addresses import numeric_address
@@ -32,7 +35,7 @@ class Replacement:
     record_name: str
     metaserver_ids: Sequence[str]  # the chart's, in the order of `cluster.metaservers`
 
-    def replace(self, node: str) -> list[str]:
+    def replace(self, node: str, in_place: bool, accept_risk: bool) -> list[str]:
         """Returns the Pods that have got new claims."""
         claims = self.release.server_claims()
         places = [each for each in places_of(claims, self.release.pods()) if each.node == node]
@@ -41,7 +44,12 @@ class Replacement:
             raise NotFoundError(
                 f"The node {node} has no data of this cluster.", "See: kubectl get pods -o wide"
             )
-        self._check_is_out(node)
+        if in_place:
+            self._check_is_in(node)
+        else:
+            self._check_is_out(node)
+            if not accept_risk:
+                self._check_room(node, places)
         retiring.check_dispensable(self.cluster, [store.store_id for store in stores])
         for place in (each for each in places if each.is_metaserver):
             self._check_majority_without(self._member(_ordinal(place)))
@@ -65,8 +73,41 @@ class Replacement:
             if not (state.is_silent or state.is_cordoned):
                 raise ConflictError(
                     f"The node {node} is in service, so its servers would come back to it.",
-                    f"If its data is to be given up, first run: kubectl drain {node}",
+                    f"To give its data up, first run: kubectl drain {node}. If only its disk is "
+                    "new, give --in-place.",
                 )
+
+    def _check_is_in(self, node: str) -> None:
+        with unless_gone():
+            if state_of(self.release.api.get(Node, node)).is_usable:
+                return
+        raise ConflictError(
+            f"The node {node} is missing, not ready or cordoned, so no server can start on it.",
+            f"Start it, and run: kubectl uncordon {node}",
+        )
+
+    def _check_room(self, node: str, places: Sequence[Place]) -> None:
+        """The scheduler prefers a node without a store. If none fits at all, the Pod waits."""
+        stores = self.cluster.chunkservers()
+        taken = {store.server for store in stores if store.life != "removed"} - {node}
+        if len(taken) >= max((pool.replica_count for pool in self.cluster.pools()), default=0):
+            return
+        nodes = list(self.release.api.list(Node))
+        for spec in self._specs(places):
+            fitting = {each.metadata.name for each in nodes if each.metadata and admits(each, spec)}
+            if fitting and fitting <= taken:
+                raise ConflictError(
+                    f"No node is free for the stores of {node}, so two replicas would share one.",
+                    "Add a node, and repeat the command. If the node returns with a new disk, give "
+                    "--in-place. To share a node, give --accept-risk.",
+                )
+
+    def _specs(self, places: Sequence[Place]) -> list[PodSpec]:
+        """Of the chunkservers' Pods, except those that wait for a free node (auto_stores.py)."""
+        names = {place.name.rpartition("-")[0] for place in places if not place.is_metaserver}
+        sets = self.release.api.list(StatefulSet, namespace=self.release.namespace)
+        specs = (s.spec.template.spec for s in sets if s.metadata and s.metadata.name in names)
+        return [spec for spec in specs if spec and not spec.schedulingGates]
 
     def _check_majority_without(self, old: ListedMetaserver) -> None:
         voters = [m for m in self.cluster.membership().list().members if m.state == "voter"]

@@ -25,15 +25,15 @@ from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.resources.core_v1 import ConfigMap, Pod, Secret
 
 from csi_driver.operator.founding import Founding
-from csi_driver.operator.host_directories import earlier_volumes
+from csi_driver.operator.host_directories import earlier_volumes, kept_volumes
 from csi_driver.operator.keyring_plan import Kept, Wanted, planned
-from csi_driver.operator.login import SECRET_ITEM, TRUSTED_ITEM
 from csi_driver.operator.release import Release
 from curve_py.access import steps
 from curve_py.access.certificates import load_authority
 from curve_py.access.encoding import decode, encode
 from curve_py.access.keyring import Authority, Keyring
 from curve_py.client import calls, security_operations
+from curve_py.client.pod_login import SECRET_ITEM, TRUSTED_ITEM
 from curve_py.errors import ConfigError, InvalidError
 from curve_py.service.meta_client import MetaClient
 
@@ -57,7 +57,7 @@ class Security:
     def publish(self) -> Keyring:
         """Creates the keyring if the cluster has none, and gives all Pods their part of it."""
         keyring = self._read()[0].keyring
-        record = self.release.find(ConfigMap, self.founding.record_name)
+        record = self.founding.record()
         if keyring.generation and record and not _annotation(record, _HAS_KEYRING):
             self._annotate(record, _HAS_KEYRING, "true")
         trusted = keyring.trusted
@@ -99,14 +99,15 @@ class Security:
 
     def _create(self) -> Secret:
         founding, wanted = self.founding, self.wanted
-        record = self.release.find(ConfigMap, founding.record_name)
+        record = founding.record()
         if record and _annotation(record, _HAS_KEYRING):
             raise ConfigError(
                 f"The Secret {self.keyring_secret} is missing, and the cluster needs its content.",
                 _RESTORE,
             )
         is_new = not record and not self.release.find(Secret, founding.secret_name)
-        if is_new and (earlier := earlier_volumes(self.release, self.release.server_claims())):
+        volumes = kept_volumes(self.release) if is_new else {}
+        if earlier := earlier_volumes(volumes, self.release.server_claims()):
             names = " ".join(sorted(v.metadata.name or "" for v in earlier.values() if v.metadata))
             raise ConfigError(
                 f"The volumes of an earlier installation exist, and its Secret "

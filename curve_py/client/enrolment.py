@@ -1,7 +1,8 @@
 """Keeps a client's credential valid while the cluster's security settings change.
 
 A client with the bare secret trades it for a key just before the cluster ends that secret. A client
-with a key learns each new certificate authority, and stops trusting the old one.
+with a key learns each new certificate authority, and stops trusting the old one. In a Pod of the
+chart, a service also logs in again when the cluster no longer knows its key.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
+import threading
 from dataclasses import replace
 from functools import partial
 from urllib.parse import quote
@@ -18,6 +20,7 @@ from curve_py.access.key import Key, Role
 from curve_py.access.proofs import check_proof
 from curve_py.client.calls import Blocking, Operation, Rpc, run_async
 from curve_py.client.keys import create_key
+from curve_py.client.pod_login import Login
 from curve_py.errors import CurveError, UnavailableError, UnsupportedError
 from curve_py.proto.access_pb2 import GetTrustRequest
 from curve_py.service.meta_client import AsyncMetaClient
@@ -46,6 +49,8 @@ def refresh(credential: Credential, role: Role, subject: str = "") -> Operation[
 
 async def keep_refreshed(client: AsyncMetaClient, role: Role, subject: str = "") -> None:
     """For a service; runs until it is cancelled."""
+    if login := Login.of_this_pod(client.credential.path, client.metaservers):
+        threading.Thread(target=login.run, args=(False,), name="login", daemon=True).start()
     complaint = ""
     while True:
         await asyncio.sleep(TRUST_SECONDS)

@@ -1,9 +1,9 @@
-"""The container `login`, which keeps the credential file of its Pod's service current.
+"""Keeps the credential file of a service in a Pod of the chart current.
 
-The operator publishes either the bare secret or the CA certificates (security.py). With the latter,
-the Pod trades its service account token for a key. Invariant: a stored key reaches the service
-before any call is made, so a restart needs neither the API server nor a metaserver. The Pods of one
-node may share the stored key. Blocks.
+The operator publishes either the bare secret or the CA certificates. With the latter, the Pod
+trades its service account token for a key. Invariant: a stored key reaches the service before any
+call is made, so a restart needs neither the API server nor a metaserver. The Pods of one node may
+share the stored key. Blocks.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import logging
+import os
 import secrets
 import time
 from collections.abc import Sequence
@@ -20,8 +21,11 @@ from pathlib import Path
 from curve_py.access.credential import Credential
 from curve_py.access.files import read_file, write_file
 from curve_py.access.key import PRIVATE_KEY_BYTES, Key
+from curve_py.client import calls, keys
 from curve_py.errors import ConfigError, CurveError, ForbiddenError, UnauthenticatedError
 from curve_py.host_errors import explain
+from curve_py.proto.login_pb2 import LogInRequest
+from curve_py.service.meta_client import MetaClient
 
 TRUSTED_ITEM = "ca.crt"
 SECRET_ITEM = "secret"
@@ -37,6 +41,14 @@ class Login:
     key_file: Path
     output: Path
     metaservers: Sequence[str]
+
+    @classmethod
+    def of_this_pod(cls, output: Path | None, metaservers: Sequence[str]) -> Login | None:
+        """None outside the chart's Pods."""
+        directory, key_file = (os.environ.get(f"POD_LOGIN_{n}") for n in ("DIRECTORY", "KEY_FILE"))
+        if not (directory and key_file and output):
+            return None
+        return cls(Path(directory), Path(key_file), output, metaservers)
 
     def run(self, once: bool) -> None:
         """With `once`, returns as soon as the service has a credential."""
@@ -72,11 +84,6 @@ class Login:
 
     def ensure_key(self) -> None:
         """Logs in unless the cluster knows the stored key. Raises CurveError or OSError."""
-        # A new agent's I/O waits for pass_on, and so must not wait for these imports.
-        from curve_py.client import calls, keys
-        from curve_py.proto.login_pb2 import LogInRequest
-        from curve_py.service.meta_client import MetaClient
-
         with self.key_file.with_suffix(".lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if key := self._stored():

@@ -124,7 +124,7 @@ def test_revoking_a_nodes_key_bars_all_its_pods_until_it_is_forgotten(workload, 
     name, of_node = pod["metadata"]["name"], f"kubernetes:node/{pod['spec']['nodeName']}"
     (of_pod,) = (each for each in key_names(curve) if name in each)
     curve_command(curve, "key", "revoke", of_node)
-    log = ("logs", name, "-c", "login", "-n", NAMESPACE, "--tail=1")
+    log = ("logs", name, "-c", "driver", "-n", NAMESPACE, "--tail=20")
     eventually_on_bed(
         lambda: "none of its Pods" in curve.kubectl(*log),
         "the refusal",

@@ -7,6 +7,7 @@ import uuid
 import pytest
 from harness.kubernetes.bed.cluster import NAMESPACE, RELEASE
 from harness.kubernetes.bed.commands import eventually_on_bed
+from harness.kubernetes.local_volumes import local_volumes
 from harness.kubernetes.workload import (
     Workload,
     claim,
@@ -19,13 +20,20 @@ from harness.kubernetes.workload import (
 )
 
 DRAIN = ("drain", "--ignore-daemonsets", "--delete-emptydir-data")
+REPLACE = ("exec", "-n", NAMESPACE, "deploy/curve-operator", "--", "curve-operator", "replace-node")
+SPARE = "node4"  # cordoned until it replaces another node
+SMALL = (
+    "--set=chunkserver.replicas=1,metaserver.replicas=1,pool.replicas=1",
+    "--set=shares.enabled=false,workers.enabled=false,csi.controllerReplicas=1",
+)
 
 
 @pytest.fixture(scope="module")
 def small_stores(session_bed):
     """A store of the default size takes half of a node's disk, so that no second one fits."""
     session_bed.down()
-    session_bed.up()
+    session_bed.up(nodes=4)
+    session_bed.kubectl("cordon", SPARE)
     session_bed.install_chart("--set=chunkserver.dataBytes=1GiB")
     yield session_bed
     session_bed.down()
@@ -44,6 +52,22 @@ def nodes_of(bed, component):
 def stores(bed):
     listed = json.loads(curve_command(bed, "chunkserver", "list", "--json"))["chunkservers"]
     return [each for each in listed if each["life"] != "removed"]
+
+
+def assert_is_whole_without(bed, store_ids):
+    wait_until_whole(bed)
+    assert not store_ids & {each["store_id"] for each in stores(bed)}
+    listed = json.loads(curve_command(bed, "metaserver", "list", "--json"))["metaservers"]
+    assert [(each["state"], each["is_up"]) for each in listed] == [("voter", True)] * 3
+
+
+def delete_namespace(bed):
+    """Returns the keyring, as its owner has saved it."""
+    keyring = bed.get("secret", "curve-keyring", "-n", NAMESPACE)
+    bed.helm("uninstall", RELEASE, "-n", NAMESPACE)
+    bed.kubectl("delete", "namespace", NAMESPACE, "--timeout=10m")
+    bed.kubectl("create", "namespace", NAMESPACE)
+    return keyring | {"metadata": {"name": "curve-keyring"}}
 
 
 def test_the_pods_of_a_dead_node_return_although_the_operator_was_there(curve):
@@ -103,6 +127,22 @@ def test_a_missing_disk_is_not_formatted_and_holds_other_drains_up(curve, worklo
     assert {each["store_id"] for each in stores(curve)} == before
 
 
+def test_a_node_with_a_new_disk_starts_empty_in_place(curve, workload):
+    node = curve.nodes[0]
+    wait_until_whole(curve)
+    before = {each["store_id"] for each in stores(curve) if each["server"] == node}
+    refusal(curve.kubectl, *REPLACE, node, "--in-place")  # its store is up
+    assert before <= {each["store_id"] for each in stores(curve)}
+    curve.on_node(node, f"rm -r /var/lib/curve/{NAMESPACE}/*")
+    servers = "app.kubernetes.io/component in (metaserver,chunkserver)"
+    on_node = f"--field-selector=spec.nodeName={node}"
+    curve.kubectl("delete", "pods", "-n", NAMESPACE, "-l", servers, on_node)
+    eventually_on_bed(lambda: curve.kubectl(*REPLACE, node, "--in-place"), "the replacement")
+    assert_is_whole_without(curve, before)
+    assert sorted(each["server"] for each in stores(curve)) == curve.nodes[:3]
+    workload.verify()
+
+
 def test_changed_values_take_effect(curve, workload):
     smallest = min(each["capacity_bytes"] for each in stores(curve))
     larger = max(each["capacity_bytes"] for each in stores(curve)) + (768 << 20)
@@ -134,11 +174,10 @@ def test_a_snapshot_has_what_was_still_in_the_page_cache(curve, example):
 
 def test_two_drains_at_once_take_turns_and_a_node_is_replaced(curve, workload):
     wait_until_whole(curve)
-    nodes = [each for each in curve.nodes if each != workload.node]
+    nodes = [each for each in curve.nodes if each not in (workload.node, SPARE)]
     first = max(nodes, key=nodes_of(curve, "chunkserver").count)
     [second] = set(nodes) - {first}
-    replace = ("exec", "-n", NAMESPACE, "deploy/curve-operator", "--", "curve-operator")
-    assert "in service" in refusal(curve.kubectl, *replace, "replace-node", first)
+    assert "in service" in refusal(curve.kubectl, *REPLACE, first)
     before = {each["store_id"] for each in stores(curve) if each["server"] == first}
     try:
         curve.kubectl("cordon", second)
@@ -146,38 +185,34 @@ def test_two_drains_at_once_take_turns_and_a_node_is_replaced(curve, workload):
         assert "disruption budget" in refusal(curve.kubectl, *DRAIN, second, "--timeout=20s")
         workload.verify()
         curve.kubectl("uncordon", second)
-        eventually_on_bed(lambda: curve.kubectl(*replace, "replace-node", first), "the replacement")
-        curve.kubectl(*replace, "replace-node", first)
+        assert "No node is free" in refusal(curve.kubectl, *REPLACE, first)
+        curve.kubectl("uncordon", SPARE)
+        eventually_on_bed(lambda: curve.kubectl(*REPLACE, first), "the replacement")
+        curve.kubectl(*REPLACE, first)
+        assert_is_whole_without(curve, before)
     finally:
         curve.kubectl("uncordon", *nodes)
-    wait_until_whole(curve)
-    assert not before & {each["store_id"] for each in stores(curve)}
-    listed = json.loads(curve_command(curve, "metaserver", "list", "--json"))["metaservers"]
-    assert [(each["state"], each["is_up"]) for each in listed] == [("voter", True)] * 3
+    assert SPARE in {each["server"] for each in stores(curve)}
     workload.verify()
 
 
 def test_plain_manifests_find_the_stores_after_the_namespace_was_deleted(curve, workload, tmp_path):
     workload.stop()
     eventually_on_bed(lambda: not curve.get("volumeattachments")["items"], "the detach")
-    keyring = curve.get("secret", "curve-keyring", "-n", NAMESPACE)
-    keyring["metadata"] = {"name": "curve-keyring"}
     (values := tmp_path / "values.yaml").write_text(
         curve.helm("get", "values", RELEASE, "-n", NAMESPACE, "-o=yaml")
     )
-    curve.helm("uninstall", RELEASE, "-n", NAMESPACE)
-    curve.kubectl("delete", "namespace", NAMESPACE, "--timeout=10m")
+    keyring = delete_namespace(curve)
 
     render = ("template", RELEASE, curve.chart, "-n", NAMESPACE, "-f", values)
     (tmp_path / "all.yaml").write_text(curve.helm(*render))
     (tmp_path / "kustomization.yaml").write_text("resources: [all.yaml]\n")
-    curve.kubectl("create", "namespace", NAMESPACE)
     curve.kubectl("apply", "-k", tmp_path)
     logs = ("logs", "deploy/curve-operator", "-n", NAMESPACE)
     eventually_on_bed(lambda: "earlier installation" in curve.kubectl(*logs), "the refusal")
     curve.apply(keyring, NAMESPACE)
     curve.kubectl("apply", "-f", tmp_path / "all.yaml")
-    wait_until_whole(curve)
+    assert_is_whole_without(curve, set())
     workload.start(curve.nodes[0])
 
     # Helm takes the objects over, so that later tests find a release.
@@ -189,13 +224,8 @@ def test_a_node_that_matches_the_selector_gets_a_store(session_bed):
     bed = session_bed
     bed.down()
     bed.up(nodes=2)
-    small = (
-        "--set=chunkserver.replicas=1,metaserver.replicas=1,pool.replicas=1",
-        "--set=shares.enabled=false,workers.enabled=false,csi.controllerReplicas=1",
-    )
-    bed.install_chart(
-        *small, "--set=chunkserver.dataBytes=512MiB,chunkserver.autoNodeSelector.disks=local"
-    )
+    auto = "--set=chunkserver.autoNodeSelector.disks=local"
+    bed.install_chart(*SMALL, auto, "--set=chunkserver.dataBytes=512MiB")
     wait_until_whole(bed)
     assert len(stores(bed)) == 1
     bed.kubectl("label", "nodes", "--all", "disks=local")
@@ -205,6 +235,47 @@ def test_a_node_that_matches_the_selector_gets_a_store(session_bed):
     bed.upgrade_chart("--set=chunkserver.dataBytes=768MiB")
     assert sorted(nodes_of(bed, "chunkserver")) == bed.nodes
     # With --reuse-values, Helm cannot remove a value.
-    said = refusal(bed.helm, "upgrade", RELEASE, bed.chart, "-n", NAMESPACE, *small)
+    said = refusal(bed.helm, "upgrade", RELEASE, bed.chart, "-n", NAMESPACE, *SMALL)
     assert "would stop the chunkservers" in said
+
+    before = {each["store_id"] for each in stores(bed)}
+    bed.apply(delete_namespace(bed), NAMESPACE)
+    bed.install_chart(*SMALL, auto, "--set=chunkserver.dataBytes=768MiB")
+    wait_until_whole(bed)
+    eventually_on_bed(lambda: [each["state"] for each in stores(bed)] == ["up"] * 2, "both stores")
+    assert {each["store_id"] for each in stores(bed)} == before
+    bed.down()
+
+
+def test_a_larger_claim_is_asked_for_and_its_store_restarts(session_bed):
+    """The bed has no disks that grow, so the test answers in place of their CSI driver."""
+    bed, name = session_bed, "data-curve-chunkserver-0"
+    bed.down()
+    bed.up(nodes=1)
+    disks, *volumes = local_volumes(bed, "disks", is_default=False)
+    bed.apply([disks | {"allowVolumeExpansion": True}, *volumes])
+    sizes = "--set=chunkserver.storage=4Gi,chunkserver.dataBytes=512MiB"
+    bed.install_chart(*SMALL, sizes, "--set=chunkserver.storageClassName=disks")
+    wait_until_whole(bed)
+    upgrade = ("upgrade", RELEASE, bed.chart, "-n", NAMESPACE, "--reuse-values")
+    bed.helm(*upgrade, "--set=chunkserver.storage=8Gi")
+
+    def request():
+        return bed.get("pvc", name, "-n", NAMESPACE)["spec"]["resources"]["requests"]["storage"]
+
+    def marked_pod():
+        [found] = (each["metadata"] for each in pods_of(bed, "chunkserver"))
+        return "curve.storage/claim" in found["annotations"] and found["uid"]
+
+    eventually_on_bed(lambda: request() == "8Gi", "the request")
+    logs = ("logs", "deploy/curve-operator", "-n", NAMESPACE, "--tail=1")
+    eventually_on_bed(lambda: "is growing" in bed.kubectl(*logs), "the operator to wait")
+    before = marked_pod()
+    assert before
+    grown = json.dumps({"status": {"capacity": {"storage": "8Gi"}}})
+    bed.kubectl("patch", "pvc", name, "-n", NAMESPACE, "--subresource=status", "-p", grown)
+    wait_until_whole(bed)
+    [restarted] = pods_of(bed, "chunkserver")
+    assert restarted["metadata"]["uid"] != before
+    assert "cannot shrink" in refusal(bed.helm, *upgrade, "--set=chunkserver.storage=6Gi")
     bed.down()

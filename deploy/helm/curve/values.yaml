@@ -98,7 +98,7 @@ chunkserver:
   # Set it if nodes with chunkservers also use volumes. The chunkserver then runs as root with only
   # IPC_LOCK and SYS_RESOURCE, so that it never waits for memory that its own clients must free.
   besideClients: false
-  # Size of each chunkserver's claim. It does not limit a host directory.
+  # Size of each chunkserver's claim. It can grow if the class allows that, and does not limit a host directory.
   storage: 100Gi
   # A class of local volumes. Empty: use `hostDirectory`.
   storageClassName: ""

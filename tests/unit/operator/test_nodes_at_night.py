@@ -1,11 +1,12 @@
 """Which servers a drain may stop, and which Pods leave a silent node."""
 
 import pytest
-from lightkube.resources.core_v1 import PersistentVolumeClaim, Pod
+from lightkube.models.core_v1 import PodSpec
+from lightkube.resources.core_v1 import Node, PersistentVolumeClaim, Pod
 
 from csi_driver.operator.drains import Group, exempt_pods
 from csi_driver.operator.failover import Tenant, movable, silent_nodes, wants_to_move
-from csi_driver.operator.nodes import NodeState
+from csi_driver.operator.nodes import NodeState, admits
 from csi_driver.operator.places import Place
 
 RUNNING = {
@@ -83,3 +84,23 @@ def test_only_a_pod_that_will_return_is_released(owner, labels, toleration, move
     metadata = {"labels": labels, "ownerReferences": [reference] if owner else []}
     spec = {"containers": [], "tolerations": [toleration]}
     assert wants_to_move(Pod.from_dict({"metadata": metadata, "spec": spec})) == moves
+
+
+@pytest.mark.parametrize(
+    ("asks", "fits"),
+    [
+        ({}, False),
+        ({"tolerations": [{"operator": "Exists"}]}, True),
+        ({"tolerations": [{"key": "role", "value": "disks"}]}, True),
+        ({"tolerations": [{"key": "role", "value": "other"}]}, False),
+        ({"tolerations": [{"operator": "Exists", "effect": "NoExecute"}]}, False),
+        ({"tolerations": [{"operator": "Exists"}], "nodeSelector": {"zone": "b"}}, False),
+    ],
+)
+def test_only_a_node_that_admits_the_pod_counts_as_free(asks, fits):
+    node = {
+        "metadata": {"labels": {"zone": "a"}},
+        "spec": {"taints": [{"key": "role", "value": "disks", "effect": "NoSchedule"}]},
+        "status": {"conditions": RUNNING["conditions"]},
+    }
+    assert admits(Node.from_dict(node), PodSpec.from_dict({"containers": [], **asks})) == fits

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from csi_driver.operator.login import Login
 from curve_py.access.credential import Credential
 from curve_py.access.files import read_file, write_file
 from curve_py.access.key import Key
+from curve_py.client.pod_login import Login
 
 KEY = Key("kubernetes:node/a", bytes(32), "old CA")
 

@@ -19,20 +19,32 @@ curve.storage/{{ .Release.Namespace }}/{{ include "curve.name" . }}
 {{- toJson $roles -}}
 {{- end -}}
 
-{{/* The container that keeps /run/curve/secret current. With `ofNode`, the key outlives the Pod.
-     With `once` it is an init container, so that probes and sidecars do not give up on a service that waits. */}}
-{{- define "curve.loginContainer" -}}
-- name: {{ if .once }}first-{{ end }}login
+{{/* Where a Pod stores its key. With `ofNode`, the key outlives the Pod. */}}
+{{- define "curve.keyFile" -}}
+{{ .ofNode | ternary .root.Values.csi.agentDir "/run/curve" }}/login.key
+{{- end -}}
+
+{{/* With these variables and the mount below, a service keeps /run/curve/secret current by itself. */}}
+{{- define "curve.loginEnv" -}}
+- { name: POD_LOGIN_DIRECTORY, value: /etc/curve/login }
+- { name: POD_LOGIN_KEY_FILE, value: {{ include "curve.keyFile" . | quote }} }
+{{- end -}}
+
+{{- define "curve.loginMount" -}}
+- { name: login, mountPath: /etc/curve/login, readOnly: true }
+{{- end -}}
+
+{{/* An init container, so that probes and sidecars do not give up on a service that waits for its first key. */}}
+{{- define "curve.firstLogin" -}}
+- name: first-login
   image: {{ include "curve.image" .root }}
   imagePullPolicy: {{ .root.Values.image.pullPolicy }}
   command: [curve-operator, log-in]
   args:
-    {{- if .once }}
     - --once
-    {{- end }}
     - --directory=/etc/curve/login
     - --output=/run/curve/secret
-    - {{ printf "--key-file=%s/login.key" (.ofNode | ternary .root.Values.csi.agentDir "/run/curve") | quote }}
+    - {{ print "--key-file=" (include "curve.keyFile" .) | quote }}
     {{- include "curve.metaserverFlags" .root | trim | nindent 4 }}
   securityContext:
     allowPrivilegeEscalation: false
@@ -45,7 +57,7 @@ curve.storage/{{ .Release.Namespace }}/{{ include "curve.name" . }}
   resources: {{- toYaml .root.Values.csi.sidecarResources | nindent 4 }}
   volumeMounts:
     - { name: run, mountPath: /run/curve }
-    - { name: login, mountPath: /etc/curve/login, readOnly: true }
+    {{- include "curve.loginMount" . | nindent 4 }}
     {{- if .ofNode }}
     # Without propagation, this container would keep the agent's mounts alive.
     - { name: agent, mountPath: {{ .root.Values.csi.agentDir }}, mountPropagation: HostToContainer }

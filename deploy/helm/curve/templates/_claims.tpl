@@ -95,6 +95,25 @@ Nothing was changed. To add capacity, raise chunkserver.replicas or a zone's rep
 {{- end -}}
 {{- end -}}
 
+{{/* The operator enlarges the chunkservers' claims, if their class can. Also takes `existing` and `was`, the last size. */}}
+{{- define "curve.checkGrowth" -}}
+{{- $size := .root.Values.chunkserver.storage -}}
+{{- $added := subf (include "curve.bytes" (dict "size" $size "bare" 1000)) (include "curve.bytes" (dict "size" .was "bare" 1000)) -}}
+{{- $cause := "" -}}
+{{- if lt $added 0.0 -}}
+{{- $cause = "a claim cannot shrink" -}}
+{{- else if gt $added 0.0 -}}
+{{- $first := lookup "v1" "PersistentVolumeClaim" .root.Release.Namespace (printf "data-%s-0" .existing.metadata.name) -}}
+{{- $class := dig "spec" "storageClassName" (include "curve.claimClass" .) $first -}}
+{{- if not (and $class (lookup "storage.k8s.io/v1" "StorageClass" "" $class).allowVolumeExpansion) -}}
+{{- $cause = printf "the class %q does not allow volume expansion" $class -}}
+{{- end -}}
+{{- end -}}
+{{- with $cause -}}
+{{- fail (printf "chunkserver.storage cannot change from %v to %v: %s. %s" $.was $size . (include "curve.addCapacity" $)) -}}
+{{- end -}}
+{{- end -}}
+
 {{/* One entry of volumeClaimTemplates. Also takes `existing`, `name`, `sizeKey` and, optionally, `mode`. */}}
 {{- define "curve.claim" -}}
 {{- include "curve.checkClass" . -}}
@@ -103,7 +122,10 @@ Nothing was changed. To add capacity, raise chunkserver.replicas or a zone's rep
 {{- range dig "spec" "volumeClaimTemplates" list .existing -}}
 {{- if eq .metadata.name $.name -}}
 {{- $was := .spec.resources.requests.storage -}}
-{{- if ne (include "curve.bytes" (dict "size" $was "bare" 1000)) (include "curve.bytes" (dict "size" $size "bare" 1000)) -}}
+{{- if and (eq $.component "chunkserver") (eq $.name "data") -}}
+{{- include "curve.checkGrowth" (merge (dict "was" (dig "metadata" "annotations" "curve.storage/claim-size" $was $.existing)) $) -}}
+{{- $size = $was -}}
+{{- else if ne (include "curve.bytes" (dict "size" $was "bare" 1000)) (include "curve.bytes" (dict "size" $size "bare" 1000)) -}}
 {{- fail (printf "%s.%s cannot change from %s to %s: Kubernetes does not let a StatefulSet's claims change. %s" $.component $.sizeKey $was $size (include "curve.addCapacity" .)) -}}
 {{- end -}}
 {{- if ne (default "" .spec.storageClassName) $class -}}

@@ -40,6 +40,7 @@ metadata:
   annotations:
     curve.storage/values-digest: {{ include "curve.valuesDigest" $ | quote }}
     curve.storage/data-bytes: {{ include "curve.dataBytes" $ | quote }}
+    curve.storage/claim-size: {{ $.Values.chunkserver.storage | quote }}
 spec:
   serviceName: {{ $name }}-chunkserver
   {{- if not .isAuto }}

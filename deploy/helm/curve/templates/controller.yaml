@@ -45,7 +45,7 @@ spec:
       {{- include "curve.promptScheduling" (dict "nodeSelector" .Values.csi.controllerNodeSelector "tolerations" .Values.csi.controllerTolerations) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       initContainers:
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" false "once" true) | nindent 8 }}
+        {{- include "curve.firstLogin" (dict "root" $ "ofNode" false) | nindent 8 }}
       containers:
         - name: driver
           image: {{ include "curve.image" . }}
@@ -57,6 +57,7 @@ spec:
               umask 077
               exec curve-csi --config /etc/curve/config/csi.toml --mode controller
           env:
+            {{- include "curve.loginEnv" (dict "root" $ "ofNode" false) | nindent 12 }}
             # A store must never land on a Curve volume, whichever class is the default.
             - name: CURVE_SERVER_CLAIMS
               value: {{ printf "%s/(data|log)-%s-(metaserver|chunkserver)(-.+)?-[0-9]+" .Release.Namespace (regexQuoteMeta $name) | quote }}
@@ -85,6 +86,7 @@ spec:
           volumeMounts:
             - { name: socket, mountPath: /csi }
             - { name: run, mountPath: /run/curve }
+            {{- include "curve.loginMount" $ | nindent 12 }}
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
             - { name: tmp, mountPath: /tmp }
             {{- if $backups.keySecret }}
@@ -182,7 +184,6 @@ spec:
           resources: {{- toYaml .Values.csi.sidecarResources | nindent 12 }}
           volumeMounts:
             - { name: socket, mountPath: /csi }
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" false) | nindent 8 }}
       volumes:
         - { name: socket, emptyDir: {} }
         - { name: run, emptyDir: { medium: Memory } }

@@ -77,7 +77,7 @@ spec:
       {{- include "curve.scheduling" (dict "nodeSelector" $gateways.nodeSelector "tolerations" (default .Values.metaserver.tolerations $gateways.tolerations)) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       initContainers:
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" false "once" true) | nindent 8 }}
+        {{- include "curve.firstLogin" (dict "root" $ "ofNode" false) | nindent 8 }}
       containers:
         - name: gateway
           image: {{ include "curve.image" . }}
@@ -98,6 +98,7 @@ spec:
               exec curve-gateway --config /etc/curve/config/gateway.toml --name "$POD_NAME" \
                 --nvme-listen "$any:4420" --nvme-advertise "$own:4420" --http-listen "$any:7701"
           env:
+            {{- include "curve.loginEnv" (dict "root" $ "ofNode" false) | nindent 12 }}
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: POD_IP
@@ -124,8 +125,8 @@ spec:
           resources: {{- include "curve.serverResources" (dict "root" . "resources" $gateways.resources) | nindent 12 }}
           volumeMounts:
             - { name: run, mountPath: /run/curve }
+            {{- include "curve.loginMount" $ | nindent 12 }}
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" false) | nindent 8 }}
       volumes:
         - { name: run, emptyDir: { medium: Memory } }
         - { name: config, configMap: { name: {{ $name }}-config } }

@@ -42,7 +42,7 @@ spec:
       {{- with .Values.csi.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
-      containers:
+      containers:   # I/O may be waiting for this Pod, and `first-login` would delay it.
         - name: agent
           image: {{ include "curve.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -51,8 +51,6 @@ spec:
             - -c
             - |
               umask 077
-              # I/O may be waiting for this Pod, and an init container would delay it.
-              trap 'exit 143' TERM; until [ -e /run/curve/secret ]; do sleep 0.1; done
               rm -f /run/curve/ready
               {{- with .Values.csi.agentMetricsPort }}
               case "$HOST_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
@@ -64,6 +62,7 @@ spec:
                 {{- end }}
                 --take-over-as "$POD_UID" --ready-file /run/curve/ready {{- with .Values.csi.agentMetricsPort }} --http-listen "$any:{{ int . }}" {{- end }}
           env:
+            {{- include "curve.loginEnv" (dict "root" $ "ofNode" true) | nindent 12 }}
             - name: NODE_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: POD_UID
@@ -84,8 +83,8 @@ spec:
               mountPath: {{ .Values.csi.agentDir }}
               mountPropagation: Bidirectional
             - { name: run, mountPath: /run/curve }
+            {{- include "curve.loginMount" $ | nindent 12 }}
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" true) | nindent 8 }}
       volumes:
         - { name: dev, hostPath: { path: /dev } }
         - { name: agent, hostPath: { path: {{ .Values.csi.agentDir }}, type: DirectoryOrCreate } }
@@ -128,7 +127,7 @@ spec:
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
       initContainers:
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" true "once" true) | nindent 8 }}
+        {{- include "curve.firstLogin" (dict "root" $ "ofNode" true) | nindent 8 }}
       containers:
         - name: driver
           image: {{ include "curve.image" $ }}
@@ -140,6 +139,7 @@ spec:
               umask 077
               exec curve-csi --config /etc/curve/config/csi.toml --mode node --node-id "$NODE_NAME" --zone "$ZONE"
           env:
+            {{- include "curve.loginEnv" (dict "root" $ "ofNode" true) | nindent 12 }}
             - name: NODE_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: ZONE, value: {{ .name | quote }} }
@@ -163,6 +163,7 @@ spec:
               mountPath: {{ $.Values.csi.kubeletDir }}
               mountPropagation: Bidirectional
             - { name: run, mountPath: /run/curve }
+            {{- include "curve.loginMount" $ | nindent 12 }}
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
         - name: registrar
           image: {{ $.Values.csi.sidecars.registrar }}
@@ -193,7 +194,6 @@ spec:
           resources: {{- toYaml $.Values.csi.sidecarResources | nindent 12 }}
           volumeMounts:
             - { name: agent, mountPath: {{ $.Values.csi.agentDir }} }
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" true) | nindent 8 }}
       volumes:
         - { name: dev, hostPath: { path: /dev } }
         - name: socket

@@ -70,6 +70,9 @@ spec:
             - --host-class={{ include "curve.hostClass" $ }}
             - {{ printf "--host-directory=%s" (clean .) | quote }}
             {{- end }}
+            {{- if not (include "curve.usesHostDirectory" (dict "root" . "component" "chunkserver")) }}
+            - {{ printf "--claim-size=%s" (toString .Values.chunkserver.storage) | quote }}
+            {{- end }}
             {{- if $failover }}
             - --node-failover
             {{- end }}

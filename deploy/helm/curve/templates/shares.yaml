@@ -69,7 +69,7 @@ spec:
       {{- include "curve.scheduling" (dict "nodeSelector" $shares.nodeSelector "tolerations" (default $tolerations $shares.tolerations)) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       initContainers:
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" false "asRoot" true "once" true) | nindent 8 }}
+        {{- include "curve.firstLogin" (dict "root" $ "ofNode" false "asRoot" true) | nindent 8 }}
       containers:
         - name: share-server
           image: {{ include "curve.image" . }}
@@ -92,6 +92,7 @@ spec:
             - --lease-seconds={{ int $shares.leaseSeconds }}
             - --grace-seconds={{ int $shares.graceSeconds }}
           env:
+            {{- include "curve.loginEnv" (dict "root" $ "ofNode" false) | nindent 12 }}
             - name: HOST_IP
               valueFrom: { fieldRef: { fieldPath: status.hostIP } }
           readinessProbe:   # A Pod that stands by has no port.
@@ -108,8 +109,8 @@ spec:
             # The shares' mounts do not propagate to the host, so they end with the container.
             - { name: directory, mountPath: {{ quote $shares.directory }} }
             - { name: run, mountPath: /run/curve }
+            {{- include "curve.loginMount" $ | nindent 12 }}
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" false "asRoot" true) | nindent 8 }}
       volumes:
         - { name: dev, hostPath: { path: /dev } }
         - { name: agent, hostPath: { path: {{ .Values.csi.agentDir }}, type: DirectoryOrCreate } }

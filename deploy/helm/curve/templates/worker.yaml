@@ -51,7 +51,7 @@ spec:
       {{- include "curve.promptScheduling" (dict "nodeSelector" $workers.nodeSelector "tolerations" (default .Values.metaserver.tolerations $workers.tolerations)) | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       initContainers:
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" false "once" true) | nindent 8 }}
+        {{- include "curve.firstLogin" (dict "root" $ "ofNode" false) | nindent 8 }}
       containers:
         - name: worker
           image: {{ include "curve.image" . }}
@@ -63,6 +63,7 @@ spec:
               case $POD_IP in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
               exec curve-worker --http-listen "$any:7306" --backups-max {{ int $workers.backupsMax }}
           env:
+            {{- include "curve.loginEnv" (dict "root" $ "ofNode" false) | nindent 12 }}
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             # These also serve people: kubectl exec ... -- curve backup list
@@ -92,11 +93,11 @@ spec:
           resources: {{- include "curve.serverResources" (dict "root" . "resources" $workers.resources) | nindent 12 }}
           volumeMounts:
             - { name: run, mountPath: /run/curve }
+            {{- include "curve.loginMount" $ | nindent 12 }}
             - { name: tmp, mountPath: /tmp }
             {{- range $backups.volumeMounts }}
             - {{ toJson . }}
             {{- end }}
-        {{- include "curve.loginContainer" (dict "root" $ "ofNode" false) | nindent 8 }}
       volumes:
         - { name: run, emptyDir: { medium: Memory } }
         - { name: tmp, emptyDir: {} }

@@ -1,0 +1,72 @@
+"""Enlarges the chunkservers' claims after `chunkserver.storage` was raised.
+
+Kubernetes lets no StatefulSet's claim template change, so the chart keeps the old one, and the
+operator asks for the new size on each claim. A store grows only when it starts. A Pod that ran
+while its claim grew is therefore marked as outdated afterwards, and the rollout restarts it.
+Blocks, and raises the Kubernetes client's errors.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping, Sequence
+from decimal import Decimal
+
+from lightkube import ApiError
+from lightkube.resources.core_v1 import PersistentVolumeClaim
+from lightkube.utils.quantity import parse_quantity
+
+from csi_driver.operator.places import Place, annotate
+from csi_driver.operator.release import CLAIM_ANNOTATION, CLAIM_HAS_GROWN, Release
+
+_IS_GROWING = "growing"
+_log = logging.getLogger(__name__)
+
+
+class ClaimGrowth:
+    def __init__(self, release: Release, size: str) -> None:
+        self._release = release
+        self._size = size  # a Kubernetes quantity
+        self._refused: set[str] = set()
+
+    def tend(self, places: Sequence[Place]) -> list[str]:
+        """Returns the Pods whose claims are growing."""
+        stores = (place for place in places if not place.is_metaserver)
+        return [place.name for place in stores if self._tend(place)]
+
+    def _tend(self, place: Place) -> bool:
+        spec, status = place.claim.spec, place.claim.status
+        if not (spec and spec.resources and status and status.phase == "Bound"):
+            return False
+        actual, requested = _bytes(status.capacity), _bytes(spec.resources.requests)
+        is_growing = actual < requested
+        if max(actual, requested) < _bytes({"storage": self._size}):
+            is_growing = self._enlarge(place)
+        if place.pod and place.pod.metadata:
+            is_marked = CLAIM_ANNOTATION in (place.pod.metadata.annotations or {})
+            if is_marked or (is_growing and place.has_started):
+                state = _IS_GROWING if is_growing else CLAIM_HAS_GROWN
+                annotate(self._release, place.pod, CLAIM_ANNOTATION, state)
+        return is_growing
+
+    def _enlarge(self, place: Place) -> bool:
+        """A claim of a class that cannot expand stays as it is, until the operator starts again."""
+        assert place.claim.metadata
+        name, release = place.claim.metadata.name or "", self._release
+        if name in self._refused:
+            return False
+        patch = {"spec": {"resources": {"requests": {"storage": self._size}}}}
+        try:
+            release.api.patch(PersistentVolumeClaim, name, patch, namespace=release.namespace)
+        except ApiError as error:
+            if error.status.code not in (403, 422):
+                raise
+            self._refused.add(name)
+            _log.warning("a claim cannot grow", extra={"claim": name, "error": str(error)})
+            return False
+        _log.info("enlarging", extra={"claim": name, "size": self._size})
+        return True
+
+
+def _bytes(resources: Mapping[str, str] | None) -> Decimal:
+    return parse_quantity((resources or {}).get("storage")) or Decimal(0)
