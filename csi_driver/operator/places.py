@@ -39,6 +39,12 @@ class Place:
         return any(each.started for each in pod.status.containerStatuses or ())
 
     @property
+    def is_new(self) -> bool:
+        """No server has started on this claim."""
+        assert self.claim.metadata
+        return not (self.has_started or _STARTED_ON in (self.claim.metadata.annotations or {}))
+
+    @property
     def is_ready(self) -> bool:
         conditions = (self.pod.status.conditions if self.pod and self.pod.status else None) or []
         return self.has_started and any(
@@ -72,9 +78,8 @@ def note_starts(release: Release, places: Sequence[Place]) -> None:
     """Also gives and withdraws the permits."""
     for place in places:
         assert place.claim.metadata
-        noted = (place.claim.metadata.annotations or {}).get(_STARTED_ON)
         if place.pod and not place.is_metaserver:
-            is_new = not (noted or place.has_started or place.claim.metadata.deletionTimestamp)
+            is_new = place.is_new and not place.claim.metadata.deletionTimestamp
             annotate(release, place.pod, _MAY_FORMAT, "true" if is_new else None)
         if place.has_started:
             annotate(release, place.claim, _STARTED_ON, place.node)

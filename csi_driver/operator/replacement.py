@@ -22,7 +22,7 @@ from csi_driver.operator.nodes import admits, state_of
 from csi_driver.operator.places import Place, places_of
 from csi_driver.operator.release import Release, unless_gone
 from curve_py.addresses import numeric_address
-from curve_py.client import Cluster
+from curve_py.client import ChunkserverInfo, Cluster
 from curve_py.client.metaservers import ListedMetaserver
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.host import retiring
@@ -46,10 +46,13 @@ class Replacement:
             )
         if in_place:
             self._check_is_in(node)
+            _check_are_down(stores)
+            places = [each for each in places if self._has_lost_its_data(each)]
         else:
             self._check_is_out(node)
             if not accept_risk:
                 self._check_room(node, places)
+        stores = [store for store in stores if store.life != "removed"]  # by an earlier run
         retiring.check_dispensable(self.cluster, [store.store_id for store in stores])
         for place in (each for each in places if each.is_metaserver):
             self._check_majority_without(self._member(_ordinal(place)))
@@ -85,6 +88,19 @@ class Replacement:
             f"The node {node} is missing, not ready or cordoned, so no server can start on it.",
             f"Start it, and run: kubectl uncordon {node}",
         )
+
+    def _has_lost_its_data(self, place: Place) -> bool:
+        """A repeated command must leave the servers alone that the first one has started."""
+        if not place.is_metaserver:
+            return not (place.is_new or place.has_started)
+        successor = self._successors().get(self.metaserver_ids[_ordinal(place)])
+        old = self._member(_ordinal(place))
+        is_settled = old.state == "voter" and successor in (None, old.node_id)
+        return successor == _successor_of(place) or (is_settled and not old.is_up)
+
+    def _successors(self) -> dict[str, str]:
+        record = self.release.find(ConfigMap, self.record_name)
+        return (record.data if record else None) or {}
 
     def _check_room(self, node: str, places: Sequence[Place]) -> None:
         """The scheduler prefers a node without a store. If none fits at all, the Pod waits."""
@@ -126,24 +142,35 @@ class Replacement:
 
     def _joining(self) -> dict[int, str]:
         """The successors that are no members yet, by ordinal."""
-        record = self.release.find(ConfigMap, self.record_name)
-        successors = (record.data if record else None) or {}
+        successors = self._successors()
         members = {member.node_id for member in self.cluster.membership().list().members}
         wanted = {ordinal: successors.get(each) for ordinal, each in enumerate(self.metaserver_ids)}
         return {ordinal: each for ordinal, each in wanted.items() if each and each not in members}
 
     def _renew(self, place: Place) -> None:
         api, namespace = self.release.api, self.release.namespace
-        assert place.claim.metadata
-        if place.is_metaserver:  # a repetition arrives at the same id
-            successor = uuid.uuid5(uuid.UUID(place.claim.metadata.uid), "successor")
-            patch = {"data": {self.metaserver_ids[_ordinal(place)]: str(successor)}}
+        if place.is_metaserver:
+            patch = {"data": {self.metaserver_ids[_ordinal(place)]: _successor_of(place)}}
             api.patch(ConfigMap, self.record_name, patch, namespace=namespace)
         for kind in ("log", "data"):
             with unless_gone():
                 api.delete(PersistentVolumeClaim, f"{kind}-{place.name}", namespace=namespace)
         with unless_gone():
             api.delete(Pod, place.name, namespace=namespace, grace_period=0)
+
+
+def _check_are_down(stores: Sequence[ChunkserverInfo]) -> None:
+    for store in (each for each in stores if each.state == "up" and each.life != "removed"):
+        raise ConflictError(
+            f"The chunkserver {store.name} on {store.server} is up, so its disk is not lost.",
+            "If the node has been replaced already, `curve health` shows the progress.",
+        )
+
+
+def _successor_of(place: Place) -> str:
+    """A repetition arrives at the same id."""
+    assert place.claim.metadata
+    return str(uuid.uuid5(uuid.UUID(place.claim.metadata.uid), "successor"))
 
 
 def _ordinal(place: Place) -> int:

@@ -131,13 +131,16 @@ def test_a_node_with_a_new_disk_starts_empty_in_place(curve, workload):
     node = curve.nodes[0]
     wait_until_whole(curve)
     before = {each["store_id"] for each in stores(curve) if each["server"] == node}
-    refusal(curve.kubectl, *REPLACE, node, "--in-place")  # its store is up
-    assert before <= {each["store_id"] for each in stores(curve)}
+    assert "is up" in refusal(curve.kubectl, *REPLACE, node, "--in-place")
     curve.on_node(node, f"rm -r /var/lib/curve/{NAMESPACE}/*")
     servers = "app.kubernetes.io/component in (metaserver,chunkserver)"
     on_node = f"--field-selector=spec.nodeName={node}"
-    curve.kubectl("delete", "pods", "-n", NAMESPACE, "-l", servers, on_node)
+    curve.kubectl("delete", "pods", "-n", NAMESPACE, "-l", servers, on_node, "--wait=false")
+    eventually_on_bed(
+        lambda: not any(s["state"] == "up" and s["server"] == node for s in stores(curve))
+    )
     eventually_on_bed(lambda: curve.kubectl(*REPLACE, node, "--in-place"), "the replacement")
+    assert "empty claims" not in curve.kubectl(*REPLACE, node, "--in-place", check=False)
     assert_is_whole_without(curve, before)
     assert sorted(each["server"] for each in stores(curve)) == curve.nodes[:3]
     workload.verify()
