@@ -173,7 +173,7 @@ MEANINGS = {
     "a schedule with 0 takes no backups. Default: `snapshotKeep`.",
     "sourceImage": "New volumes begin with the content of this [image](#images), an `http://`, "
     "`https://` or `s3://` URL.",
-    "sourceImageFormat": "`raw` or `qcow2`. Default: detected from the image's first bytes.",
+    "sourceImageFormat": "`raw`, `qcow2`, `vmdk`, `vhdx`, `vhd` or `vdi`. Default: detected.",
     "share": "Claims become directories of the share with this name. The parameters above then "
     "describe that share.",
     "shareSize": "The size with which the first claim creates `share`. Without it, the share must "

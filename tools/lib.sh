@@ -230,6 +230,11 @@ install_minio() {
   fi
 }
 
+# A second S3 server. Only conda-forge has it; without micromamba, its tests are skipped.
+install_seaweedfs() {
+  if command -v micromamba >/dev/null; then install_conda_program weed seaweedfs=4.18; fi
+}
+
 # _private_apt DIRECTORY: empties the directory, and fetches package lists into it for `_apt`. The
 # machine's package lists may be missing or stale, and only root can update them.
 _private_apt() {

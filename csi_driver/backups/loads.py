@@ -68,12 +68,6 @@ async def is_encrypted(handle: BackupHandle, secrets: Mapping[str, str]) -> bool
 async def of_image(image: SourceImage, secrets: Mapping[str, str]) -> pb.LoadVolumeRequest:
     credentials = credentials_of(secrets if image.url.lower().startswith("s3:") else {})
     source = await remote.run(lambda: inspect_image(image.url, image.image_format, credentials))
-    if source.local:
-        raise invalid(
-            f"The server of {source.url} does not serve byte ranges of a fixed version, so the "
-            "image cannot be loaded on demand. Put it into S3, or on a server that supports Range "
-            "requests and ETags."
-        )
     load = pb.LoadVolumeRequest(source=source, content=pb.VOLUME_CONTENT_UNSPECIFIED)
     return _with_credentials(load, credentials)
 

@@ -17,7 +17,7 @@ from curve_py.backup.location import parse_location
 from curve_py.errors import CurveError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.sizes import parse_rate
-from curve_py.sources.formats import FORMATS
+from curve_py.sources.formats import FORMAT_WORDS, FORMATS
 from curve_py.types import URL_CHARACTERS_MAX
 
 # Every parameter of a VolumeSnapshotClass; tools/gen-docs makes a table of it.
@@ -98,7 +98,7 @@ def parse_source_image(given: Mapping[str, str]) -> SourceImage | None:
         )
     image_format = given.get("sourceImageFormat", "").lower()
     if image_format not in ("", *FORMATS):
-        raise invalid(f"sourceImageFormat is {' or '.join(FORMATS)}, not {image_format!r:.80}.")
+        raise invalid(f"sourceImageFormat is {FORMAT_WORDS}, not {image_format!r:.80}.")
     return SourceImage(url, image_format)
 
 

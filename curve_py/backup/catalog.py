@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import builtins
+import copy
 import os
-import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, suppress
@@ -14,24 +14,22 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from curve_py.backup.damage import Flaws, mark_affected
-from curve_py.backup.documents import SEGMENT_BYTES, Frame, Manifest
+from curve_py.backup.documents import Frame
 from curve_py.backup.keys import read_key
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import Throttle, in_order
+from curve_py.backup.patience import Patience
+from curve_py.backup.raw_file import Progress, RawFile
 from curve_py.backup.reader import BackupReader, data_key_of, runs_of
 from curve_py.backup.repository import BEGUN, COMPLETE, DAMAGED, Backup, Repository, check_complete
 from curve_py.errors import ConflictError, CorruptError, CurveError, ExistsError, NotFoundError
-from curve_py.files import sync_folder
-from curve_py.sizes import parse_rate
-from curve_py.sources.source import Range
-from curve_py.sources.zeros import block_runs
+from curve_py.sizes import format_size, parse_rate
 from curve_py.types import BLOCK_BYTES
 from curve_py.user_files import expand_home
 
 if TYPE_CHECKING:
     from curve_py.client import Cluster
 
-Progress = Callable[[int, int], None]  # bytes that are done, and their total
 _MARK_TRIES, _MARK_PAUSE_SECONDS = 10, 0.2
 _UNRECORDED = (
     "This damage could be recorded neither in the repository nor in the volume's cluster, so new "
@@ -61,10 +59,24 @@ class BackupInfo:
 class BackupCatalog:
     """The backups at a URL. Every method blocks, and raises CurveError or OSError."""
 
-    def __init__(self, url: str, cluster: Cluster | None = None) -> None:
-        """`cluster` is told of damage, and is asked for its restores before a deletion."""
+    def __init__(
+        self,
+        url: str,
+        cluster: Cluster | None = None,
+        *,
+        tell: Callable[[str], None] = lambda sentence: None,
+    ) -> None:
+        """`cluster` is told of damage, and is asked for its restores before a deletion. `tell`
+        learns why a verification or a restore waits, and where a restore resumes.
+        """
+        self._tell = tell
         self._repository = Repository(url)
         self._notes = ClusterNotes(self._repository, cluster.client.call if cluster else None)
+
+    @property
+    def keeps_versions(self) -> bool:
+        """Whether the bucket is versioned, so that deleted objects keep their space."""
+        return self._repository.objects.keeps_versions
 
     def list(self, volume: str = "") -> builtins.list[BackupInfo]:
         """Returns the backups of one volume or of all, by volume and oldest first."""
@@ -74,21 +86,18 @@ class BackupCatalog:
         """Returns the backup "VOLUME@SNAPSHOT"."""
         return self._info(self._repository.find(name))
 
-    def delete(self, name: str, *, force: bool = False) -> None:
-        """Deletes the backup and frees what no other backup uses. A backup from which a volume is
-        being loaded is deleted only with `force`.
+    def delete(self, name: str, *, force: bool = False) -> int:
+        """Deletes the backup and what no other backup uses, and returns the bytes of that. A backup
+        from which a volume is being loaded is deleted only with `force`.
         """
         repository = self._repository
         # A worker removes its mark a moment after the load is done.
-        for tries_left in reversed(range(_MARK_TRIES)):
+        for _ in range(_MARK_TRIES - 1):
             attempts = repository.attempts(repository.find(name))
-            try:
-                self._notes.delete(attempts, force=force)
-                return
-            except ConflictError:
-                if not tries_left:
-                    raise
-                time.sleep(_MARK_PAUSE_SECONDS)
+            with suppress(ConflictError):
+                return self._notes.delete(attempts, force=force)
+            time.sleep(_MARK_PAUSE_SECONDS)
+        return self._notes.delete(repository.attempts(repository.find(name)), force=force)
 
     def verify(
         self,
@@ -103,17 +112,18 @@ class BackupCatalog:
         recorded, so that no new backup builds on it, until the backup passes again.
         """
         key, throttle = read_key(key_file), Throttle(parse_rate(rate))
-        backup = self._repository.find(name)
+        repository = self._patient(throttle)
+        backup = repository.find(name)
         try:
             check_complete(backup)
-            self._repository.manifest(backup, BEGUN)
-            manifest = self._repository.manifest(backup)
+            repository.manifest(backup, BEGUN)
+            manifest = repository.manifest(backup)
         except ConflictError as error:
             return [error.message]
         except CorruptError as error:
             return [error.message, *self._record_damage(backup, {})]
         data_key = data_key_of(manifest, key) if key else None
-        reader = BackupReader(self._repository, backup, manifest, data_key)
+        reader = BackupReader(repository, backup, manifest, data_key)
         problems: list[str] = []
 
         def packs() -> Iterator[tuple[int, list[Frame]]]:
@@ -135,7 +145,7 @@ class BackupCatalog:
                 problems.append(error.message)
             return sum(frame.live.bit_count() for frame in frames) * BLOCK_BYTES
 
-        done_bytes, total_bytes = 0, _data_bytes(manifest)
+        done_bytes, total_bytes = 0, manifest.data_bytes
         try:
             with closing(in_order(check, packs(), throttle=throttle)) as sizes:
                 for size in sizes:
@@ -159,33 +169,35 @@ class BackupCatalog:
         skip_damaged: bool = False,
         progress: Progress = lambda done, total: None,
     ) -> builtins.list[tuple[int, int]]:
-        """Writes the backup into a new, sparse raw file, which appears only when it is whole. With
-        `skip_damaged`, unreadable ranges stay zero, and are returned as (offset, length).
+        """Writes the backup into a new, sparse raw file, which appears only when it is whole. A
+        repeated call resumes. With `skip_damaged`, unreadable ranges stay zero, and are returned as
+        (offset, length).
         """
         path, throttle = expand_home(path), Throttle(parse_rate(rate))
         if os.path.lexists(path):
             raise ExistsError(f"{path} exists.", "Name a new file, or remove this one first.")
         if not path.parent.is_dir():
             raise NotFoundError(f"There is no directory {path.parent}.", "Create it first.")
-        backup = self._repository.find(name)
+        repository = self._patient(throttle)
+        backup = repository.find(name)
         if not (skip_damaged and COMPLETE in backup.files):
             check_complete(backup)
-        manifest = self._repository.manifest(backup)
+        manifest = repository.manifest(backup)
         data_key = data_key_of(manifest, read_key(key_file))
-        reader = BackupReader(self._repository, backup, manifest, data_key)
-        descriptor, fresh = tempfile.mkstemp(".partial", f"{path.name[:50]}.", path.parent)
+        reader = BackupReader(repository, backup, manifest, data_key)
         try:
-            os.ftruncate(descriptor, reader.size_bytes)
-            skipped = _write_out(reader, descriptor, throttle, skip_damaged, progress)
-            os.fsync(descriptor)
-            os.rename(fresh, path)
+            with closing(RawFile(path, reader)) as file:
+                if file.done_bytes:
+                    self._tell(f"An earlier restore resumes at {format_size(file.done_bytes)}.")
+                return file.write(throttle, skip_damaged, progress)
         finally:
-            os.close(descriptor)
-            Path(fresh).unlink(missing_ok=True)
             if reader.flaws:
                 self._record_damage(backup, reader.flaws)
-        sync_folder(path.parent)
-        return skipped
+
+    def _patient(self, throttle: Throttle) -> Repository:
+        repository = copy.copy(self._repository)
+        repository.patience = Patience(self._tell, throttle.stopped)
+        return repository
 
     def _record_damage(self, backup: Backup, flaws: Flaws) -> builtins.list[str]:
         """Returns a sentence if that has failed."""
@@ -198,13 +210,15 @@ class BackupCatalog:
 
     def _info(self, backup: Backup) -> BackupInfo:
         info = partial(BackupInfo, backup.name, backup.backup_id)
+        # An unfinished backup has written more than its manifest knows.
+        own_bytes = 0 if backup.is_complete else self._repository.own_bytes(backup)
         if (manifest := self._repository.readable_manifest(backup)) is None:
-            return info("damaged" if backup.is_complete else backup.state)
+            return info("damaged" if backup.is_complete else backup.state, stored_bytes=own_bytes)
         return info(
             "damaged" if backup.is_complete and backup.is_damaged else backup.state,
             size_bytes=manifest.snapshot.size_bytes,
-            data_bytes=_data_bytes(manifest),
-            stored_bytes=manifest.stored_bytes,
+            data_bytes=manifest.data_bytes,
+            stored_bytes=manifest.stored_bytes if backup.is_complete else own_bytes,
             taken_at_ms=manifest.snapshot.taken_at_ms,
             written_at_ms=manifest.written_at_ms,
             base=manifest.base,
@@ -215,44 +229,3 @@ class BackupCatalog:
             labels=manifest.snapshot.labels,
             copied_at_ms=manifest.copied_at_ms,
         )
-
-
-def _data_bytes(manifest: Manifest) -> int:
-    return sum(segment.blocks for segment in manifest.segments.values()) * BLOCK_BYTES
-
-
-def _write_out(
-    reader: BackupReader,
-    descriptor: int,
-    throttle: Throttle,
-    skip_damaged: bool,
-    progress: Progress,
-) -> list[Range]:
-    skipped: list[Range] = []
-    tolerated = (CorruptError,) if skip_damaged else ()
-
-    def windows() -> Iterator[Range]:
-        for number in sorted(reader.segments):
-            try:
-                yield from reader.segment_ranges(number)
-            except tolerated:
-                start = number * SEGMENT_BYTES
-                skipped.append((start, min(SEGMENT_BYTES, reader.size_bytes - start)))
-
-    def copy(window: Range) -> int:
-        offset, size = window
-        throttle.admit(size)
-        try:
-            for start, run, is_zero in block_runs(reader.read(offset, size)):
-                written = len(run) if is_zero else 0
-                while written < len(run):
-                    written += os.pwrite(descriptor, run[written:], offset + start + written)
-        except tolerated:
-            skipped.append(window)
-        return offset + size
-
-    with closing(in_order(copy, windows(), throttle=throttle)) as ends:
-        for end in ends:
-            progress(end, reader.size_bytes)
-    progress(reader.size_bytes, reader.size_bytes)
-    return sorted(skipped)

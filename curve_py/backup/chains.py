@@ -12,15 +12,23 @@ import secrets
 import time
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from curve_py.backup.damage import Flaws, mark_affected
-from curve_py.backup.documents import Description, Encryption, Manifest, Segment
+from curve_py.backup.documents import SEGMENTS_MAX, Description, Encryption, Manifest, Segment
 from curve_py.backup.keys import Key, new_key
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import BEGUN, COMPLETE, DELETING, PROGRESS, Backup, Repository
-from curve_py.errors import BusyError, ConflictError, CorruptError, ExistsError, NotFoundError
+from curve_py.errors import (
+    BusyError,
+    ConflictError,
+    CorruptError,
+    ExistsError,
+    InvalidError,
+    NotFoundError,
+    UnsupportedError,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +44,10 @@ class Order:
     copied_at_ms: int = 0  # of the cluster
     damaged_ids: Collection[str] = ()  # of backups that may lack their mark
     nonce_of: Callable[[str], int] = lambda _name: 0  # of a snapshot in `bases`
+
+    def present_name(self, name: str) -> str:
+        """Of the snapshot of an earlier backup, whose volume may have been renamed since."""
+        return name and f"{self.snapshot.name.partition('@')[0]}@{name.partition('@')[2]}"
 
     def distrusts(self, backup: Backup) -> bool:
         return backup.is_damaged or backup.backup_id in self.damaged_ids
@@ -61,12 +73,31 @@ class Order:
         return hmac.digest(self.tag_key, text.encode(), "sha256").hex()
 
 
-def begin(repository: Repository, order: Order) -> tuple[Backup, Manifest]:
+def directory_of(repository: Repository, snapshot: Description, family: Collection[str]) -> str:
+    """Where the volume's chain is. `family` has the present names of the volume's snapshots."""
+    volume = snapshot.name.partition("@")[0]
+
+    def first_own(backups: Iterable[Backup]) -> str:
+        for backup in backups:
+            with contextlib.suppress(UnsupportedError):  # a newer cluster shares the repository
+                manifest = repository.readable_manifest(backup)
+                if manifest and manifest.snapshot.is_of_same_volume(snapshot):
+                    return backup.volume
+        return ""
+
+    found = first_own(reversed(repository.backups(volume)))
+    if not found and (others := {n.partition("@")[2] for n in family if n != snapshot.name}):
+        elsewhere = (each for each in repository.stored("") if each.volume != volume)
+        found = first_own(each for each in elsewhere if each.snapshot in others)
+    return found or volume
+
+
+def begin(repository: Repository, order: Order, directory: str = "") -> tuple[Backup, Manifest]:
     """Returns a new backup, an interrupted one, or one of this snapshot that is complete."""
     volume, _, short_name = order.snapshot.name.partition("@")
-    known = repository.backups(volume)
+    known = repository.stored(directory or volume)
     if earlier := _earlier_attempt(repository, order, known):
-        return earlier
+        return repository.mark_name(earlier[0], volume), earlier[1]
     manifest = Manifest(snapshot=order.snapshot, schedule=order.schedule, next_window=0)
     manifest.copied_at_ms = order.copied_at_ms
     base, inherited = _choose_base(repository, order, known) or (None, None)
@@ -75,11 +106,12 @@ def begin(repository: Repository, order: Order) -> tuple[Backup, Manifest]:
         manifest.base, manifest.base_identity = inherited.snapshot.name, inherited.snapshot.identity
         manifest.segments = inherited.segments
     number = 1 + max((int(each.backup_id.partition("-")[0]) for each in known), default=0)
-    backup = Backup(volume, f"{number:06}-{secrets.token_hex(4)}", short_name)
+    backup = Backup(directory or volume, f"{number:06}-{secrets.token_hex(4)}", short_name)
     save(repository, backup, manifest, BEGUN)
+    backup = repository.mark_name(backup, volume)
     # A sweep that has missed BEGUN can have taken the base's objects only if the base is deleted.
     # Likewise, a search for damage that has missed BEGUN has marked the base by now.
-    if base is not None and not any(b.is_usable for b in repository.backups(base.unique_name)):
+    if base is not None and not any(b.is_usable for b in repository.anew(base)):
         _discard(repository, [backup])
         raise BusyError(
             f"Backup '{base.name}' was deleted or is damaged, so this one starts again."
@@ -89,6 +121,11 @@ def begin(repository: Repository, order: Order) -> tuple[Backup, Manifest]:
 
 
 def save(repository: Repository, backup: Backup, manifest: Manifest, file: str = PROGRESS) -> None:
+    if len(manifest.segments) > SEGMENTS_MAX:
+        raise InvalidError(
+            f"A backup can have data in at most {SEGMENTS_MAX} of its volume's GiB.",
+            "Spread the data over several volumes.",
+        )
     repository.check_present()  # a directory may have been unmounted
     manifest.written_at_ms = time.time_ns() // 1_000_000
     repository.objects.put(backup.key(file), manifest.encode(), replace=file != COMPLETE)
@@ -98,19 +135,17 @@ def complete(repository: Repository, backup: Backup, manifest: Manifest) -> None
     """Raises BusyError if the backup has to start again."""
     manifest.next_window = None
     is_whole = not _flaws(repository, backup, manifest)
-    if is_whole and not any(each.is_damaged for each in repository.backups(backup.unique_name)):
+    if is_whole and not any(each.is_damaged for each in repository.anew(backup)):
         save(repository, backup, manifest, COMPLETE)
         repository.objects.delete(backup.key(PROGRESS))
-    elif any(
-        each.files & {BEGUN, COMPLETE} == {BEGUN} for each in repository.backups(backup.unique_name)
-    ):
+    elif any(each.files & {BEGUN, COMPLETE} == {BEGUN} for each in repository.anew(backup)):
         _discard(repository, [backup])
         raise BusyError(
             f"Objects of backup '{backup.name}' have vanished or are corrupt, so it starts again."
         )
     attempts = {
         each: found.copied_at_ms
-        for each in repository.backups(backup.name)
+        for each in repository.stored(backup.volume, backup.snapshot)
         if (found := repository.readable_manifest(each))
         and found.snapshot.exact_identity == manifest.snapshot.exact_identity
     }
@@ -140,7 +175,8 @@ def _discard(repository: Repository, attempts: list[Backup]) -> None:
 def _earlier_attempt(
     repository: Repository, order: Order, known: list[Backup]
 ) -> tuple[Backup, Manifest] | None:
-    named = [b for b in known if b.name == order.snapshot.name and DELETING not in b.files]
+    name = order.snapshot.name
+    named = [b for b in known if order.present_name(b.name) == name and DELETING not in b.files]
     for backup in sorted(named, key=lambda each: (each.is_complete, each), reverse=True):
         manifest = repository.readable_manifest(backup)
         if manifest is None or manifest.snapshot.exact_identity != order.snapshot.exact_identity:
@@ -148,7 +184,8 @@ def _earlier_attempt(
         elif not order.can_extend(manifest):
             flaw = "is encrypted differently"
         elif not backup.is_complete:
-            has_base = order.bases.get(manifest.base, "") == manifest.base_identity
+            base_identity = order.bases.get(order.present_name(manifest.base), "")
+            has_base = base_identity == manifest.base_identity
             is_own = manifest.copied_at_ms == order.copied_at_ms and not order.distrusts(backup)
             if is_own and has_base and backup.files >= {BEGUN, PROGRESS}:
                 return backup, manifest
@@ -160,7 +197,7 @@ def _earlier_attempt(
         else:
             return backup, manifest
         # A schedule cannot choose another name, and its twin in a clone uses the same ones.
-        if backup.is_complete and not order.schedule:
+        if backup.is_complete and backup.name == name and not order.schedule:
             raise ExistsError(
                 f"{repository.url} has a backup '{backup.name}' already, which {flaw}.",
                 "Delete that backup, or use another snapshot name or another prefix.",
@@ -173,15 +210,16 @@ def _choose_base(
 ) -> tuple[Backup, Manifest] | None:
     """The newest backup that fits. A damaged one would pass its damage on."""
     for backup in reversed(known):
-        if not backup.is_complete or backup.name not in order.bases:
+        name = order.present_name(backup.name)
+        if not backup.is_complete or name not in order.bases:
             continue
         manifest = repository.readable_manifest(backup)
         if (
             manifest is not None
-            and manifest.snapshot.identity == order.bases[backup.name]
+            and manifest.snapshot.identity == order.bases[name]
             and manifest.snapshot.size_bytes <= order.snapshot.size_bytes
             and order.can_extend(manifest)
-            and manifest.snapshot.nonce == order.nonce_of(backup.name)
+            and manifest.snapshot.nonce == order.nonce_of(name)
             and _is_intact(repository, order, backup, manifest)
         ):
             return backup, manifest

@@ -38,7 +38,7 @@ class Item(NamedTuple):
 
 
 class ClaimDocument(Document):
-    backups: set[str] = Field(default_factory=set)
+    backups: set[str] = Field(default_factory=set, fail_fast=True)
     all_until_ms: int = 0  # it also claims every backup up to this time
     restored_at_ms: int = 0
     every_seconds: int = 0
@@ -55,7 +55,7 @@ def read_claims(repository: Repository, folder: str) -> dict[str, ClaimDocument 
     for key in repository.objects.keys(folder):
         if match := _NAME.fullmatch(key.removeprefix(folder)):
             try:
-                found[match[1]] = ClaimDocument.decode(repository.objects.get(key), key)
+                found[match[1]] = repository.document(key, ClaimDocument)
             except CorruptError:
                 found[match[1]] = None
             except NotFoundError:

@@ -37,7 +37,7 @@ def mark_affected(repository: Repository, backup: Backup, flaws: Flaws) -> dict[
     # A backup may begin on a base that is not marked yet, so the list is read again. One that
     # begins after the last listing sees the mark of its base (chains.py).
     while True:
-        present = [each for each in repository.backups(backup.volume) if each.state != "deleting"]
+        present = [each for each in repository.stored(backup.volume) if each.state != "deleting"]
         if not (new := [each for each in present if each.backup_id not in seen]):
             ids = {each.backup_id for each in present}
             return {each: marked for each, marked in affected.items() if each.backup_id in ids}
@@ -50,7 +50,7 @@ def mark_affected(repository: Repository, backup: Backup, flaws: Flaws) -> dict[
 def _fails(reader: BackupReader, number: int, names: Collection[str]) -> bool:
     try:
         for run in runs_of(frame for frame in reader.frames(number) if frame.pack in names):
-            list(reader.fetch(run))
+            reader.fetch(run)
     except CorruptError:
         return True
     return False

@@ -1,19 +1,20 @@
 """The manifests and indexes of a repository (docs/formats/backups.md), and their encoding.
 
-A repository is outside the cluster's control, so every document is validated when it is read. Pure,
-any thread.
+A repository is outside the cluster's control, so every document is validated when it is read, and
+the memory for that is bounded for the whole process. No I/O, any thread.
 """
 
 from __future__ import annotations
 
 import hashlib
+import json
+import threading
 from typing import Annotated, Literal, NamedTuple, Self
 
 import zstandard
-from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, model_validator
 
-from curve_py.backup.objects import OBJECT_BYTES_MAX
-from curve_py.errors import CorruptError, UnsupportedError
+from curve_py.errors import CorruptError, CurveError, UnsupportedError
 from curve_py.sources.source import WINDOW_BYTES
 from curve_py.types import BLOCK_BYTES, VOLUME_BYTES_MAX
 
@@ -21,6 +22,14 @@ VERSION = 1
 WINDOW_BLOCKS = WINDOW_BYTES // BLOCK_BYTES
 SEGMENT_WINDOWS = 1024
 SEGMENT_BYTES = SEGMENT_WINDOWS * WINDOW_BYTES
+# A manifest takes about 125 bytes and 4 values for each segment with data.
+SEGMENTS_MAX = 128 * 1024
+DOCUMENT_BYTES_MAX = 24 * 1024**2  # decompressed
+_EXPANSION_MAX = 64  # Most of a large document is checksums, which compress to a half.
+_VALUES_MAX = 6 * SEGMENTS_MAX
+_PACK_BYTES_MAX = 32 * WINDOW_BYTES
+_LABELS_CHARACTERS_MAX = 64 * 1024
+_decoding = threading.Lock()  # Parsing holds the GIL in any case.
 ID_PATTERN = r"[0-9]{6,12}-[0-9a-f]{8}"
 DATA_PATTERN = rf"{ID_PATTERN}/[0-9a-f]{{16}}\.(pack|index)"
 DAMAGE_REMEDY = (
@@ -28,8 +37,10 @@ DAMAGE_REMEDY = (
     "Otherwise `curve backup restore --output FILE --skip-damaged` saves the rest."
 )
 
+_FIRST_ERROR = Field(fail_fast=True)
 _DataName = Annotated[str, Field(pattern=f"^{DATA_PATTERN}$")]
 _Count = Annotated[int, Field(ge=0, le=VOLUME_BYTES_MAX)]
+_LabelText = Annotated[str, Field(max_length=_LABELS_CHARACTERS_MAX)]
 _Mask = Annotated[int, Field(gt=0, lt=1 << WINDOW_BLOCKS)]  # one bit per block of a window
 
 
@@ -41,7 +52,7 @@ def compress(data: bytes | memoryview) -> bytes:
     return zstandard.ZstdCompressor(level=1, write_checksum=True).compress(data)
 
 
-def decompress(data: bytes, name: str, bytes_max: int = OBJECT_BYTES_MAX) -> bytes:
+def decompress(data: bytes, name: str, bytes_max: int) -> bytes:
     try:
         if 0 < zstandard.frame_content_size(data) <= bytes_max:
             return zstandard.ZstdDecompressor().decompress(data)
@@ -63,7 +74,9 @@ def blocks_of(mask: int) -> list[int]:
 
 
 class Document(BaseModel):
-    model_config = ConfigDict(defer_build=True, ser_json_bytes="hex", val_json_bytes="hex")
+    model_config = ConfigDict(
+        defer_build=True, ser_json_bytes="hex", val_json_bytes="hex", str_max_length=4096
+    )
 
     version: Literal[1] = 1
 
@@ -73,11 +86,26 @@ class Document(BaseModel):
     @classmethod
     def decode(cls, data: bytes, name: str) -> Self:
         """Raises CorruptError or UnsupportedError."""
+        bytes_max = min(DOCUMENT_BYTES_MAX, 1024**2 + _EXPANSION_MAX * len(data))
+        with _decoding:
+            found = cls._parse(decompress(data, name, bytes_max), name)
+        if isinstance(found, CurveError):
+            raise found
+        return found
+
+    @classmethod
+    def _parse(cls, text: bytes, name: str) -> Self | CurveError:
+        """A raised error would keep `text` in memory, through its traceback."""
+        if sum(map(text.count, b",[{")) > _VALUES_MAX:
+            return corrupt(name)
         try:
-            return cls.model_validate_json(decompress(data, name))
+            # In one step, pydantic would copy the input for each of its errors.
+            return cls.model_validate(json.loads(text))
         except ValidationError as error:
-            is_newer = error.errors()[0]["loc"] == ("version",)
-            raise newer_format(name) if is_newer else corrupt(name) from None
+            is_newer = error.errors(include_input=False)[0]["loc"] == ("version",)
+            return newer_format(name) if is_newer else corrupt(name)
+        except (ValueError, RecursionError):
+            return corrupt(name)
 
 
 class Frame(NamedTuple):
@@ -87,7 +115,7 @@ class Frame(NamedTuple):
     stored: _Mask  # the blocks in the frame
     live: _Mask  # those of them that this backup uses
     pack: _DataName
-    offset: _Count
+    offset: Annotated[int, Field(ge=0, le=_PACK_BYTES_MAX)]
     length: Annotated[int, Field(gt=0, le=2 * WINDOW_BYTES)]
     sha256: str
 
@@ -95,8 +123,9 @@ class Frame(NamedTuple):
 class Index(Document):
     """Where the blocks of one segment are. A block that is live in no frame reads as zeros."""
 
-    frames: list[Frame] = []
-    pack_blocks: dict[_DataName, int] = {}  # how many blocks each of the frames' packs stores
+    frames: Annotated[list[Frame], _FIRST_ERROR] = []
+    # How many blocks each of the frames' packs stores.
+    pack_blocks: Annotated[dict[_DataName, int], _FIRST_ERROR] = {}
 
     @model_validator(mode="after")
     def _is_consistent(self) -> Self:
@@ -119,6 +148,13 @@ class Encryption(BaseModel):
     tag: str  # lets the cluster that created the data key recognize it
 
 
+def _few(labels: dict[str, str]) -> dict[str, str]:
+    """A listing keeps the labels of many backups."""
+    if sum(64 + len(key) + len(value) for key, value in labels.items()) > _LABELS_CHARACTERS_MAX:
+        raise ValueError("too many labels")
+    return labels
+
+
 class Description(BaseModel):
     """What a backup records of its snapshot."""
 
@@ -137,12 +173,16 @@ class Description(BaseModel):
     content: str = "unknown"  # or "new", "raw", "ext4", "xfs"
     share: bool = False
     group: str = ""
-    labels: dict[str, str] = {}
+    labels: Annotated[dict[_LabelText, _LabelText], _FIRST_ERROR, AfterValidator(_few)] = {}
     nonce: int = 0
 
     @property
     def identity(self) -> str:
         return identity_of(self.uuid, self.taken_at_ms)
+
+    def is_of_same_volume(self, other: Description) -> bool:
+        times = {self.volume_created_at_ms, other.volume_created_at_ms} - {0}
+        return self.volume_uuid == other.volume_uuid and len(times) <= 1
 
     @property
     def exact_identity(self) -> tuple[str, int]:
@@ -165,7 +205,13 @@ class Manifest(Document):
     written_at_ms: _Count = 0
     read_bytes: _Count = 0  # from the snapshot
     stored_bytes: _Count = 0  # added to the repository
-    segments: dict[_Count, Segment] = {}  # by number; the others read as zeros
+    # By number; the others read as zeros.
+    segments: Annotated[dict[_Count, Segment], _FIRST_ERROR] = {}
     # Only while it is incomplete: it has the base's content from this window of the volume on.
     next_window: _Count | None = None
     open_index: Index | None = None  # of the segment that is finished only in part
+
+    @property
+    def data_bytes(self) -> int:
+        """Of the blocks that are not zero."""
+        return sum(segment.blocks for segment in self.segments.values()) * BLOCK_BYTES

@@ -12,7 +12,12 @@ from curve_py.types import URL_CHARACTERS_MAX
 from curve_py.user_files import expand_home
 
 _EXAMPLES = "Write s3://BUCKET/PREFIX, s3://BUCKET?endpoint=http://HOST:9000 or file:///DIRECTORY."
+_OPTIONS = ("endpoint", "region", "addressing")
 _BUCKET = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,254}")
+
+
+class NeedsVirtualHostError(InvalidError):
+    """The server takes the bucket only as a part of the host name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,11 +28,12 @@ class Location:
     path: str  # in a bucket, a key or a prefix without a slash at either end
     endpoint: str = ""
     region: str = ""
+    addressing: str = ""  # "virtual": the bucket is part of the host name
 
     def __str__(self) -> str:
         if not self.bucket:
             return f"file://{quote(self.path)}"
-        options = {"endpoint": self.endpoint, "region": self.region}
+        options = {key: getattr(self, key) for key in _OPTIONS}
         query = urlencode({key: value for key, value in options.items() if value}, safe=":/[]")
         return f"s3://{self.bucket}/{quote(self.path)}".rstrip("/") + (query and f"?{query}")
 
@@ -58,10 +64,17 @@ def _in_bucket(text: str) -> Location:
             f"{_EXAMPLES} Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
         )
     options = dict(parse_qsl(query, keep_blank_values=True))
-    if unknown := sorted(options.keys() - {"endpoint", "region"}):
-        raise InvalidError(f"An S3 URL has no option '{unknown[0]}'.", "Use endpoint or region.")
-    endpoint = checked_endpoint(options.get("endpoint", ""))
-    return Location(bucket, unquote(path).strip("/"), endpoint, options.get("region", ""))
+    if unknown := sorted(options.keys() - _OPTIONS):
+        raise InvalidError(
+            f"An S3 URL has no option '{unknown[0]}'.", "Use endpoint, region or addressing."
+        )
+    if (addressing := options.get("addressing", "").lower()) not in ("", "path", "virtual"):
+        raise InvalidError(
+            f"'{addressing}' is no style of addressing.",
+            "Write addressing=virtual to put the bucket into the host name, or addressing=path.",
+        )
+    endpoint, region = checked_endpoint(options.get("endpoint", "")), options.get("region", "")
+    return Location(bucket, unquote(path).strip("/"), endpoint, region, addressing)
 
 
 def checked_endpoint(endpoint: str) -> str:

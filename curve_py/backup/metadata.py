@@ -27,7 +27,7 @@ _KEY = re.compile(
     r"metadata/([0-9a-f-]{36})-[0-9]+/"
     r"(([0-9]{8}T[0-9]{6}\.[0-9]{3})Z(-scheduled)?)\.jsonl\.zst(\.age)?"
 )
-_PIECE_BYTES = 16 * 1024
+_PIECE_BYTES = 1024  # which Zstandard can expand to 32 MiB
 
 
 @dataclass(frozen=True, slots=True, order=True)

@@ -34,21 +34,37 @@ class ClusterNotes:
         noted = self._update(damaged=messages, intact=intact) or pb.BackupNotes()
         return len(noted.damaged) == len(messages)
 
-    def synchronize(self, volume: str) -> list[Backup]:
-        """Brings the marks of a volume's backups and the cluster's notes into agreement. Returns
-        the backups whose damage only the cluster knew.
+    def synchronize(self, directory: str) -> list[Backup]:
+        """Brings the marks of a directory's backups and the cluster's notes into agreement.
+        Returns the backups whose damage only the cluster knew.
         """
-        repository, noted = self._repository, self._get(volume)
-        backups = {b.unique_name: b for b in repository.backups(volume) if b.state != "deleting"}
-        for ended in (each for each in noted.restores if each.ended):
-            if (backup := backups.get(ended.backup)) and ended.reader in backup.readers:
-                repository.unmark_reader(backup, ended.reader)
+        repository = self._repository
+        backups = {b.unique_name: b for b in repository.stored(directory) if b.state != "deleting"}
+        noted = self._get(directory)
+        for backup in backups.values():
+            for reader in self._stale_readers(backup, noted):
+                repository.unmark_reader(backup, reader)
         news = [backups[n.backup] for n in noted.damaged if not n.marked and n.backup in backups]
         damaged = {each: True for each in backups.values() if each.is_damaged}
         damaged |= {each: repository.mark_damaged(each) for each in news}
         here = (each.backup for each in noted.damaged if each.url == repository.url)
         self.report(damaged, [name for name in here if backups.get(name) not in damaged])
         return news
+
+    def incarnation(self, directory: str) -> str:
+        """What the cluster's loads write into their marks."""
+        return self._get(directory).incarnation
+
+    def _stale_readers(self, backup: Backup, noted: pb.BackupNotes) -> set[str]:
+        """`noted` must be newer than the listing of `backup`, since a mark follows its load."""
+        ended = {each.reader for each in noted.restores if each.ended}
+        known = {each.reader for each in noted.restores}
+
+        def is_forgotten(reader: str) -> bool:
+            is_unknown = noted.has_all_restores and reader not in known
+            return is_unknown and self._repository.is_reader_of(backup, reader, noted.incarnation)
+
+        return {each for each in backup.readers if each in ended or is_forgotten(each)}
 
     @contextlib.contextmanager
     def deleting(self, backups: Sequence[Backup]) -> Iterator[dict[str, str]]:
@@ -66,18 +82,18 @@ class ClusterNotes:
                 self._update(spared=names)
             raise
 
-    def delete(self, backups: list[Backup], *, force: bool = False) -> None:
-        """Deletes backups of one volume. Raises ConflictError if one of them is being restored."""
-        restores = self._get(backups[0].volume).restores if backups else ()
-        stale = {each.reader for each in restores if each.ended}
+    def delete(self, backups: list[Backup], *, force: bool = False) -> int:
+        """Like `Repository.delete`. Raises ConflictError if a backup is being restored."""
+        noted = self._get(backups[0].volume) if backups else pb.BackupNotes()
         with self.deleting(backups) as restored:
             for backup in () if force else backups:
-                marks = (reader for reader in backup.readers if reader not in stale)
-                if reader := restored.get(backup.unique_name) or next(marks, ""):
+                marks = set(backup.readers) - self._stale_readers(backup, noted)
+                if reader := restored.get(backup.unique_name) or min(marks, default=""):
                     raise being_restored(backup, reader)
-            self._repository.delete(backups)
+            freed_bytes = self._repository.delete(backups)
         with contextlib.suppress(CurveError):
             self.report({}, [each.unique_name for each in backups])
+        return freed_bytes
 
     def _get(self, volume: str) -> pb.BackupNotes:
         request = pb.GetBackupNotesRequest(backups_of=volume)

@@ -6,16 +6,25 @@ begins after that. Calls block and raise CurveError. Several threads may share a
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import errno
+import hashlib
 import os
 import secrets as random
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Protocol
 
 from curve_py.backup.location import Location, parse_location
-from curve_py.errors import ConflictError, NotFoundError, UnavailableError, UnsupportedError
+from curve_py.errors import (
+    ConflictError,
+    CorruptError,
+    InvalidError,
+    NotFoundError,
+    UnavailableError,
+    UnsupportedError,
+)
 from curve_py.files import sync_folder
 from curve_py.host_errors import explain
 from curve_py.proto.transfer_pb2 import TransferSecrets
@@ -24,17 +33,21 @@ OBJECT_BYTES_MAX = 1024**3
 # What a network or FUSE file system answers while its server is away.
 _AWAY = (errno.EIO, errno.ESTALE, errno.ENOTCONN, errno.ETIMEDOUT, errno.EHOSTDOWN)
 
+# Surrounds each call to a directory, which has no timeout and may hang with its server.
+Guard = Callable[[], contextlib.AbstractContextManager[object]]
+
 
 class Objects(Protocol):
     location: Location
     secrets: TransferSecrets  # with which another process can open `location`
+    keeps_versions: bool  # as the answers so far have shown; a deletion then frees no space
 
     def get(self, key: str, offset: int = 0, size: int = 0) -> bytes:
-        """`size` 0 reads the whole object. Raises NotFoundError."""
+        """Reads at most `size` bytes, or with 0 the whole object. Raises NotFoundError."""
         ...
 
     def put(self, key: str, data: bytes, *, replace: bool = True) -> None:
-        """Without `replace`, an object that exists stays as it is, if the storage can do that."""
+        """Without `replace`, an object that exists stays as it is, unless two writers race."""
         ...
 
     def delete(self, key: str) -> None:
@@ -45,18 +58,41 @@ class Objects(Protocol):
         """Yields the keys below `prefix`, which ends with a slash."""
         ...
 
+    def sizes(self, prefix: str) -> Iterator[tuple[str, int]]:
+        """Like `keys`, each with the size of its object."""
+        ...
 
-def open_objects(url: str, secrets: TransferSecrets | None = None) -> Objects:
+
+def open_objects(
+    url: str, secrets: TransferSecrets | None = None, guard: Guard = contextlib.nullcontext
+) -> Objects:
     location = parse_location(url)
-    return _InBucket(location, secrets) if location.bucket else _InDirectory(location)
+    return _InBucket(location, secrets) if location.bucket else _InDirectory(location, guard)
+
+
+def check_abilities(objects: Objects) -> None:
+    """Tries each kind of request that a backup needs, so that none is refused only at its end."""
+    key = f"probes/{random.token_hex(8)}"
+    objects.put(key, b"probe", replace=False)
+    try:
+        is_listed, part = key in objects.keys("probes/"), objects.get(key, 1, 3)
+    finally:
+        objects.delete(key)
+    if not is_listed or part != b"rob":
+        flaw = "does not return a part of an object" if is_listed else "lists new objects late"
+        raise UnsupportedError(
+            f"The server of {objects.location} {flaw}, so backups there would not be safe.",
+            "Use another store, or reach this one without a cache in front of it.",
+        )
 
 
 class _InBucket:
     def __init__(self, location: Location, secrets: TransferSecrets | None) -> None:
         from curve_py.backup.s3 import Bucket
 
-        bucket = Bucket(location, secrets)
+        self._bucket = bucket = Bucket(location, secrets)
         self.location, self.secrets = bucket.location, bucket.secrets
+        self.keeps_versions = False
         self._client, self._errors = bucket.client, bucket.errors
         self._root = location.path and f"{location.path}/"
 
@@ -65,45 +101,74 @@ class _InBucket:
         with self._errors(self._root + key):
             yield {"Bucket": self.location.bucket, "Key": self._root + key}
 
+    def _check(self, answer: Mapping[str, object]) -> None:
+        if not answer.get("ETag"):
+            raise self._bucket.not_s3()
+        self.keeps_versions |= answer.get("VersionId", "null") != "null"
+
     def get(self, key: str, offset: int = 0, size: int = 0) -> bytes:
-        with self._about(key) as arguments:
-            if size:
-                arguments["Range"] = f"bytes={offset}-{offset + size - 1}"
-            answer = self._client.get_object(**arguments)
-            with contextlib.closing(answer["Body"]) as body:
-                is_huge = answer.get("ContentLength", 0) > OBJECT_BYTES_MAX
-                return body.read(OBJECT_BYTES_MAX if is_huge else None)
+        try:
+            with self._about(key) as arguments:
+                if size:
+                    arguments["Range"] = f"bytes={offset}-{offset + size - 1}"
+                answer = self._client.get_object(**arguments)
+                with contextlib.closing(answer["Body"]) as body:
+                    self._check(answer)
+                    if offset and not answer.get("ContentRange", "").startswith(f"bytes {offset}-"):
+                        raise self._bucket.not_s3()
+                    limit = size or OBJECT_BYTES_MAX
+                    is_within = answer.get("ContentLength", limit + 1) <= limit
+                    return body.read(None if is_within else limit)
+        except CorruptError:  # the range begins beyond the end
+            return b""
 
     def put(self, key: str, data: bytes, *, replace: bool = True) -> None:
         if not replace:
-            with contextlib.suppress(UnsupportedError):
-                with contextlib.suppress(ConflictError), self._about(key) as arguments:
-                    self._client.put_object(**arguments, Body=data, IfNoneMatch="*")
+            # Servers that lack conditional writes refuse them in many ways.
+            with contextlib.suppress(UnsupportedError, InvalidError):
+                with contextlib.suppress(ConflictError):
+                    self._put(key, data, IfNoneMatch="*")
                 return
+            with contextlib.suppress(NotFoundError):
+                self.get(key, 0, 1)
+                return
+        self._put(key, data)
+
+    def _put(self, key: str, data: bytes, **options: Any) -> None:
+        # A bucket with Object Lock takes no upload without a checksum.
+        digest = base64.b64encode(hashlib.md5(data, usedforsecurity=False).digest()).decode()
         with self._about(key) as arguments:
-            self._client.put_object(**arguments, Body=data)
+            self._check(
+                self._client.put_object(**arguments, **options, Body=data, ContentMD5=digest)
+            )
 
     def delete(self, key: str) -> None:
         with contextlib.suppress(NotFoundError), self._about(key) as arguments:
             self._client.delete_object(**arguments)
 
     def keys(self, prefix: str) -> Iterator[str]:
+        return (key for key, _ in self.sizes(prefix))
+
+    def sizes(self, prefix: str) -> Iterator[tuple[str, int]]:
         with self._errors():
             pages = self._client.get_paginator("list_objects_v2")
             for page in pages.paginate(Bucket=self.location.bucket, Prefix=self._root + prefix):
                 for found in page.get("Contents", ()):
-                    yield found["Key"].removeprefix(self._root)
+                    yield found["Key"].removeprefix(self._root), found.get("Size", 0)
 
 
 class _InDirectory:
-    def __init__(self, location: Location) -> None:
+    keeps_versions = False
+
+    def __init__(self, location: Location, guard: Guard) -> None:
         self.location, self.secrets = location, TransferSecrets()
-        self._root = Path(location.path)
+        self._root, self._guard = Path(location.path), guard
 
     @contextlib.contextmanager
     def _about(self, key: str) -> Iterator[Path]:
         try:
-            yield self._root / key
+            with self._guard():
+                yield self._root / key
         except FileNotFoundError:
             raise NotFoundError(f"{self._root / key} is missing.") from None
         except OSError as error:
@@ -116,7 +181,7 @@ class _InDirectory:
     def get(self, key: str, offset: int = 0, size: int = 0) -> bytes:
         with self._about(key) as path, open(path, "rb") as file:
             file.seek(offset)
-            return file.read(min(size or os.fstat(file.fileno()).st_size, OBJECT_BYTES_MAX))
+            return file.read(min(size or OBJECT_BYTES_MAX, os.fstat(file.fileno()).st_size))
 
     def put(self, key: str, data: bytes, *, replace: bool = True) -> None:
         with self._about(key) as path:
@@ -152,3 +217,10 @@ class _InDirectory:
             entries = sorted((entry.name, entry.is_dir()) for entry in os.scandir(path))
         for name, is_folder in entries:
             yield from self.keys(f"{prefix}{name}/") if is_folder else [prefix + name]
+
+    def sizes(self, prefix: str) -> Iterator[tuple[str, int]]:
+        for key in self.keys(prefix):
+            with contextlib.suppress(NotFoundError):
+                with self._about(key) as path:
+                    size_bytes = path.stat().st_size
+                yield key, size_bytes

@@ -85,16 +85,18 @@ class BackupReader:
     def close(self) -> None:
         self._cached_windows.cache_clear()
 
-    def fetch(self, run: list[Frame]) -> Iterator[tuple[Frame, bytes]]:
+    def fetch(self, run: list[Frame]) -> list[tuple[Frame, bytes]]:
         """Reads frames of one pack with one request, and checks their checksums."""
         key, first = self._backup.data_key(run[0].pack), run[0].offset
-        with self._needing(key):
-            data = self._repository.objects.get(key, first, run[-1].offset + run[-1].length - first)
-        for frame in run:
-            stored = data[frame.offset - first : frame.offset - first + frame.length]
-            if documents.checksum(stored) != frame.sha256:
+
+        def cut(data: bytes) -> list[tuple[Frame, bytes]]:
+            parts = [(f, data[f.offset - first : f.offset - first + f.length]) for f in run]
+            if any(documents.checksum(stored) != frame.sha256 for frame, stored in parts):
                 raise documents.corrupt(key)
-            yield frame, stored
+            return parts
+
+        with self._needing(key):
+            return self._repository.read(key, cut, first, run[-1].offset + run[-1].length - first)
 
     def decode(self, frame: Frame, stored: bytes) -> bytes:
         key = self._backup.data_key(frame.pack)

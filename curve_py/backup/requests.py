@@ -8,6 +8,7 @@ the machine. Calls block and raise CurveError.
 from __future__ import annotations
 
 from curve_py.backup.keys import Key
+from curve_py.backup.objects import check_abilities
 from curve_py.backup.reader import data_key_of
 from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import InvalidError
@@ -27,6 +28,8 @@ def backup_target(
     if not 0 <= keep <= BACKUPS_KEPT_MAX:
         raise InvalidError(f"A schedule keeps 1 to {BACKUPS_KEPT_MAX} backups, not {keep}.")
     repository = Repository(url, secrets, create=True)
+    if repository.objects.location.bucket:
+        check_abilities(repository.objects)
     if keep and repository.objects.secrets.session_token:
         raise InvalidError(
             "These AWS credentials are temporary, so the schedule would fail when they expire.",
@@ -64,6 +67,7 @@ def restore_request(
         ),
         content=content if content in dict(meta_pb2.VolumeContent.items()) else None,
         share=described.share,
+        data_bytes=manifest.data_bytes,
     )
     if data_key := data_key_of(manifest, key):
         request.source.secrets.data_key = data_key.identities[0]

@@ -34,16 +34,25 @@ class Retention:
         folder = f"{claims_prefix(newest.volume)}{self._origin}/"
         self._claim = Claim(repository, folder, renew, newest.backup_id)
 
+    def drop_abandoned(self, notes: ClusterNotes) -> None:
+        """Frees what earlier runs have left unfinished, which this one may need the space of."""
+        stored = self._repository.stored(self._newest.volume)
+        if abandoned := {each.backup_id for each in stored if self._is_abandoned(each)}:
+            self._delete(abandoned, notes)
+
+    def _is_abandoned(self, backup: Backup) -> bool:
+        name = backup.backup_id
+        return not backup.is_complete and name < self._newest.backup_id and self._claim.lists(name)
+
     def apply(self, keep: int, notes: ClusterNotes) -> None:
         """Keeps `keep` backups that are complete and not damaged, the new one included."""
-        repository, newest_id = self._repository, self._newest.backup_id
-        backups = repository.backups(self._newest.volume)
+        repository = self._repository
+        backups = repository.stored(self._newest.volume)
         items, leftovers = [], set()
         manifests = in_order(repository.readable_manifest, backups)
         for backup, manifest in zip(backups, manifests, strict=True):
             name = backup.backup_id
-            is_abandoned = not backup.is_complete and name < newest_id and self._claim.lists(name)
-            if backup.state == "deleting" or is_abandoned:
+            if backup.state == "deleting" or self._is_abandoned(backup):
                 leftovers.add(name)
             elif manifest is None:
                 if backup.is_complete:
@@ -57,7 +66,7 @@ class Retention:
         """Returns the ids of those that are spared."""
         unmarked = [
             each
-            for each in self._repository.backups(self._newest.volume)
+            for each in self._repository.stored(self._newest.volume)
             if each.backup_id in ids and (each.state == "deleting" or not each.readers)
         ]
         with notes.deleting(unmarked) as restored:

@@ -1,5 +1,8 @@
 """Access to S3 through boto3: finding endpoint and credentials, and translating errors.
 
+An answer says that an object is missing, has changed or is too short only by S3's own error code.
+A bare status may come from a proxy, and proves nothing.
+
 Importing boto3 is slow, so other modules import this one only for an S3 URL. Calls block, and
 several threads may share a client.
 """
@@ -7,9 +10,9 @@ several threads may share a client.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import boto3
 import botocore.loaders
@@ -17,14 +20,16 @@ import botocore.session
 import urllib3
 from botocore import exceptions
 from botocore.config import Config
+from botocore.parsers import ResponseParserError
 
-from curve_py.backup.location import Location, checked_endpoint
+from curve_py.backup.location import Location, NeedsVirtualHostError, checked_endpoint
 from curve_py.errors import (
     ConfigError,
     ConflictError,
     CorruptError,
     CurveError,
     InvalidError,
+    NoSpaceError,
     NotFoundError,
     UnauthenticatedError,
     UnavailableError,
@@ -39,10 +44,25 @@ if TYPE_CHECKING:
 _MACHINE_ROLES = ("iam-role", "container-role", "assume-role-with-web-identity")
 _CREDENTIALS = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
 _REFUSALS = ("ExpiredToken", "InvalidToken", "InvalidTokenId", "TokenRefreshRequired")
+_PASSING = ("RequestTimeout", "SlowDown", "IncompleteBody", "BadDigest", "OperationAborted")
+_FULL = ("QuotaExceeded", "XMinioAdminBucketQuotaExceeded", "XMinioStorageFull")
+# What the stores of Alibaba, Tencent, Huawei and Volcengine answer to a bucket in the path.
+_WANTS_VIRTUAL_HOST = (
+    "SecondLevelDomainForbidden",
+    "PathStyleDomainForbidden",
+    "VirtualHostDomainRequired",
+    "InvalidPathAccess",
+)
+_NO_CREDENTIALS_NOW = (
+    exceptions.CredentialRetrievalError,
+    exceptions.MetadataRetrievalError,
+    exceptions.TokenRetrievalError,
+)
 _AWAY = (
     exceptions.ConnectionError,
     exceptions.HTTPClientError,
     exceptions.IncompleteReadError,
+    ResponseParserError,
     urllib3.exceptions.HTTPError,
 )
 _CONFIG = Config(
@@ -50,7 +70,7 @@ _CONFIG = Config(
     read_timeout=20,
     retries={"mode": "standard", "total_max_attempts": 2},
     max_pool_connections=32,
-    # Many servers other than Amazon's lack the newer checksums. The signature covers each upload.
+    # Many servers other than Amazon's lack the newer checksums, so uploads have a Content-MD5.
     request_checksum_calculation="when_required",
     response_checksum_validation="when_required",
 )
@@ -85,9 +105,11 @@ class Bucket:
                 core,
             )
             core.register_component("data_loader", _LOADER)
+            style: Any = {"addressing_style": location.addressing} if location.addressing else None
             self.client: S3Client = session.client(
-                "s3", endpoint_url=location.endpoint or None, config=_CONFIG
+                "s3", endpoint_url=location.endpoint or None, config=_CONFIG.merge(Config(s3=style))
             )
+            self.client.meta.events.register("before-parse.s3.ListObjectsV2", self._check_listing)
             found = session.get_credentials()
             if found is not None and found.method not in _MACHINE_ROLES:
                 frozen = found.get_frozen_credentials()
@@ -99,7 +121,27 @@ class Bucket:
         endpoint, region = self.client.meta.endpoint_url, session.region_name or ""
         if endpoint in ("https://s3.amazonaws.com", f"https://s3.{region}.amazonaws.com"):
             endpoint = location.endpoint
-        self.location = replace(location, endpoint=checked_endpoint(endpoint), region=region)
+        # A worker does not have the user's configuration file.
+        style = getattr(self.client.meta.config, "s3", None) or {}
+        is_virtual = endpoint and style.get("addressing_style") == "virtual"
+        self.location = replace(
+            location,
+            endpoint=checked_endpoint(endpoint),
+            region=region,
+            addressing="virtual" if is_virtual else location.addressing,
+        )
+
+    def not_s3(self) -> UnavailableError:
+        """For a success that lacks what S3 puts into one, such as a proxy's maintenance page."""
+        return UnavailableError(
+            f"The server of {self.location} does not answer as an S3 server does.",
+            "Check the endpoint, and any proxy in front of the server.",
+        )
+
+    def _check_listing(self, response_dict: Mapping[str, Any], **_: object) -> None:
+        """boto3 would take any other well-formed page for an empty listing."""
+        if response_dict["status_code"] < 300 and b"ListBucketResult" not in response_dict["body"]:
+            raise self.not_s3()
 
     @contextlib.contextmanager
     def errors(self, key: str = "") -> Iterator[None]:
@@ -122,36 +164,53 @@ class Bucket:
             raise UnauthenticatedError(
                 f"There are no credentials for {self.location}.", f"Set {_CREDENTIALS}."
             ) from None
+        except _NO_CREDENTIALS_NOW as error:
+            raise self._no_role(str(error)) from None
         except (exceptions.BotoCoreError, ValueError) as error:
             raise ConfigError(
                 f"The AWS settings for {self.location} cannot be used: {error}",
                 "Correct the URL, the AWS_ variables or the files in ~/.aws.",
             ) from None
 
+    def _no_role(self, cause: str) -> UnavailableError:
+        return UnavailableError(
+            f"The credentials for {self.location} cannot be fetched: {cause.rstrip('.')}.",
+            "Check the role of this machine or Pod, and the service that issues its credentials.",
+        )
+
     def _refusal(self, error: exceptions.ClientError, key: str) -> CurveError:
-        code = error.response.get("Error", {}).get("Code", "")
+        said = error.response.get("Error") or {}
+        code, text = str(said.get("Code") or ""), str(said.get("Message") or "").rstrip(".")
         status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
+        said_in_full = ": ".join(filter(None, (code or str(status), text[:300])))
+        if not error.operation_name.endswith(("Object", "ObjectsV2", "Bucket")):  # STS's
+            return self._no_role(said_in_full)
         name = f"s3://{self.location.bucket}/{key}"
-        text = error.response.get("Error", {}).get("Message", "").rstrip(".")
-        answer = f"The S3 server of {self.location} answers {code}: {text}."
-        if code == "NoSuchBucket":
-            return InvalidError(
+        answer = f"The S3 server of {self.location} answers {said_in_full}."
+        by_code: dict[str, CurveError] = {
+            "NoSuchBucket": InvalidError(
                 f"The bucket of {self.location} does not exist.", "Create it, or correct the URL."
-            )
+            ),
+            **dict.fromkeys(("NoSuchKey", "NoSuchVersion"), NotFoundError(f"{name} is missing.")),
+            "PreconditionFailed": ConflictError(f"{name} has changed."),
+            "InvalidRange": CorruptError(f"{name} is too short."),
+            "NotImplemented": UnsupportedError(answer),
+        }
+        if code in by_code:
+            return by_code[code]
+        if code in _WANTS_VIRTUAL_HOST:
+            return NeedsVirtualHostError(answer, "Add addressing=virtual to the URL's options.")
+        if code in _FULL or status == 507:
+            return NoSpaceError(answer, "Delete backups, or give the bucket more space.")
         if status in (401, 403) or code in _REFUSALS:
             return UnauthenticatedError(
                 answer, f"Check the credentials ({_CREDENTIALS}) and their rights in the bucket."
             )
-        if (
-            (status >= 500 and status != 501)
-            or status in (408, 409, 429)
-            or code == "RequestTimeout"
-        ):
+        if status == 501:
+            return UnsupportedError(answer)
+        is_throttled = "Throttl" in code or "Limit" in code
+        is_of_proxy = code in ("", str(status))
+        if status >= 500 or status in (408, 409, 429) or code in _PASSING or is_throttled:
             return UnavailableError(answer, "Check the server and its free space.")
-        known: dict[int, CurveError] = {
-            404: NotFoundError(f"{name} is missing."),
-            412: ConflictError(f"{name} has changed."),
-            416: CorruptError(f"{name} is too short."),
-            501: UnsupportedError(answer),
-        }
-        return known.get(status) or InvalidError(answer, "Check the URL, endpoint and region.")
+        kind = UnavailableError if is_of_proxy else InvalidError
+        return kind(answer, "Check the URL, endpoint and region.")

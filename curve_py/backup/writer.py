@@ -35,6 +35,7 @@ from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
 _THREADS = 6
 _STRETCH_SEGMENTS = 16
 _SAVE_SECONDS = 1.0  # and as much again for each thousand segments in the manifest
+_VERSIONED_FACTOR = 30  # where the bucket keeps each save
 _SPARSE_SHARE = 1 / 3  # a pack with fewer live blocks is worth replacing
 
 
@@ -89,13 +90,14 @@ class BackupWriter:
             numbers = sorted({self._first_window // SEGMENT_WINDOWS, *numbers})
         progress(total_bytes)
         saved_at = time.monotonic()
+        pause = _SAVE_SECONDS * (
+            _VERSIONED_FACTOR if self._repository.objects.keeps_versions else 1
+        )
         packs = self._plan(numbers, manifest.open_index)
         with closing(in_order(self._store, packs, _THREADS)) as stored:
             for pack in stored:
                 self._record(pack)
-                if time.monotonic() > saved_at + _SAVE_SECONDS * (
-                    1 + len(manifest.segments) / 1000
-                ):
+                if time.monotonic() > saved_at + pause * (1 + len(manifest.segments) / 1000):
                     chains.save(self._repository, self._backup, manifest)
                     saved_at = time.monotonic()
                 progress(total_bytes)

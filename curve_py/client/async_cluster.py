@@ -423,6 +423,7 @@ class AsyncVolumes:
         source: Path | str,
         *,
         image_format: str = "",
+        sha256: str = "",
         size: int | str | None = None,
         pool: str = "",
         rate: int | str = 0,
@@ -432,7 +433,7 @@ class AsyncVolumes:
         options = transfer_operations.load_options(name, size, pool, rate)
         cluster = self._cluster.metaservers, self._cluster.credential
         operation = transfer_operations.import_image(
-            str(source), image_format, options, cluster, progress
+            str(source), image_format, sha256, options, cluster, progress
         )
         return await run_async(self._client, operation)
 

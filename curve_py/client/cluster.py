@@ -404,19 +404,20 @@ class Volumes:
         source: Path | str,
         *,
         image_format: str = "",
+        sha256: str = "",
         size: int | str | None = None,
         pool: str = "",
         rate: int | str = 0,
         progress: OnProgress | None = None,
     ) -> VolumeInfo:
-        """Creates a volume from a raw or qcow2 image: a path, or an HTTP or S3 URL. The volume can
-        be used at once, while the task `load_id` loads it. A local file is loaded before the call
-        returns, and `progress` follows that.
+        """Creates a volume from a disk image: a path, or an HTTP or S3 URL. The volume can be used
+        at once, while the task `load_id` loads it. A local file, a compressed image and one that
+        must have the digest `sha256` are loaded before the call returns; `progress` follows that.
         """
         options = transfer_operations.load_options(name, size, pool, rate)
         cluster = self._cluster.metaservers, self._cluster.credential
         operation = transfer_operations.import_image(
-            str(source), image_format, options, cluster, progress
+            str(source), image_format, sha256, options, cluster, progress
         )
         return run(self._client, operation)
 

@@ -11,10 +11,11 @@ import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from curve_py.access.credential import Credential
 from curve_py.client.attachment import FENCE_SECONDS
-from curve_py.client.calls import Blocking, Operation, Pause, feature_call
+from curve_py.client.calls import Blocking, Operation, Pause, Rpc, feature_call
 from curve_py.client.operations import get_volume
 from curve_py.client.records import VolumeInfo, volume_info
 from curve_py.client.snapshot_records import is_snapshot_name
@@ -28,11 +29,23 @@ from curve_py.client.transfer_records import (
     transfer_info,
 )
 from curve_py.durations import parse_duration
-from curve_py.errors import ConflictError, CurveError, ErrorKind, InvalidError, error_of_kind
+from curve_py.errors import (
+    ConflictError,
+    CurveError,
+    ErrorKind,
+    ExistsError,
+    ForbiddenError,
+    InvalidError,
+    NotFoundError,
+    error_of_kind,
+)
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.proto.keys_pb2 import AdoptBackupsRequest
 from curve_py.sizes import parse_rate, parse_sector_size
+
+if TYPE_CHECKING:
+    from curve_py.sources.images import Image
 
 PATIENCE_SECONDS = 60.0
 _START_SECONDS = 10.0
@@ -201,14 +214,22 @@ def restore(
 
         request.MergeFrom(restore_request(url, backup, None, read_key(key_file)))
 
-    def mark(transfer: TransferInfo) -> None:
+    def change_mark(transfer: TransferInfo, cluster: str) -> None:
         from curve_py.backup.repository import Repository
 
+        repository, reader = Repository(url), f"{transfer.started_at_ms}@{transfer.name}"
+        found = repository.find(request.source.version)
+        if _has_ended(transfer):
+            repository.unmark_reader(found, reader)
+        else:
+            repository.mark_reader(found, reader, cluster)
+
+    def mark(transfer: TransferInfo) -> Operation[None]:
+        notes = pb.BackupNotes()
+        with contextlib.suppress(CurveError):
+            notes = yield Rpc("GetBackupNotes", pb.GetBackupNotesRequest())
         with contextlib.suppress(CurveError):  # the credentials may be read-only
-            repository = Repository(url)
-            change = repository.unmark_reader if _has_ended(transfer) else repository.mark_reader
-            reader = f"{transfer.started_at_ms}@{transfer.name}"
-            change(repository.find(request.source.version), reader)
+            yield Blocking(partial(change_mark, transfer, notes.incarnation))
 
     yield from _call("PrepareWorker", pb.PrepareWorkerRequest())  # it starts during the look-up
     yield Blocking(look_up)
@@ -218,28 +239,48 @@ def restore(
 def import_image(
     source: str,
     image_format: str,
+    sha256: str,
     request: meta_pb2.LoadVolumeRequest,
     cluster: tuple[Sequence[str], Credential],
     progress: OnProgress | None,
 ) -> Operation[VolumeInfo]:
     """`cluster` has the metaservers and the secret."""
+    name = request.volume.name
 
-    def look_up() -> None:
-        from curve_py.sources.images import inspect_image
+    def report(**fields: Any) -> None:
+        if progress is not None:  # no task exists yet
+            progress(transfer_info(pb.Transfer(kind="load", name=name, **fields)))
 
-        request.source.MergeFrom(inspect_image(source, image_format))
+    def prepare() -> Image:
+        from curve_py.sources.images import Following, prepare_image
+
+        following = Following(
+            lambda done, total: report(state="running", done_bytes=done, size_bytes=total),
+            lambda why: report(state="waiting", error=why),
+        )
+        return stack.enter_context(prepare_image(source, image_format, sha256, following))
 
     def load_locally() -> None:
         from curve_py.worker.local_load import load_here
 
-        load_here(*cluster, volume, progress)
+        load_here(*cluster, volume, image.open, progress)
 
-    yield Blocking(look_up)
-    volume = yield from load(request)
-    if not request.source.local:
-        return volume
-    yield Blocking(load_locally)
+    yield from _check_name_is_free(name)
+    with contextlib.ExitStack() as stack:
+        image: Image = yield Blocking(prepare)
+        request.source.MergeFrom(image.source)
+        volume = yield from load(request)
+        if not request.source.local:
+            return volume
+        yield Blocking(load_locally)
     return (yield from get_volume(volume.name))
+
+
+def _check_name_is_free(name: str) -> Operation[None]:
+    """Before a long download. The import of a volume that is still loading may resume."""
+    with contextlib.suppress(NotFoundError, InvalidError, ForbiddenError):
+        if not (yield from get_volume(name)).load_id:
+            raise ExistsError(f"There is a volume '{name}' already.", "Choose another name.")
 
 
 def _has_ended(transfer: TransferInfo) -> bool:
@@ -247,16 +288,17 @@ def _has_ended(transfer: TransferInfo) -> bool:
 
 
 def load(
-    request: meta_pb2.LoadVolumeRequest, mark: Callable[[TransferInfo], None] | None = None
+    request: meta_pb2.LoadVolumeRequest,
+    mark: Callable[[TransferInfo], Operation[None]] | None = None,
 ) -> Operation[VolumeInfo]:
     """Waits briefly until a worker has opened the source, so that a mistake fails this call. If no
     worker has the load yet, `mark` protects the source from deleters that do not ask this cluster.
     """
     volume = volume_info((yield from _call("LoadVolume", request, FENCE_SECONDS)))
     if mark and volume.load_id and (first := (yield from get(volume.load_id))).state == "queued":
-        yield Blocking(partial(mark, first))
+        yield from mark(first)
         if _has_ended(then := (yield from get(volume.load_id))):
-            yield Blocking(partial(mark, then))
+            yield from mark(then)
     deadline = time.monotonic() + _START_SECONDS
     while volume.load_id and not request.source.local and time.monotonic() < deadline:
         transfer = yield from get(volume.load_id)

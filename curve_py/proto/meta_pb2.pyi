@@ -1106,18 +1106,20 @@ class CreateVolumeRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., pool_name: _Optional[str] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ...) -> None: ...
 
 class LoadVolumeRequest(_message.Message):
-    __slots__ = ("header", "volume", "source", "content", "share")
+    __slots__ = ("header", "volume", "source", "content", "share", "data_bytes")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_FIELD_NUMBER: _ClassVar[int]
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     CONTENT_FIELD_NUMBER: _ClassVar[int]
     SHARE_FIELD_NUMBER: _ClassVar[int]
+    DATA_BYTES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume: CreateVolumeRequest
     source: _transfer_pb2.LoadSource
     content: VolumeContent
     share: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume: _Optional[_Union[CreateVolumeRequest, _Mapping]] = ..., source: _Optional[_Union[_transfer_pb2.LoadSource, _Mapping]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., share: _Optional[bool] = ...) -> None: ...
+    data_bytes: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume: _Optional[_Union[CreateVolumeRequest, _Mapping]] = ..., source: _Optional[_Union[_transfer_pb2.LoadSource, _Mapping]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., share: _Optional[bool] = ..., data_bytes: _Optional[int] = ...) -> None: ...
 
 class GetVolumeRequest(_message.Message):
     __slots__ = ("header", "name", "volume_id")

@@ -236,12 +236,16 @@ class BackupRestore(_message.Message):
     def __init__(self, backup: _Optional[str] = ..., reader: _Optional[str] = ..., ended: _Optional[bool] = ...) -> None: ...
 
 class BackupNotes(_message.Message):
-    __slots__ = ("damaged", "restores")
+    __slots__ = ("damaged", "restores", "incarnation", "has_all_restores")
     DAMAGED_FIELD_NUMBER: _ClassVar[int]
     RESTORES_FIELD_NUMBER: _ClassVar[int]
+    INCARNATION_FIELD_NUMBER: _ClassVar[int]
+    HAS_ALL_RESTORES_FIELD_NUMBER: _ClassVar[int]
     damaged: _containers.RepeatedCompositeFieldContainer[DamagedBackup]
     restores: _containers.RepeatedCompositeFieldContainer[BackupRestore]
-    def __init__(self, damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ..., restores: _Optional[_Iterable[_Union[BackupRestore, _Mapping]]] = ...) -> None: ...
+    incarnation: str
+    has_all_restores: bool
+    def __init__(self, damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ..., restores: _Optional[_Iterable[_Union[BackupRestore, _Mapping]]] = ..., incarnation: _Optional[str] = ..., has_all_restores: _Optional[bool] = ...) -> None: ...
 
 class GetBackupNotesRequest(_message.Message):
     __slots__ = ("header", "backups_of")
@@ -364,20 +368,22 @@ class PrepareWorkerRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class WorkerHeartbeatRequest(_message.Message):
-    __slots__ = ("header", "worker", "reports", "backups_max", "local_transfer_id", "leaving")
+    __slots__ = ("header", "worker", "reports", "backups_max", "local_transfer_id", "leaving", "reads_all_images")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     WORKER_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     BACKUPS_MAX_FIELD_NUMBER: _ClassVar[int]
     LOCAL_TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
     LEAVING_FIELD_NUMBER: _ClassVar[int]
+    READS_ALL_IMAGES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     worker: str
     reports: _containers.RepeatedCompositeFieldContainer[TransferReport]
     backups_max: int
     local_transfer_id: int
     leaving: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., worker: _Optional[str] = ..., reports: _Optional[_Iterable[_Union[TransferReport, _Mapping]]] = ..., backups_max: _Optional[int] = ..., local_transfer_id: _Optional[int] = ..., leaving: _Optional[bool] = ...) -> None: ...
+    reads_all_images: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., worker: _Optional[str] = ..., reports: _Optional[_Iterable[_Union[TransferReport, _Mapping]]] = ..., backups_max: _Optional[int] = ..., local_transfer_id: _Optional[int] = ..., leaving: _Optional[bool] = ..., reads_all_images: _Optional[bool] = ...) -> None: ...
 
 class TransferAssignment(_message.Message):
     __slots__ = ("transfer", "run", "holder", "target", "full", "source", "base_name", "loaded_bytes", "tag_key")
@@ -412,13 +418,22 @@ class WantedRange(_message.Message):
     def __init__(self, transfer_id: _Optional[int] = ..., offset_bytes: _Optional[int] = ..., size_bytes: _Optional[int] = ...) -> None: ...
 
 class WorkerHeartbeatResponse(_message.Message):
-    __slots__ = ("start", "stop_ids", "cancelled_ids", "wanted")
+    __slots__ = ("start", "stop_ids", "cancelled_ids", "wanted", "room_bytes")
+    class RoomBytesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: int
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[int] = ...) -> None: ...
     START_FIELD_NUMBER: _ClassVar[int]
     STOP_IDS_FIELD_NUMBER: _ClassVar[int]
     CANCELLED_IDS_FIELD_NUMBER: _ClassVar[int]
     WANTED_FIELD_NUMBER: _ClassVar[int]
+    ROOM_BYTES_FIELD_NUMBER: _ClassVar[int]
     start: _containers.RepeatedCompositeFieldContainer[TransferAssignment]
     stop_ids: _containers.RepeatedScalarFieldContainer[int]
     cancelled_ids: _containers.RepeatedScalarFieldContainer[int]
     wanted: _containers.RepeatedCompositeFieldContainer[WantedRange]
-    def __init__(self, start: _Optional[_Iterable[_Union[TransferAssignment, _Mapping]]] = ..., stop_ids: _Optional[_Iterable[int]] = ..., cancelled_ids: _Optional[_Iterable[int]] = ..., wanted: _Optional[_Iterable[_Union[WantedRange, _Mapping]]] = ...) -> None: ...
+    room_bytes: _containers.ScalarMap[int, int]
+    def __init__(self, start: _Optional[_Iterable[_Union[TransferAssignment, _Mapping]]] = ..., stop_ids: _Optional[_Iterable[int]] = ..., cancelled_ids: _Optional[_Iterable[int]] = ..., wanted: _Optional[_Iterable[_Union[WantedRange, _Mapping]]] = ..., room_bytes: _Optional[_Mapping[int, int]] = ...) -> None: ...

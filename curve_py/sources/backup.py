@@ -48,7 +48,8 @@ class BackupSource(BackupReader):
         if not self._is_marked and time.monotonic() >= self._next_mark:
             self._next_mark = time.monotonic() + _MARK_AGAIN_SECONDS
             with contextlib.suppress(CurveError):
-                self._repository.mark_reader(self._backup, self._reader)
+                cluster = self._notes.incarnation(self._backup.volume)
+                self._repository.mark_reader(self._backup, self._reader, cluster)
                 self._is_marked = True
 
     def release(self) -> None:

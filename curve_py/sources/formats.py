@@ -1,89 +1,112 @@
-"""Recognises an image's format by its first bytes, and refuses images that cannot be imported.
+"""Recognises an image's format, and refuses what is no disk or cannot be read. No I/O of its own.
 
-Only QEMU interprets qcow2. The fixed fields of the header are checked here first, because QEMU
-would open the other files that an image names (QEMU's docs/interop/qcow2.txt, "Header"). No I/O.
+A raw disk has no signature. A file counts as one unless its first bytes, its last sector or its
+name say that it is something else.
 """
 
 from __future__ import annotations
 
 import re
-import struct
 
-from curve_py.errors import CorruptError, InvalidError
+from curve_py.errors import InvalidError
 
-FORMATS = ("raw", "qcow2")
+FORMATS = ("raw", "qcow2", "vmdk", "vhdx", "vhd", "vdi")
+FORMAT_WORDS = f"{', '.join(FORMATS[:-1])} or {FORMATS[-1]}"
 HEAD_BYTES = 512
+CONVERT = "Convert it with `qemu-img convert -O qcow2 IMAGE NEW`"
 
-_QCOW2_MAGIC = b"QFI\xfb"
-# version, backing_file_offset, size, crypt_method, incompatible_features
-_QCOW2_HEADER = struct.Struct(">4xIQ8xQI36xQ")
-_CORRUPT_BIT, _DATA_FILE_BIT = 2, 4
-_CONVERT = "Convert it with `qemu-img convert -O qcow2 IMAGE NEW`"
-_OTHER_FORMATS = (
-    (rb"KDMV|COWD|# Disk DescriptorFile", "a VMDK image", _CONVERT),
-    (rb"vhdxfile", "a VHDX image", _CONVERT),
-    (rb"conectix", "a VHD image", _CONVERT),
-    (rb".{64}\x7f\x10\xda\xbe", "a VDI image", _CONVERT),
-    (rb"QED\x00", "a QED image", _CONVERT),
-    (rb"\x1f\x8b\x08", "compressed with gzip", "Unpack it with gunzip"),
-    (rb"\xfd7zXZ\x00", "compressed with xz", "Unpack it with unxz"),
-    (rb"\x28\xb5\x2f\xfd", "compressed with zstd", "Unpack it with unzstd"),
-    (rb"BZh[1-9]1AY&SY", "compressed with bzip2", "Unpack it with bunzip2"),
-    (rb"PK\x03\x04", "a ZIP archive", "Unpack it with unzip"),
-    (rb".{257}ustar", "a tar archive", "Unpack it with tar"),
-    (rb"(?i)(\xef\xbb\xbf)?\s*<(!doctype html|html)", "an HTML page", "Name the image itself"),
-    (rb"<\?xml ", "an XML document", "Name the image itself"),
+_IMAGES = {
+    "qcow2": rb"QFI\xfb",
+    "vmdk": rb"KDMV",
+    "vhdx": rb"vhdxfile",
+    "vhd": rb"conectix",
+    "vdi": rb".{64}\x7f\x10\xda\xbe",
+}
+_COMPRESSIONS = {
+    "gzip": rb"\x1f\x8b\x08",
+    "xz": rb"\xfd7zXZ\x00",
+    "lzma": rb"\x5d\x00\x00..(\xff{8}|.{6}\x00\x00)\x00",
+    "zstd": rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18",
+    "bzip2": rb"BZh[1-9]1AY&SY",
+}
+_UNPACK, _NAME_IT = "Unpack it first", "Name the image itself"
+_OTHERS = (
+    (rb"COWD|# Disk DescriptorFile", "a VMDK image that needs other files", CONVERT),
+    (rb"QED\x00", "a QED image", CONVERT),
+    (rb"WithoutFreeSpace|WithouFreSpacExt", "a Parallels image", CONVERT),
+    (rb"Bochs Virtual HD Image", "a Bochs image", CONVERT),
+    (rb"\x3a\xff\x26\xed", "an Android sparse image", "Convert it with simg2img"),
+    (rb"VMA\x00", "a Proxmox backup", "Unpack it with `vma extract`"),
+    (rb"\x04\x22\x4d\x18|\x02\x21\x4c\x18", "compressed with lz4", _UNPACK),
+    (rb"\x89LZO\x00|LZIP\x01|\x1f\x9d\x90", "compressed with lzop, lzip or compress", _UNPACK),
+    (rb"PK\x03\x04", "a ZIP archive", _UNPACK),
+    (rb"7z\xbc\xaf\x27\x1c|Rar!\x1a\x07|MSWIM\x00|!<arch>\n", "an archive", _UNPACK),
+    (rb".{257}ustar", "a tar archive, such as an OVA", "Unpack it with tar"),
+    (rb"age-encryption\.org/|Salted__", "an encrypted file", "Decrypt it first"),
+    (rb"(?i)(\xef\xbb\xbf)?\s*(<!--.*?-->\s*)?<(!doctype html|html)", "an HTML page", _NAME_IT),
+    (rb"<\?xml ", "an XML document", _NAME_IT),
+    (rb"\xff\xfe[<{]\x00|\xfe\xff\x00[<{]", "a text", _NAME_IT),
+)
+_TEXT = rb"[^\x00-\x08\x0e-\x1f\x7f]*"
+_NO_RAW_SUFFIX = re.compile(
+    r"\.(qcow2?|vhdx?|vdi|qed|hds|dmg|ova|tar|tgz|zip|7z|rar|gz|xz|zst|bz2|lz(ma|4|o)?|gpg|age)$"
 )
 
 
-def detect_format(name: str, given: str, head: bytes) -> str:
-    """Returns the format of the file that begins with `head`. `given` is the user's, or empty."""
+def parse_format(text: str) -> str:
+    """Empty stands for detection. Raises InvalidError."""
+    name = text.strip().lower().removeprefix(".")
+    name = {"vpc": "vhd", "auto": ""}.get(name, name)
+    if name not in ("", *FORMATS):
+        raise InvalidError(f"{text!r:.80} is not a supported format.", f"Give {FORMAT_WORDS}.")
+    return name
+
+
+def compression_of(head: bytes) -> str:
+    return _first_match(_COMPRESSIONS, head)
+
+
+def detect_format(name: str, given: str, head: bytes, tail: bytes, size_bytes: int) -> str:
+    """Returns the format of a file that has these first and last HEAD_BYTES. `given` is the user's,
+    or empty. Raises InvalidError.
+    """
     if not head:
-        raise InvalidError(f"{name} is empty.", "Name a raw or qcow2 image.")
+        raise InvalidError(f"{name} is empty.", "Name a disk image.")
     if given == "raw":
         return given
-    if head.startswith(_QCOW2_MAGIC):
-        return "qcow2"
-    for magic, what, remedy in _OTHER_FORMATS:
+    refuse_other(name, head, size_bytes)
+    # A VHD of fixed size is a raw disk with a footer.
+    found = _first_match(_IMAGES, head) or ("vhd" if tail.startswith(b"conectix") else "raw")
+    if given not in ("", found):
+        raise InvalidError(
+            f"{name} is not a {given} image.", f"Give the format as {found}, or omit it."
+        )
+    if found == "raw" and tail.startswith(b"koly"):
+        raise _refusal(name, "a DMG image", CONVERT)
+    if found == "raw" and compression_of(head):
+        raise _refusal(name, "compressed twice", _UNPACK)
+    if found == "raw" and (suffix := _NO_RAW_SUFFIX.search(name.lower())):
+        raise _refusal(name, f"not what its ending {suffix[0]} says", "Copy it again")
+    return found
+
+
+def refuse_other(name: str, head: bytes, size_bytes: int) -> None:
+    """Needs only the beginning of the file, and so can end a download. Raises InvalidError."""
+    for magic, what, remedy in _OTHERS:
         if re.match(magic, head, re.DOTALL):
-            raise InvalidError(
-                f"{name} is {what}; only raw and qcow2 images can be imported.",
-                f"{remedy}, or give the format as raw to import these bytes as they are.",
-            )
-    if given:
-        raise InvalidError(f"{name} is not a qcow2 image.", "Give the format as raw, or omit it.")
-    return "raw"
+            raise _refusal(name, what, remedy)
+    # A disk that is filled with one letter still consists of whole sectors.
+    is_markup = head.removeprefix(b"\xef\xbb\xbf").lstrip().startswith((b"<", b"{", b"["))
+    if re.fullmatch(_TEXT, head) and (is_markup or size_bytes % 512):
+        raise _refusal(name, "a text, such as a server's error message", _NAME_IT)
 
 
-def check_qcow2(name: str, head: bytes) -> int:
-    """Returns the size of the disk in bytes, if the image needs no other file and no key."""
-    if len(head) < _QCOW2_HEADER.size:
-        raise truncated_error(name)
-    version, backing_offset, size_bytes, encryption, features = _QCOW2_HEADER.unpack_from(head)
-    if version not in (2, 3):
-        raise InvalidError(f"{name} has qcow version {version}, not 2 or 3.", f"{_CONVERT}.")
-    features = features if version == 3 else 0
-    if backing_offset or features & _DATA_FILE_BIT:
-        other = "a backing file" if backing_offset else "an external data file"
-        raise InvalidError(
-            f"The qcow2 image {name} needs {other}.", f"{_CONVERT}, which writes a single file."
-        )
-    if encryption:
-        raise InvalidError(
-            f"The qcow2 image {name} is encrypted.", "Decrypt it with `qemu-img convert`."
-        )
-    if features & _CORRUPT_BIT:
-        raise CorruptError(
-            f"The qcow2 image {name} is marked as corrupt.",
-            "Repair it with `qemu-img check -r all IMAGE`.",
-        )
-    if size_bytes < 512:
-        raise InvalidError(f"The disk in {name} is empty.", "Name another image.")
-    return int(size_bytes - size_bytes % 512)  # as QEMU rounds it
+def _first_match(magics: dict[str, bytes], head: bytes) -> str:
+    return next((name for name, magic in magics.items() if re.match(magic, head, re.DOTALL)), "")
 
 
-def truncated_error(name: str) -> CorruptError:
-    return CorruptError(
-        f"The qcow2 image {name} is truncated: it refers to data beyond the end of the file.",
-        "Copy the image again. If it is complete, rewrite it with `qemu-img convert -O qcow2`.",
+def _refusal(name: str, what: str, remedy: str) -> InvalidError:
+    return InvalidError(
+        f"{name} is {what}, and no disk image that can be imported.",
+        f"{remedy}, or give the format as raw to import these bytes as they are.",
     )

@@ -2,27 +2,19 @@
 
 If the server has ranges and a validator, each read is a request. Some servers ignore If-Match, so
 the client itself compares each response with the pinned version. From any other server, the file
-is downloaded in one response to a temporary file. Any thread; may block.
+is downloaded in one response. Any thread; may block.
 """
 
 from __future__ import annotations
 
-import io
 import os
 import re
-import shutil
-import tempfile
-import threading
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from collections.abc import Iterator
 from dataclasses import replace
 
 from urllib3 import BaseHTTPResponse
 
-from curve_py.errors import ClosedError, HostExhaustedError, NotFoundError, UnavailableError
-from curve_py.host_errors import explain
-from curve_py.sizes import format_size
-from curve_py.sources.file import FileSource
+from curve_py.errors import NotFoundError, UnavailableError
 from curve_py.sources.formats import HEAD_BYTES
 from curve_py.sources.http_client import HttpClient
 from curve_py.sources.pin import Pin, changed_error
@@ -32,10 +24,9 @@ _CONTENT_RANGE = re.compile(r"bytes ([0-9]{1,18})-([0-9]{1,18})/([0-9]{1,18})")
 _PIECE_BYTES = 256 * 1024
 
 
-def probe(client: HttpClient, check_head: Callable[[bytes], object]) -> tuple[Pin, bytes, bool]:
-    """Returns the file's version, its first bytes, and whether it can be read by ranges.
-
-    `check_head` may refuse the file before it is read to its end in order to learn its size.
+def probe(client: HttpClient) -> tuple[Pin, bytes, bool]:
+    """Returns the file's version, its first bytes, and whether it can be read by ranges. Otherwise
+    the version's size is 0 if the server does not state it.
     """
     with client.get(f"0-{HEAD_BYTES - 1}") as (response, host):
         head = response.read(HEAD_BYTES)
@@ -44,16 +35,31 @@ def probe(client: HttpClient, check_head: Callable[[bytes], object]) -> tuple[Pi
             if pin.tag or pin.modified:
                 return pin, head, True
     with client.get() as (response, host):
-        stated_bytes = response.length_remaining
+        pin = _pin(response, host, response.length_remaining or 0)
         head = response.read(HEAD_BYTES)
-        check_head(head)
-        size_bytes = stated_bytes or len(head)
-        _check_space(client.name, size_bytes)
-        while stated_bytes is None and (piece := response.read(_PIECE_BYTES)):
-            size_bytes += len(piece)
-            _check_space(client.name, size_bytes)
-        pin = _pin(response, host, size_bytes)
     return replace(pin, nonce="" if pin.tag or pin.modified else os.urandom(8).hex()), head, False
+
+
+def download(client: HttpClient, pin: Pin) -> Iterator[bytes]:
+    """Yields the whole of the version `pin`."""
+    size_bytes = 0
+    with client.get() as (response, host):
+        _check_version(client.name, pin, _pin(response, host, response.length_remaining or 0))
+        has_plain_end = (
+            response.length_remaining is None and "Transfer-Encoding" not in response.headers
+        )
+        while piece := response.read(_PIECE_BYTES):
+            size_bytes += len(piece)
+            yield piece
+    # The file may have been overwritten while the server was sending it.
+    with client.get() as (response, host):
+        _check_version(client.name, pin, _pin(response, host, response.length_remaining or 0))
+        # If only the end of the connection ends the file, a broken one looks the same.
+        if has_plain_end and sum(map(len, response.stream(_PIECE_BYTES, False))) != size_bytes:
+            raise UnavailableError(
+                f"Two downloads of {client.name} differ in their size.",
+                "Check the network and the server.",
+            )
 
 
 class RangeSource:
@@ -80,7 +86,8 @@ class RangeSource:
     def _read_some(self, first: int, last: int) -> bytes:
         name = self._client.name
         with self._client.get(f"{first}-{last}") as (response, host):
-            if response.status == 416:
+            stated = response.headers.get("Content-Range", "").removeprefix("bytes */")
+            if response.status == 416 and stated.isdecimal() and int(stated) != self.size_bytes:
                 raise changed_error(name)
             if found := _content_range(response):
                 _check_version(name, self._pin, _pin(response, host, found[2]))
@@ -88,7 +95,7 @@ class RangeSource:
                     size = found[1] - first + 1
                     if len(data := response.read(size + 1)) == size:
                         return data
-            elif "html" not in response.headers.get("Content-Type", ""):  # no maintenance page
+            elif not _is_page(response):
                 _check_version(name, self._pin, _pin(response, host, self.size_bytes))
             raise UnavailableError(
                 f"The server of {name} does not answer with the requested range.",
@@ -96,64 +103,10 @@ class RangeSource:
             )
 
 
-class DownloadSource:
-    """The first call downloads the file. `close` interrupts that."""
-
-    def __init__(self, client: HttpClient, pin: Pin) -> None:
-        self._client, self._pin = client, pin
-        self.size_bytes = pin.size_bytes
-        self._lock = threading.Lock()
-        self._copy: FileSource | None = None
-        self._closed = False
-
-    def data_ranges(self, offset: int) -> Iterator[Range]:
-        yield from self._downloaded().data_ranges(offset)
-
-    def read(self, offset: int, size: int) -> bytes:
-        return self._downloaded().read(offset, size)
-
-    def close(self) -> None:
-        self._closed = True
-        with self._lock:
-            self._client.close()
-            if self._copy is not None:
-                self._copy.close()
-
-    def _downloaded(self) -> FileSource:
-        with self._lock, ExitStack() as on_failure:
-            self._check_open()
-            if self._copy is None:
-                try:
-                    file = on_failure.enter_context(tempfile.TemporaryFile(buffering=0))
-                    self._download(file)
-                except OSError as error:
-                    error.filename = error.filename or tempfile.tempdir
-                    raise explain(error) from None
-                self._copy = FileSource(file, self._client.name)
-                on_failure.pop_all()
-            return self._copy
-
-    def _download(self, file: io.FileIO) -> None:
-        name = self._client.name
-        with (
-            self._client.get() as (response, host),
-            open(file.fileno(), "wb", closefd=False) as copy,
-        ):
-            _check_version(name, self._pin, _pin(response, host, self.size_bytes))
-            while copy.tell() <= self.size_bytes and (piece := response.read(_PIECE_BYTES)):
-                self._check_open()
-                if piece == bytes(len(piece)):
-                    copy.seek(len(piece), os.SEEK_CUR)
-                else:
-                    copy.write(piece)
-            size_bytes = copy.truncate()
-        # The file may have been overwritten while the server was sending it.
-        with self._client.get() as (response, host):
-            _check_version(name, self._pin, _pin(response, host, size_bytes))
-
-    def _check_open(self) -> None:
-        if self._closed:
-            raise ClosedError(f"The image {self._client.name} was closed.")
+def _is_page(response: BaseHTTPResponse) -> bool:
+    """A maintenance page or an error message says nothing about the image."""
+    is_text = re.search("text/|html|json|xml", response.headers.get("Content-Type", ""))
+    return response.status != 200 or bool(is_text)
 
 
 def _content_range(response: BaseHTTPResponse) -> tuple[int, ...] | None:
@@ -181,12 +134,3 @@ def _check_version(name: str, pinned: Pin, seen: Pin) -> None:
         )
     if (found, seen.size_bytes) != (expected, pinned.size_bytes):
         raise changed_error(name)
-
-
-def _check_space(name: str, size_bytes: int) -> None:
-    where = tempfile.gettempdir()
-    if size_bytes > (free_bytes := shutil.disk_usage(where).free):
-        raise HostExhaustedError(
-            f"{name} must be downloaded whole, but {where} has {format_size(free_bytes)} free.",
-            "Name a larger directory in TMPDIR, or use a server that supports ranges and ETags.",
-        )

@@ -1,127 +1,232 @@
-"""Raw and qcow2 disk images in a file, on an HTTP server or in S3.
+"""Disk images in a file, on an HTTP server or in S3.
 
-`inspect_image` describes the present version of an image. `open_image` reads exactly that version,
-possibly much later and, unless the description says `local`, on another host. Both may block.
+`inspect_image` describes the present version of an image on a server, and `open_image` reads
+exactly that version, possibly much later and on another host. `prepare_image` also takes images
+that only this process can load: local files, and those that must first be read whole. All block.
 """
 
 from __future__ import annotations
 
+import io
 import os
 import re
-from contextlib import ExitStack
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import dataclass, replace
 from functools import partial
+from typing import TypeVar
 from urllib.parse import unquote
 
+from curve_py.backup.patience import Patience
 from curve_py.errors import InvalidError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.sizes import format_size
-from curve_py.sources import http
-from curve_py.sources.file import open_file
-from curve_py.sources.formats import FORMATS, HEAD_BYTES, check_qcow2, detect_format
+from curve_py.sources import http, staging
+from curve_py.sources.compression import decompressed
+from curve_py.sources.file import FileSource, open_file
+from curve_py.sources.formats import (
+    HEAD_BYTES,
+    compression_of,
+    detect_format,
+    parse_format,
+    refuse_other,
+)
 from curve_py.sources.http_client import HttpClient
 from curve_py.sources.pin import Pin
-from curve_py.sources.qcow2 import Qcow2Source, check_tools
+from curve_py.sources.qemu import QemuSource
 from curve_py.sources.source import Source
 from curve_py.types import URL_CHARACTERS_MAX, VOLUME_BYTES_MAX
 from curve_py.user_files import expand_home
 
 _FORMS = "Give a path, or a file://, http://, https:// or s3:// URL."
+_Result = TypeVar("_Result")
+
+
+@dataclass(frozen=True, slots=True)
+class Image:
+    # Its `url` has no secret, and its `size_bytes` need not be a multiple of a sector.
+    source: pb.LoadSource
+    open: Callable[[], Source]
+
+
+@dataclass(frozen=True, slots=True)
+class Following:
+    """How a caller learns of a file that is read whole."""
+
+    progress: Callable[[int, int], None] = lambda done_bytes, total_bytes: None
+    tell: Callable[[str], None] = lambda why_it_waits: None
+
+
+@dataclass(frozen=True, slots=True)
+class _Found:
+    """The file as it is published."""
+
+    source: pb.LoadSource  # with its URL, secrets and `local`
+    pin: Pin
+    head: bytes
+    # Either it can be read anywhere, or only as a whole.
+    open: Callable[[], Source] | None
+    download: Callable[[], Iterator[bytes]] | None = None
 
 
 def inspect_image(
     text: str, image_format: str = "", secrets: pb.TransferSecrets | None = None
 ) -> pb.LoadSource:
-    """Describes the image at the path or URL `text`. Raises CurveError.
+    """Describes an image that a worker can load on demand. Raises CurveError.
 
-    `image_format` is "raw", "qcow2", or empty to detect it. `secrets` has AWS credentials to use
-    instead of the environment's. The result's `url` has no secret, and its `size_bytes` need not
-    be a multiple of a sector.
+    `image_format` is empty to detect it. `secrets` has AWS credentials to use instead of the
+    environment's.
     """
-    _check_arguments(text, image_format)
-    source = pb.LoadSource(format=image_format)
+    image_format = parse_format(image_format)
     with ExitStack() as stack:
-        file, head = _inspect_file(stack, text, secrets, source)
-        source.format = detect_format(source.url, image_format, head)
-        is_qcow2 = source.format == "qcow2"
-        source.size_bytes = check_qcow2(source.url, head) if is_qcow2 else file.size_bytes
-        if source.size_bytes > VOLUME_BYTES_MAX:
+        found = _find(stack, text, secrets)
+        if found.open is None or _compression(found, image_format):
+            flaw = "is compressed" if found.open else "is on a server without ranges"
             raise InvalidError(
-                f"The disk in {source.url} is larger than a volume can be.",
-                f"Name an image of at most {format_size(VOLUME_BYTES_MAX)}.",
+                f"The image {found.source.url} {flaw}, so it cannot be loaded on demand.",
+                "Serve it uncompressed, from S3 or with Range requests and ETags, or load it with "
+                "`curve volume import`.",
             )
-        if is_qcow2:
-            check_tools()
-            if not isinstance(file, http.DownloadSource):  # which would be downloaded twice
-                disk = Qcow2Source(file, source.url, source.size_bytes)
-                stack.callback(disk.close)
-                disk.check_tail()
-    return source
+        return _describe(found, found.open, found.source.url, image_format).source
+
+
+@contextmanager
+def prepare_image(
+    text: str, image_format: str = "", sha256: str = "", following: Following | None = None
+) -> Iterator[Image]:
+    """If its source says `local`, the image can be opened only inside the block. With `sha256`, it
+    has the bytes that were checked. Raises CurveError.
+    """
+    image_format, sha256 = parse_format(image_format), staging.parse_sha256(sha256)
+    following = following or Following()
+    with ExitStack() as stack:
+        found = _find(stack, text, None)
+        name, compression = found.source.url, _compression(found, image_format)
+        if image_format != "raw" and not compression:
+            refuse_other(name, found.head, found.pin.size_bytes)
+        read_whole = partial(_read_whole, found, sha256, following)
+        if found.open and not compression and (found.source.local or not sha256):
+            if sha256:
+                read_whole(partial(deque, maxlen=0))
+            yield _describe(found, found.open, name, image_format)
+            return
+
+        def copy(pieces: Iterator[bytes]) -> io.FileIO:
+            plain = decompressed(name, compression, pieces) if compression else pieces
+            return staging.temporary_copy(name, plain)
+
+        file = stack.enter_context(read_whole(copy))
+        found.source.local = True
+        inner_name = f"{name} (decompressed)" if compression else name
+
+        def open_copy() -> Source:
+            return FileSource(io.FileIO(os.dup(file.fileno())), inner_name)
+
+        yield _describe(found, open_copy, inner_name, image_format)
 
 
 def open_image(source: pb.LoadSource) -> Source:
     """Opens what `inspect_image` has described. A server is first contacted by a read."""
     pin = Pin.parse(source.version)
-    if source.format == "qcow2":
-        check_tools()
     file: Source
     match _scheme(source.url):
         case "http" | "https":
-            client = HttpClient(source.secrets.url or source.url)
-            file = (http.DownloadSource if source.local else http.RangeSource)(client, pin)
+            file = http.RangeSource(HttpClient(source.secrets.url or source.url), pin)
         case "s3":
             from curve_py.sources.s3 import S3Source  # boto3 takes long to import
 
             file = S3Source(source.url, source.secrets, pin)
-        case _ if source.local:
-            file = open_file(source.url, pin)
         case _:
             raise InvalidError(
                 f"A worker does not read the local file {source.url}.",
                 "Run `curve volume import` on the host that has the file.",
             )
-    return Qcow2Source(file, source.url, source.size_bytes) if source.format == "qcow2" else file
+    return _disk_in(file, source.url, pin.format or source.format, source.size_bytes)
 
 
-def _inspect_file(
-    stack: ExitStack, text: str, secrets: pb.TransferSecrets | None, source: pb.LoadSource
-) -> tuple[Source, bytes]:
-    """Sets the URL, version, secrets and `local` of `source`. Returns the file and its head."""
-    file: Source
-    match scheme := _scheme(text):
-        case "http" | "https":
-            client = HttpClient(text)
-            stack.callback(client.close)
-            pin, head, ranged = http.probe(
-                client, partial(detect_format, client.name, source.format)
+def _disk_in(file: Source, name: str, image_format: str, size_bytes: int = 0) -> Source:
+    return file if image_format == "raw" else QemuSource(file, name, image_format, size_bytes)
+
+
+def _compression(found: _Found, image_format: str) -> str:
+    return "" if image_format == "raw" else compression_of(found.head)
+
+
+def _read_whole(
+    found: _Found, sha256: str, following: Following, use: Callable[[Iterator[bytes]], _Result]
+) -> _Result:
+    patience, name = Patience(following.tell), found.source.url
+
+    def attempt(pieces: Iterator[bytes]) -> _Result:
+        def progress(done_bytes: int) -> None:
+            following.progress(done_bytes, found.pin.size_bytes)
+
+        return use(staging.verified(name, pieces, sha256, progress))
+
+    if download := found.download:
+        return patience(lambda: attempt(download()))
+    assert found.open
+    with closing(found.open()) as file, closing(staging.pieces_of(file, patience)) as pieces:
+        return attempt(pieces)
+
+
+def _describe(found: _Found, open_plain: Callable[[], Source], name: str, given: str) -> Image:
+    """`open_plain` opens the image without its compression."""
+    with ExitStack() as stack:
+        file = stack.enter_context(closing(open_plain()))
+        size = min(HEAD_BYTES, file.size_bytes)
+        head, tail = (bytes(file.read(at, size)) for at in (0, file.size_bytes - size))
+        image_format = detect_format(name, given, head, tail, file.size_bytes)
+        disk = stack.enter_context(closing(_disk_in(file, name, image_format)))
+        if not disk.size_bytes:
+            raise InvalidError(f"The disk in {name} is empty.", "Name another image.")
+        if disk.size_bytes > VOLUME_BYTES_MAX:
+            raise InvalidError(
+                f"The disk in {name} is larger than a volume can be.",
+                f"Name an image of at most {format_size(VOLUME_BYTES_MAX)}.",
             )
-            source.url, source.version, source.local = client.name, pin.text(), not ranged
-            if client.has_secret:
-                source.secrets.url = text
-            return (http.RangeSource if ranged else http.DownloadSource)(client, pin), head
-        case "s3":
-            from curve_py.sources.s3 import S3Source
-
-            file = stored = S3Source(text, secrets)
-            source.url, source.version = stored.name, stored.pin.text()
-            source.secrets.CopyFrom(stored.bucket.secrets)
-        case "file" | "":
-            source.url, source.local = _path(text), True
-            file = local = open_file(source.url)
-            source.version = local.pin.text()
-        case _:
-            raise InvalidError(f"An image cannot be read from a {scheme}:// URL.", _FORMS)
-    stack.callback(file.close)
-    return file, bytes(file.read(0, min(HEAD_BYTES, file.size_bytes)))
+        if isinstance(disk, QemuSource):
+            disk.check_tail()
+    # The metaservers' log knows only two formats of images.
+    source, is_known = found.source, image_format in ("raw", "qcow2")
+    source.format, source.size_bytes = image_format if is_known else "qcow2", disk.size_bytes
+    source.version = replace(found.pin, format="" if is_known else image_format).text()
+    return Image(source, lambda: _disk_in(open_plain(), name, image_format, source.size_bytes))
 
 
-def _check_arguments(text: str, image_format: str) -> None:
-    if image_format and image_format not in FORMATS:
-        raise InvalidError(f"{image_format!r} is not a supported format.", "Give raw or qcow2.")
+def _find(stack: ExitStack, text: str, secrets: pb.TransferSecrets | None) -> _Found:
     if not 0 < len(text) <= URL_CHARACTERS_MAX:
         raise InvalidError(
             f"An image's path or URL has 1 to {URL_CHARACTERS_MAX} characters.", _FORMS
         )
-    _check_characters(text)
+    match scheme := _scheme(_check_characters(text)):
+        case "http" | "https":
+            client = stack.enter_context(closing(HttpClient(text)))
+            pin, head, has_ranges = http.probe(client)
+            source = pb.LoadSource(url=client.name)
+            if client.has_secret:
+                source.secrets.url = text
+            if has_ranges:
+                return _Found(source, pin, head, partial(http.RangeSource, client, pin))
+            return _Found(source, pin, head, None, partial(http.download, client, pin))
+        case "s3":
+            from curve_py.sources.s3 import S3Source
+
+            stored = stack.enter_context(closing(S3Source(text, secrets)))
+            source = pb.LoadSource(url=stored.name, secrets=stored.bucket.secrets)
+            reopen = partial(S3Source, stored.name, secrets, stored.pin)
+            return _Found(source, stored.pin, _head(stored), reopen)
+        case "file" | "":
+            source = pb.LoadSource(url=_path(text), local=True)
+            with closing(open_file(source.url)) as local:  # a device is opened exclusively
+                reopen_file = partial(open_file, source.url, local.pin)
+                return _Found(source, local.pin, _head(local), reopen_file)
+    raise InvalidError(f"An image cannot be read from a {scheme}:// URL.", _FORMS)
+
+
+def _head(file: Source) -> bytes:
+    return bytes(file.read(0, min(HEAD_BYTES, file.size_bytes)))
 
 
 def _check_characters(text: str) -> str:

@@ -34,6 +34,7 @@ def load() -> ctypes.CDLL:
     library = ctypes.CDLL("libnbd.so.0")
     library.nbd_create.restype = c_void_p
     library.nbd_get_error.restype = c_char_p
+    library.nbd_get_size.restype = ctypes.c_int64
     library.nbd_pread_structured.argtypes = (
         c_void_p,
         c_void_p,
@@ -57,6 +58,10 @@ class Connection:
         """Takes the socket over and negotiates."""
         self._check(self._library.nbd_add_meta_context(self._handle, b"base:allocation"))
         self._check(self._library.nbd_connect_socket(self._handle, connected.detach()))
+
+    def size_bytes(self) -> int:
+        self._check(size_bytes := self._library.nbd_get_size(self._handle))
+        return int(size_bytes)
 
     def is_alive(self) -> bool:
         return bool(self._library.nbd_aio_is_ready(self._handle))

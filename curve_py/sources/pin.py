@@ -19,10 +19,16 @@ class Pin:
     host: str = ""  # the HTTP server that gave the ETag, after redirects
     version_id: str = ""  # in a bucket that keeps versions
     nonce: str = ""  # without a validator, so that an import never resumes another one
+    format: str = ""  # of an image that QEMU decodes, unless it is qcow2
 
     def text(self) -> str:
         known = {name: value for name, value in asdict(self).items() if value != ""}
         return json.dumps(known, separators=(",", ":"))
+
+    @staticmethod
+    def names_format(text: str) -> bool:
+        """Takes the version of any source."""
+        return '"format":"' in text
 
     @classmethod
     def parse(cls, text: str) -> Pin:

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from curve_py.backup.location import parse_location
+from curve_py.backup.location import NeedsVirtualHostError, parse_location
 from curve_py.backup.s3 import Bucket
 from curve_py.errors import (
     CorruptError,
@@ -35,8 +36,12 @@ class S3Source:
         if not location.path:
             raise InvalidError(f"{location} names no object.", "Write s3://BUCKET/KEY.")
         self.bucket = Bucket(location, secrets)
+        try:
+            self.pin = pin or self._present()
+        except NeedsVirtualHostError:
+            self.bucket = Bucket(replace(location, addressing="virtual"), secrets)
+            self.pin = self._present()
         self.name = str(self.bucket.location)
-        self.pin = pin or self._present()
         self.size_bytes = self.pin.size_bytes
 
     def data_ranges(self, offset: int) -> Iterator[Range]:
@@ -52,7 +57,8 @@ class S3Source:
         except CorruptError:  # the object has become shorter
             raise changed_error(self.name) from None
         with self.bucket.errors(), closing(response["Body"]) as body:
-            if response.get("ETag", self.pin.tag) != self.pin.tag:
+            is_part = "ContentRange" in response  # a maintenance page has an ETag of its own
+            if is_part and response.get("ETag", self.pin.tag) != self.pin.tag:
                 raise changed_error(self.name)
             is_range = response.get("ContentRange") == f"bytes {byte_range}/{self.size_bytes}"
             if is_range and "ETag" in response and len(data := body.read(size + 1)) == size:

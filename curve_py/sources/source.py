@@ -12,9 +12,9 @@ WINDOW_BYTES = 1024**2  # the loader reads whole, aligned windows
 class Source(Protocol):
     """One fixed version of some content. Several threads may use it at once, and calls block.
 
-    A call raises UnavailableError or UnauthenticatedError if the source is away or refuses; the
-    loader then tries again. Any other CurveError fails the load. A source that has changed raises
-    ConflictError, and never returns a byte of the other version.
+    NotFoundError, ConflictError and CorruptError fail the load, so a call raises them only on proof
+    that the source is gone, has changed or is corrupt. After any other error the loader tries
+    again. A source never returns a byte of another version.
     """
 
     size_bytes: int

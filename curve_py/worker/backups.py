@@ -3,23 +3,54 @@
 from __future__ import annotations
 
 import contextlib
-import threading
+from dataclasses import dataclass
+from functools import partial
 
 from curve_py.backup import chains, metadata
 from curve_py.backup.documents import Description, Manifest, identity_of
 from curve_py.backup.notes import ClusterNotes
-from curve_py.backup.repository import Backup, Repository
+from curve_py.backup.repository import FULL_ERRORS, Backup, Repository
 from curve_py.backup.retention import Retention
 from curve_py.backup.writer import BackupWriter
 from curve_py.client import Cluster, SnapshotInfo, Volume
 from curve_py.client.records import volume_info
 from curve_py.client.snapshot_diff import check_opened
-from curve_py.errors import BusyError, CorruptError, NotFoundError, UnsupportedError
+from curve_py.errors import (
+    BusyError,
+    CorruptError,
+    CurveError,
+    ErrorKind,
+    NotFoundError,
+    UnsupportedError,
+)
 from curve_py.proto import meta_pb2, snapshot_pb2, transfer_pb2
 from curve_py.worker.job import Job
+from curve_py.worker.stalls import Turns, Watch
+
+
+@dataclass(frozen=True, slots=True)
+class _WatchedSnapshot:
+    """Implements writer.Snapshot."""
+
+    volume: Volume
+    watch: Watch
+    need: str
+
+    def block_status(self, offset: int, size: int, *, changed_since: int = 0) -> bytes:
+        with self.watch.waiting_for(self.need):
+            return self.volume.block_status(offset, size, changed_since=changed_since)
+
+    def readinto(self, offset: int, buffer: memoryview) -> int:
+        with self.watch.waiting_for(self.need):
+            return self.volume.readinto(offset, buffer)
 
 
 class _ClaimingJob(Job):
+    def _repository(self) -> Repository:
+        target = self._assignment.target
+        guard = partial(self._watch.waiting_for, target.url)
+        return Repository(target.url, target.secrets, guard=guard)
+
     def _renew(self, request: transfer_pb2.RenewBackupClaimRequest) -> transfer_pb2.BackupClaim:
         request.transfer_id = self._transfer.id
         granted = transfer_pb2.BackupClaim()
@@ -30,8 +61,7 @@ class _ClaimingJob(Job):
 
 class MetadataJob(_ClaimingJob):
     def _attempt(self) -> None:
-        target = self._assignment.target
-        repository = Repository(target.url, target.secrets)
+        target, repository = self._assignment.target, self._repository()
         metadata.store(self._cluster.client, repository, target.recipient, target.keep, self._renew)
 
 
@@ -40,25 +70,27 @@ class BackupJob(_ClaimingJob):
         self,
         cluster: Cluster,
         assignment: transfer_pb2.TransferAssignment,
-        turns: threading.Semaphore,
+        turns: Turns,
     ) -> None:
         super().__init__(cluster, assignment)
         self._turns = turns
         self._copied_at_ms = 0
+        if not self._transfer.schedule:  # a schedule's next backup must not wait behind this one
+            self.passing |= {ErrorKind.NO_SPACE}
 
     def _attempt(self) -> None:
-        target = self._assignment.target
-        repository = Repository(target.url, target.secrets)
+        target, repository = self._assignment.target, self._repository()
         call = self._cluster.client.call
         self._copied_at_ms = call("GetClusterInfo", meta_pb2.GetClusterInfoRequest()).copied_at_ms
         described = self._describe()
-        notes = ClusterNotes(repository, call)
-        damaged = notes.synchronize(described.name.partition("@")[0])
         family = {
             each.name: each
             for each in self._cluster.snapshots().list(described.name.partition("@")[0])
             if each.volume_id == described.volume_id
         }
+        directory = chains.directory_of(repository, described, family)
+        notes = ClusterNotes(repository, call)
+        damaged = notes.synchronize(directory)
         bases = {
             name: identity_of(each.uuid, each.created_at_ms)
             for name, each in family.items()
@@ -77,7 +109,7 @@ class BackupJob(_ClaimingJob):
             damaged_ids={each.backup_id for each in damaged},
             nonce_of=self._nonce_of,
         )
-        backup, manifest = chains.begin(repository, order)
+        backup, manifest = chains.begin(repository, order, directory)
         # A backup that a user or the cluster's original has completed is not the schedule's.
         is_own = schedule and (manifest.schedule, manifest.copied_at_ms) == (
             schedule,
@@ -87,10 +119,19 @@ class BackupJob(_ClaimingJob):
         if not backup.is_complete:
             if not manifest.base:  # the cause may be damage, and a full backup takes long
                 notes.synchronize(backup.volume)
-            self._copy(repository, backup, manifest, family)
+            if retention:
+                retention.drop_abandoned(notes)
+            try:
+                self._copy(repository, backup, manifest, order, family)
+            except FULL_ERRORS:
+                if retention:  # no later run resumes it, and other backups need the space
+                    with contextlib.suppress(CurveError):
+                        notes.delete([backup])
+                raise
             # A user who may not write marks can have found damage in the meantime.
             news = (b for b in notes.synchronize(backup.volume) if b not in damaged)
-            if any(b.name == manifest.base or b.backup_id == backup.backup_id for b in news):
+            base = manifest.base.partition("@")[2]
+            if any(b.snapshot == base or b.backup_id == backup.backup_id for b in news):
                 with contextlib.suppress(CorruptError):
                     notes.delete([backup])
                 raise BusyError(f"Backup '{backup.name}' builds on damage, so it starts again.")
@@ -117,10 +158,15 @@ class BackupJob(_ClaimingJob):
         repository: Repository,
         backup: Backup,
         manifest: Manifest,
+        order: chains.Order,
         family: dict[str, SnapshotInfo],
     ) -> None:
-        with self._turns, contextlib.ExitStack() as stack:
-            self._throttle.admit()
+        request = meta_pb2.GetVolumeRequest(volume_id=self._transfer.volume_id)
+        load_id = self._cluster.client.call("GetVolume", request).load_id
+        need = f"the load of task {load_id}" if load_id else f"snapshot '{order.snapshot.name}'"
+        with contextlib.ExitStack() as stack:
+            needs = need, self._assignment.target.url
+            stack.enter_context(self._turns.take(self._watch, needs, self._throttle))
 
             def attach(name: str) -> Volume:
                 try:
@@ -131,9 +177,10 @@ class BackupJob(_ClaimingJob):
                 return volume
 
             # The attachment of the base keeps it from being deleted.
-            base_id = attach(manifest.base).attachment.volume_id if manifest.base else 0
-            base = base_id, family[manifest.base].size_bytes if base_id else 0
-            snapshot = attach(backup.name)
+            base_name = order.present_name(manifest.base)
+            base_id = attach(base_name).attachment.volume_id if base_name else 0
+            base = base_id, family[base_name].size_bytes if base_id else 0
+            snapshot = _WatchedSnapshot(attach(order.snapshot.name), self._watch, need)
             writer = BackupWriter(repository, backup, manifest, snapshot, base, self._throttle)
             writer.run(lambda total_bytes: self._report_progress(manifest, total_bytes))
 

@@ -14,6 +14,7 @@ from curve_py.client import Cluster
 from curve_py.errors import CurveError, ErrorKind, InternalError
 from curve_py.host_errors import explain
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.worker.stalls import STALL_REMEDY, Watch, stall_message
 
 _log = logging.getLogger(__name__)
 
@@ -36,6 +37,7 @@ class Job(ABC):
         self._throttle = Throttle(
             assignment.target.bytes_per_second or assignment.source.bytes_per_second
         )
+        self._watch = Watch()
         self._is_cancelled = False
         self._dismissed = threading.Event()
         self._lock = threading.Lock()
@@ -44,7 +46,11 @@ class Job(ABC):
 
     def report(self) -> pb.TransferReport:
         with self._lock:
-            return pb.TransferReport(**self._report)
+            report = pb.TransferReport(**self._report)
+        if not (report.error or report.ended) and (need := self._watch.stalled_on()):
+            report.error, report.remedy = stall_message(need), STALL_REMEDY
+            report.error_kind = ErrorKind.TIMEOUT
+        return report
 
     def stop(self, *, cancelled: bool = False) -> None:
         """Does not wait. Without `cancelled`, another worker may continue the transfer."""
@@ -88,9 +94,10 @@ class Job(ABC):
         except (CurveError, OSError, MemoryError) as error:
             self._note(explain(error))
         except Exception as error:
-            if not self._throttle.stopped.is_set():
+            failure = InternalError(f"The worker failed with {error!r}.", "See its log.")
+            if not self._throttle.stopped.is_set() and failure.message != self.report().error:
                 _log.exception("a transfer failed", extra={"task": self._transfer.id})
-            self._note(InternalError(f"The worker failed with {error!r}.", "See its log."))
+            self._note(failure)
 
     def _note(self, error: CurveError) -> None:
         if self._throttle.stopped.is_set():

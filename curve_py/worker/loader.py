@@ -4,7 +4,9 @@ The job's thread copies the source from start to end and leaves out zeros. Other
 windows for which clients wait. Both write only the base, and always the same content, so they need
 no order among themselves or with the volume's users.
 
-Invariant: all data below the reported `loaded_bytes` is in the base.
+Invariants: all data below the reported `loaded_bytes` is in the base. A failure gives the volume's
+users I/O errors, so a load fails only on proof that its source is gone, has changed or is corrupt.
+Only a local load, for which a person waits, fails for other reasons too.
 """
 
 from __future__ import annotations
@@ -14,15 +16,20 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from itertools import chain
 
 from curve_py.backup.parallel import in_order
+from curve_py.backup.patience import PROOFS
 from curve_py.client import Cluster, Volume
 from curve_py.client.full_pool import pool_number
-from curve_py.errors import ErrorKind, FencedError
+from curve_py.errors import CurveError, ErrorKind, FencedError, NoSpaceError, UnavailableError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.sources.source import WINDOW_BYTES, Range, Source
 from curve_py.sources.zeros import block_runs
+from curve_py.types import BLOCK_BYTES
 from curve_py.worker.job import Job
+from curve_py.worker.room import Room
+from curve_py.worker.stalls import Turns
 
 _BACKGROUND_THREADS = 3
 _DEMAND_THREADS = 8
@@ -31,22 +38,24 @@ _QUEUED_WINDOWS_MAX = 256
 _REMEMBERED_WINDOWS_MAX = 65536
 _GIVE_WAY_SECONDS = 0.5
 _SMALL_BYTES = 64 * WINDOW_BYTES
-# These bound the memory of the process. Each pool has its own, because a write can wait for ever.
-_steps_of_pool: dict[str, threading.Semaphore] = {}
-_POOL_STEPS_MAX = 8
+STEPS_MAX = 8  # of all loads of a process, which bounds its memory
 
 
 class LoadJob(Job):
-    def __init__(self, cluster: Cluster, assignment: pb.TransferAssignment) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        assignment: pb.TransferAssignment,
+        turns: Turns,
+        open_local: Callable[[], Source] | None = None,
+    ) -> None:
         super().__init__(cluster, assignment)
         self.passing |= {ErrorKind.CLOSED}  # a fetch may still use what `_detach` has closed
-        if not assignment.source.local:  # a failure would give the volume's users I/O errors
-            self.passing |= {
-                ErrorKind.UNAUTHENTICATED,
-                ErrorKind.NO_SPACE,
-                ErrorKind.HOST_EXHAUSTED,
-                ErrorKind.HOST_DENIED,
-            }
+        if not assignment.source.local:
+            self.passing = frozenset(ErrorKind) - PROOFS
+        self.room = Room(self._throttle)
+        self._turns, self._open_local = turns, open_local
+        self._source_need, self._pool_need = assignment.source.url, ""
         self._update(loaded_bytes=assignment.loaded_bytes, done_bytes=assignment.loaded_bytes)
         self._opening = threading.Lock()
         self._source: Source | None = None
@@ -77,7 +86,7 @@ class LoadJob(Job):
     def _fetch(self, window: int) -> None:
         """It is not repeated after an error, because the chunkserver asks again."""
         with self._reporting_errors():
-            _copy(*self._open(), window, WINDOW_BYTES, with_zeros=True)
+            self._copy(*self._open(), window, WINDOW_BYTES, is_wanted=True)
             with self._demand:
                 if len(self._fetched) >= _REMEMBERED_WINDOWS_MAX:
                     self._fetched.clear()
@@ -95,7 +104,12 @@ class LoadJob(Job):
         self._update(size_bytes=size_bytes)
         if size_bytes > _SMALL_BYTES and not self._assignment.source.local:
             self._throttle.stopped.wait(_GIVE_WAY_SECONDS)  # to the attach and the first reads
-        steps = self._steps(source.data_ranges(self.report().loaded_bytes))
+        steps = self._steps(self._watched(source.data_ranges(self.report().loaded_bytes)))
+        if self.report().error and (first := next(steps, None)):
+            # Without a turn, since a source that is still away may take long to say so.
+            with self._watch.waiting_for(self._source_need):
+                source.read(first[0], min(BLOCK_BYTES, size_bytes - first[0]))
+            steps = chain([first], steps)
         try:
             for end in in_order(partial(self._step, source, base), steps, _BACKGROUND_THREADS):
                 self._advance(loaded_bytes=min(end, size_bytes), done_bytes=min(end, size_bytes))
@@ -105,6 +119,14 @@ class LoadJob(Job):
         self._throttle.admit()
         self._advance(done_bytes=size_bytes)
         self._detach()
+
+    def _watched(self, ranges: Iterator[Range]) -> Iterator[Range]:
+        while True:
+            with self._watch.waiting_for(self._source_need):
+                found = next(ranges, None)
+            if found is None:
+                return
+            yield found
 
     def _steps(self, ranges: Iterable[Range]) -> Iterator[Range]:
         """Runs of the windows that the ranges touch."""
@@ -128,27 +150,64 @@ class LoadJob(Job):
         self._throttle.admit(size)
         with self._demand:
             self._demand.wait_for(lambda: not self._queued, _GIVE_WAY_SECONDS)
-        pool = pool_number(base.attachment)
-        with _steps_of_pool.setdefault(pool, threading.Semaphore(_POOL_STEPS_MAX)):
-            self._throttle.admit()
-            _copy(source, base, offset, size, with_zeros=False)
+        self.room.check()
+        with self._turns.take(self._watch, (self._source_need, self._pool_need), self._throttle):
+            self._copy(source, base, offset, size, is_wanted=False)
         return offset + size
 
     # --- Both ends ------------------------------------------------------------------------------
+
+    def _copy(
+        self, source: Source, base: Volume, offset: int, size: int, *, is_wanted: bool
+    ) -> None:
+        """Only a client that waits needs zeros written. The rest becomes zeros at the end."""
+        inside = min(size, source.size_bytes - offset)
+        with self._watch.waiting_for(self._source_need):
+            data = source.read(offset, inside) if inside > 0 else b""
+        for start, run, is_zero in block_runs(
+            data if len(data) == size else data.ljust(size, b"\0")
+        ):
+            done = len(run) if is_zero and not is_wanted else 0
+            while done < len(run):
+                count = len(run) if is_wanted else self.room.admit(len(run) - done)
+                with self._watch.waiting_for(self._pool_need), self._as_passing():
+                    if is_zero:
+                        base.write_zeroes(offset + start, count)
+                    else:
+                        base.write(offset + start + done, run[done : done + count])
+                done += count
+
+    @contextlib.contextmanager
+    def _as_passing(self) -> Iterator[None]:
+        """An error of the cluster proves nothing about the source. Users do not know the base."""
+        try:
+            yield
+        except NoSpaceError as error:
+            message = error.message.replace(self._assignment.base_name, self._transfer.name)
+            raise NoSpaceError(message, "Free space in the pool, or add chunkservers.") from None
+        except CurveError as error:
+            if error.kind not in PROOFS:
+                raise
+            raise UnavailableError(error.message, error.remedy) from None
 
     def _open(self) -> tuple[Source, Volume]:
         assignment = self._assignment
         with self._opening:
             self._throttle.admit()
             if self._source is None:
-                self._source = self._open_source(assignment.source)
+                with self._watch.waiting_for(self._source_need):
+                    self._source = self._open_source(assignment.source)
             if self._base is None:
                 volumes = self._cluster.volumes()
-                self._base = volumes.open(assignment.base_name, holder=assignment.holder)
+                with self._as_passing():
+                    self._base = volumes.open(assignment.base_name, holder=assignment.holder)
+                self._pool_need = f"pool {pool_number(self._base.attachment)}"
             return self._source, self._base
 
     def _open_source(self, source: pb.LoadSource) -> Source:
         """Each kind is imported when it is needed, because a client waits for its first read."""
+        if self._open_local:
+            return self._open_local()
         if source.format == "backup":
             from curve_py.sources.backup import BackupSource
 
@@ -176,14 +235,3 @@ class LoadJob(Job):
         if self._is_cancelled:
             self._release_source()
         self._detach()
-
-
-def _copy(source: Source, base: Volume, offset: int, size: int, *, with_zeros: bool) -> None:
-    """Only a client that waits needs zeros written. The others become zeros when the load ends."""
-    inside = min(size, source.size_bytes - offset)
-    data = source.read(offset, inside) if inside > 0 else b""
-    for start, run, is_zero in block_runs(data if len(data) == size else data.ljust(size, b"\0")):
-        if not is_zero:
-            base.write(offset + start, run)
-        elif with_zeros:
-            base.write_zeroes(offset + start, len(run))

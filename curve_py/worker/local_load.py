@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.client.transfer_records import OnProgress
 from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2
-from curve_py.worker.worker import Worker
+from curve_py.sources.source import Source
+from curve_py.worker.worker import LocalLoad, Worker
 
 _CLEAN_UP_SECONDS = 5.0
 
@@ -20,6 +21,7 @@ def load_here(
     metaservers: Sequence[str],
     credential: Credential,
     volume: VolumeInfo,
+    open_source: Callable[[], Source],
     progress: OnProgress | None,
 ) -> None:
     """Blocks until the volume is loaded. Otherwise the volume is deleted, unless a client has ever
@@ -27,7 +29,7 @@ def load_here(
     """
     with Cluster(metaservers, credential) as cluster:
         stop = threading.Event()
-        worker = Worker(cluster, local_transfer_id=volume.load_id)
+        worker = Worker(cluster, local=LocalLoad(volume.load_id, open_source))
         thread = threading.Thread(target=worker.run, args=(stop,), daemon=True)
         thread.start()
         try:

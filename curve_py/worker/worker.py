@@ -13,12 +13,16 @@ import secrets
 import socket
 import threading
 import time
+from collections.abc import Callable
+from typing import NamedTuple
 
 from curve_py.client import Cluster
 from curve_py.errors import CurveError
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.sources.source import Source
 from curve_py.worker.job import Job
-from curve_py.worker.loader import LoadJob
+from curve_py.worker.loader import STEPS_MAX, LoadJob
+from curve_py.worker.stalls import Turns
 
 _log = logging.getLogger(__name__)
 
@@ -28,17 +32,24 @@ _RETRY_SECONDS = 0.2
 _LEAVE_SECONDS = 1.0
 
 
+class LocalLoad(NamedTuple):
+    transfer_id: int
+    open_source: Callable[[], Source]
+
+
 class Worker:
     def __init__(
-        self, cluster: Cluster, backups_max: int = BACKUPS_MAX, local_transfer_id: int = 0
+        self, cluster: Cluster, backups_max: int = BACKUPS_MAX, local: LocalLoad | None = None
     ) -> None:
+        """With `local`, it carries out only that load."""
         self.name = f"{socket.gethostname()} pid {os.getpid()} {secrets.token_hex(2)}"
         self.problem = "It has not reached the metaservers yet."  # empty: there is none
         self._cluster = cluster
         self._backups_max = backups_max
         # The leader does not count backups that wait, and many of those can resume together.
-        self._backup_turns = threading.Semaphore(backups_max)
-        self._local_transfer_id = local_transfer_id
+        self._backup_turns = Turns(backups_max)
+        self._load_turns = Turns(STEPS_MAX)
+        self._local = local
         self._jobs: dict[int, Job] = {}
         self._stopping: list[Job] = []
 
@@ -65,7 +76,8 @@ class Worker:
             worker=self.name,
             reports=[job.report() for job in self._jobs.values()],
             backups_max=self._backups_max,
-            local_transfer_id=self._local_transfer_id,
+            local_transfer_id=self._local.transfer_id if self._local else 0,
+            reads_all_images=True,
             leaving=leaving,
         )
         answer: pb.WorkerHeartbeatResponse
@@ -81,7 +93,11 @@ class Worker:
             transfer = assignment.transfer
             _log.info("transfer started", extra={"task": transfer.id, "of": transfer.name})
             self._jobs[transfer.id] = self._new_job(assignment)
-            self._jobs[transfer.id].thread.start()
+        for transfer_id, each in self._jobs.items():
+            if isinstance(each, LoadJob):
+                each.room.set(orders.room_bytes.get(transfer_id))
+        for assignment in orders.start:
+            self._jobs[assignment.transfer.id].thread.start()
         for wanted in orders.wanted:
             if isinstance(job := self._jobs.get(wanted.transfer_id), LoadJob):
                 job.want(wanted.offset_bytes)
@@ -98,7 +114,8 @@ class Worker:
 
     def _new_job(self, assignment: pb.TransferAssignment) -> Job:
         if assignment.transfer.kind == "load":
-            return LoadJob(self._cluster, assignment)
+            opener = self._local.open_source if self._local else None
+            return LoadJob(self._cluster, assignment, self._load_turns, opener)
         from curve_py.worker.backups import BackupJob, MetadataJob
 
         if assignment.transfer.kind == "metadata":

@@ -12,6 +12,7 @@ import importlib
 from collections.abc import Sequence
 
 from curve_py.access.credential import Credential
+from curve_py.sources.zeros import block_runs
 from metaserver.features.snapshots.records import COPY_HOLDER
 
 _PIECE_BYTES = 1024**2
@@ -42,4 +43,7 @@ class ClientImageCopier:
                     while offset < end:  # aligned pieces, so that whole blocks bypass the WAL
                         piece = buffer[: min(end - offset, _PIECE_BYTES - offset % _PIECE_BYTES)]
                         await source.readinto(offset, piece)
-                        offset += await target.write(offset, piece)
+                        for start, run, is_zero in block_runs(bytes(piece)):
+                            if not is_zero:
+                                await target.write(offset + start, run)
+                        offset += len(piece)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import gzip
+import hashlib
 import json
 import random
 import signal
@@ -15,7 +17,7 @@ from harness.image_server import MIB, ImageServer, plain_server, write_image
 from harness.wait import eventually
 from starlette.responses import Response
 
-from curve_py.errors import CurveIoError, NotFoundError
+from curve_py.errors import CorruptError, CurveIoError, NotFoundError
 
 NAME = "imported"
 SLOW = "--rate=64KiB/s"  # the background load would take longer than a test may
@@ -65,6 +67,25 @@ def test_so_is_an_image_on_a_server_without_ranges(cluster, client, tmp_path):
     content = write_image(tmp_path / "disk.qcow2", "-c")
     with plain_server(tmp_path) as url:
         assert not run_import(cluster, f"{url}/disk.qcow2")
+    assert holds(client, content)
+
+
+def test_so_is_a_compressed_image_with_a_digest(cluster, client, tmp_path, web):
+    content = write_image(tmp_path / "disk.vmdk")
+    (tmp_path / "disk.gz").write_bytes(
+        data := gzip.compress((tmp_path / "disk.vmdk").read_bytes(), 1)
+    )
+    with pytest.raises(CorruptError, match="digest"):
+        client.volumes().import_image(NAME, f"{web.url}/disk.gz", sha256="0" * 64)
+    assert not run_import(
+        cluster, f"{web.url}/disk.gz", "--sha256", hashlib.sha256(data).hexdigest()
+    )
+    assert holds(client, content)
+
+
+def test_a_worker_loads_another_container_on_demand(cluster, client, tmp_path, web):
+    content = write_image(tmp_path / "disk.vdi")
+    assert run_import(cluster, f"{web.url}/disk.vdi", SLOW)
     assert holds(client, content)
 
 

@@ -63,9 +63,9 @@ class Minio:
             self._process.wait()
             self._process = None
 
-    def new_bucket(self):
+    def new_bucket(self, **options):
         name = f"bucket-{secrets.token_hex(4)}"
-        self.client.create_bucket(Bucket=name)
+        self.client.create_bucket(Bucket=name, **options)
         return name
 
     def url(self, path):

@@ -16,6 +16,8 @@ from csi_driver.share_server.helper import directories, ganesha
 from csi_driver.snapshots.metadata import RANGES_MAX
 from curve_py import kernel_ublk, memory_budget, store_memory, types, user_files
 from curve_py.access import certificates
+from curve_py.backup.documents import DOCUMENT_BYTES_MAX, SEGMENTS_MAX
+from curve_py.backup.patience import PATIENCE_SECONDS
 from curve_py.cli.cluster.dashboard import _VALID_SECONDS_MAX as TOKEN_SECONDS_MAX
 from curve_py.cli.metadata.restore import _BACKUP_BYTES_MAX as COMPRESSED_BYTES_MAX
 from curve_py.client.findings import NEARLY_FULL_PERCENT
@@ -25,6 +27,7 @@ from curve_py.host.memory_check import RESERVED_BYTES
 from curve_py.luks import header, passphrase
 from curve_py.service.auth import WINDOW_MS
 from curve_py.sizes import format_size
+from curve_py.worker.stalls import STALL_SECONDS
 from metaserver.api.rest.shapes import PAGE_DEFAULT, PAGE_MAX
 from metaserver.domain.fencing import REVOKED_MAX
 from metaserver.domain.limits import TRASH_SECONDS_MAX
@@ -38,7 +41,7 @@ from metaserver.features.attachments.commands.publications import (
 from metaserver.features.attachments.records import NODE_CHARACTERS_MAX_FORMERLY
 from metaserver.features.backups.commands.notes import DAMAGED_MAX
 from metaserver.features.backups.notes import _SHOWN_MS
-from metaserver.features.backups.rest import _REPOSITORIES_MAX
+from metaserver.features.backups.rest import _LISTED_OBJECTS_MAX, _REPOSITORIES_MAX
 from metaserver.features.events.records import EVENTS_PER_KIND_MAX, TEXT_CHARACTERS_MAX
 from metaserver.features.pools.growth import COPYSETS_DEFAULT_MIN, REPLICAS_PER_DISK_MAX
 from metaserver.features.restore.reconciling.layouts import RIVALS_MAX
@@ -46,6 +49,7 @@ from metaserver.features.restore.restoring import BACKUP_BYTES_MAX, DIFFERENCES_
 from metaserver.features.snapshots.commands.image_copies import CLONES_PER_PLACEMENT
 from metaserver.features.status.rpc import _TROUBLES_MAX
 from metaserver.features.transfers.records import ENDED_MAX
+from metaserver.features.transfers.room import LOAD_FILL_PERCENT_MAX
 from metaserver.features.trash.rpc import _PAGE_MAX as TRASH_PAGE_MAX
 from metaserver.service.audit import SORTS_MAX
 from node_agent.io_threads import _AUTOMATIC_MAX, _MEMORY_BYTES_PER_THREAD, THREADS_MAX
@@ -151,6 +155,12 @@ def _backups() -> dict[str, str]:
         "damaged_backups": count(DAMAGED_MAX),
         "damaged_backups_named": count(_TROUBLES_MAX),
         "damaged_backups_time": duration(_SHOWN_MS / 1000),
+        "backup_document": format_size(DOCUMENT_BYTES_MAX),
+        "backup_segments": count(SEGMENTS_MAX),
+        "download_patience": duration(PATIENCE_SECONDS),
+        "load_fill_percent": count(LOAD_FILL_PERCENT_MAX),
+        "rest_backup_objects": count(_LISTED_OBJECTS_MAX),
+        "task_stall": duration(STALL_SECONDS),
         "ended_tasks": count(ENDED_MAX),
         "metadata_compressed": format_size(COMPRESSED_BYTES_MAX),
         "metadata_uncompressed": format_size(BACKUP_BYTES_MAX),

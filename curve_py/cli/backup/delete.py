@@ -8,6 +8,7 @@ import typer
 
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.cli.backup.options import (
+    KEEPS_VERSIONS,
     BackupArgument,
     FromOption,
     reachable_cluster,
@@ -15,6 +16,7 @@ from curve_py.cli.backup.options import (
 )
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.sizes import format_size
 
 
 def run(
@@ -29,5 +31,11 @@ def run(
     """Delete a backup. The other backups stay whole. It needs no cluster."""
     url = repository_url(url, dir)
     with reachable_cluster(dir) as cluster:
-        BackupCatalog(url, cluster).delete(name, force=force)
-    Output(json).result({"deleted": name}, f"Backup '{name}' is deleted from {url}.")
+        catalog = BackupCatalog(url, cluster)
+        deleted_bytes = catalog.delete(name, force=force)
+    Output(json).result(
+        {"deleted": name, "deleted_bytes": deleted_bytes, "keeps_versions": catalog.keeps_versions},
+        f"Backup '{name}' is deleted from {url}, with {format_size(deleted_bytes)} of data that no "
+        "other backup uses.",
+        *[KEEPS_VERSIONS] * catalog.keeps_versions,
+    )

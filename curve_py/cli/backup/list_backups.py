@@ -9,6 +9,7 @@ import typer
 
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.cli.backup.options import (
+    KEEPS_VERSIONS,
     FromOption,
     repository_url,
 )
@@ -26,8 +27,9 @@ def run(
 ) -> None:
     """List the backups in a repository. It needs no cluster."""
     url = repository_url(url, dir)
-    backups = BackupCatalog(url).list(volume)
-    Output(json).table(
+    catalog, output = BackupCatalog(url), Output(json)
+    backups = catalog.list(volume)
+    output.table(
         {"backups": [asdict(each) for each in backups]},
         ("backup", "taken", "state", "#size", "#data", "#added"),
         [
@@ -43,3 +45,5 @@ def run(
         ],
         empty=f"There are no backups {volume and f'of {volume!r} '}in {url}.",
     )
+    if catalog.keeps_versions:
+        output.note(KEEPS_VERSIONS)

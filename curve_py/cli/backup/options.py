@@ -18,6 +18,10 @@ from curve_py.proto.meta_pb2 import GetClusterInfoRequest
 _URL = "s3://BUCKET/PREFIX[?endpoint=URL&region=R] or file:///DIRECTORY"
 _ANSWER_SECONDS = 5.0
 
+KEEPS_VERSIONS = (
+    "The bucket keeps versions, so a deletion frees no space until a lifecycle rule expires "
+    "noncurrent versions, after any Object Lock has ended."
+)
 BackupArgument = Annotated[str, typer.Argument(metavar="VOLUME@SNAPSHOT", show_default=False)]
 ToOption = Annotated[str, typer.Option("--to", metavar="URL", help=f"{_URL}.", show_default=False)]
 FromOption = Annotated[

@@ -60,7 +60,7 @@ def run(
     """Create a volume from a backup, or write the backup into a raw file without a cluster.
 
     The volume can be attached and written at once. Reads fetch what they need, and the rest loads
-    in the background.
+    in the background. An interrupted restore into a file resumes when it is repeated.
     """
     if bool(name) == (file is not None) or "/" in name:
         raise InvalidError(
@@ -83,7 +83,7 @@ def run(
     from curve_py.backup.catalog import BackupCatalog  # the import would delay a volume
 
     with reachable_cluster(dir) as witness, output.progress(of_bytes=True) as show:
-        skipped = BackupCatalog(url, witness).restore_to_file(
+        skipped = BackupCatalog(url, witness, tell=output.note).restore_to_file(
             backup,
             file,
             key_file=key_file,

@@ -41,7 +41,7 @@ def run(
     output, url = Output(json), repository_url(url, dir)
     results, lines = [], []
     with reachable_cluster(dir) as cluster, output.progress(of_bytes=True) as show:
-        catalog = BackupCatalog(url, cluster)
+        catalog = BackupCatalog(url, cluster, tell=output.note)
         backups = [catalog.get(name)] if "@" in name else catalog.list(name)
         if not backups:
             raise NotFoundError("There is no backup to verify.", "See: curve backup list")

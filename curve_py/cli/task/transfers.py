@@ -36,7 +36,8 @@ def following(output: Output) -> Iterator[OnProgress]:
                 show(task.name, task.done_bytes, task.size_bytes)
             if task.state == "waiting" and task.error not in told:
                 told.add(task.error)
-                output.note(f"Task {task.task_id} waits. {task.error}")
+                who = f"Task {task.task_id}" if task.task_id else "The download"
+                output.note(f"{who} waits. {task.error}")
 
         yield update
 

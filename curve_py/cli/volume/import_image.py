@@ -15,13 +15,20 @@ from curve_py.cli.options import DirOption, JsonOption, PoolOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import following, report_load
 from curve_py.client import Cluster
+from curve_py.sources.formats import FORMAT_WORDS
 
 
 def run(
     name: str,
     source: Annotated[str, typer.Argument(help="A file, or an http://, https:// or s3:// URL.")],
     image_format: Annotated[
-        str, typer.Option("--format", metavar="raw|qcow2", help="By default it is detected.")
+        str,
+        typer.Option(
+            "--format", metavar="FORMAT", help=f"{FORMAT_WORDS}. By default it is detected."
+        ),
+    ] = "",
+    sha256: Annotated[
+        str, typer.Option(metavar="DIGEST", help="Refuse the file unless it has this digest.")
     ] = "",
     size: LargerSizeOption = None,
     pool: PoolOption = "",
@@ -30,10 +37,11 @@ def run(
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Create a volume from a raw or qcow2 disk image.
+    """Create a volume from a disk image, which may be compressed with xz, gzip, zstd or bzip2.
 
     With a URL, the volume can be attached and written at once, and the image must stay unchanged
-    until it is loaded. A local file is loaded before the command returns.
+    until it is loaded. A local file, a compressed image and one with --sha256 are loaded before the
+    command returns.
     """
     output = Output(json)
     with Cluster.connect(dir) as cluster:
@@ -42,6 +50,7 @@ def run(
                 name,
                 source,
                 image_format=image_format,
+                sha256=sha256,
                 size=size,
                 pool=pool,
                 rate=rate,

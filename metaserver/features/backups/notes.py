@@ -131,6 +131,11 @@ class BackupNotes:
         known = [self._from_file, state.incarnation, Incarnation(0, restored_at_ms)]
         return Incarnation(max(e.copied_at_ms for e in known), max(e.restored_at_ms for e in known))
 
+    def incarnation_text(self) -> str:
+        cluster, now = self._replicator.state.cluster, self.incarnation()
+        founding = f"{cluster.cluster_id.hex()}-{cluster.created_at_ms}" if cluster else ""
+        return f"{founding}-{now.copied_at_ms}-{now.restored_at_ms}"
+
     async def renew_claim(
         self, volume_id: int, place: str, found: Collection[str]
     ) -> tuple[str, list[str]]:

@@ -106,7 +106,7 @@ def _uses_repository(transfer: Transfer) -> bool:
 
 
 def _place(url: str) -> Location:
-    return replace(parse_location(url), region="")
+    return replace(parse_location(url), region="", addressing="")
 
 
 async def _first_at(place: Location, remotes: Iterable[Remote]) -> Remote | None:

@@ -39,6 +39,7 @@ from metaserver.features.volumes.rest import NewClone, Volume, volume_of
 
 router = APIRouter(prefix="/backups", tags=["backups"])
 
+_LISTED_OBJECTS_MAX = 50_000  # two for each backup
 _REPOSITORIES_MAX = 8  # in one list
 
 Url = Annotated[str, Field(min_length=1, max_length=URL_CHARACTERS_MAX)]
@@ -93,6 +94,7 @@ class _Catalog(BackupCatalog):
 
     def __init__(self, access: Access) -> None:
         self._repository = Repository(access.url, access.secrets)
+        self._repository.listed_objects_max = _LISTED_OBJECTS_MAX
 
     def readers(self, volume: str) -> Sequence[Callable[[], Backup]]:
         """Returns for each backup a call that describes it."""

@@ -40,7 +40,7 @@ from metaserver.features.transfers.convert import metadata_schedule_message
 from metaserver.features.transfers.records import DamagedBackup, Owner, Transfer
 from metaserver.features.transfers.rpc import TransferCalls
 from metaserver.features.volumes.records import Volume
-from metaserver.service.acting_key import acting_key, is_visible
+from metaserver.service.acting_key import acting_key, is_visible, own_pool
 from metaserver.service.audit import record_change
 from metaserver.service.metaserver import now_ms
 
@@ -147,6 +147,8 @@ class BackupCalls(Calls):
         return pb.BackupNotes(
             damaged=[damaged_message(e) for e in notes.damaged().values() if is_wanted(e)],
             restores=[_restore_message(state, e) for e in notes.restores() if is_wanted(e)],
+            incarnation=notes.incarnation_text(),
+            has_all_restores=not own_pool(),
         )
 
     @rpc(to(*PROVISIONERS, Role.WORKER))
@@ -164,9 +166,7 @@ class BackupCalls(Calls):
         damaged = [
             DamagedBackup(e.backup, e.name, request.url, volume.volume_id, now_ms(), e.marked)
             for e in sorted(request.damaged, key=lambda each: each.backup)[-DAMAGED_MAX:]
-            # A snapshot outlives its volume, and can still be the base of a backup.
-            if (volume := state.find_volume(e.backup.partition("@")[0], 0) or _snapshot(state, e))
-            and is_visible(state, volume.volume_id)
+            if (volume := _volume_of(state, e)) and is_visible(state, volume.volume_id)
         ]
         await notes.note((), set(request.intact))
         for start in range(0, len(damaged), _NOTED_AT_ONCE):
@@ -199,9 +199,14 @@ class BackupCalls(Calls):
         )
 
 
-def _snapshot(state: MetaState, damaged: pb.DamagedBackup) -> Volume | None:
-    is_of_volume = damaged.name.partition("@")[0] == damaged.backup.partition("@")[0]
-    return state.find_volume(damaged.name, 0) if is_of_volume else None
+def _volume_of(state: MetaState, damaged: pb.DamagedBackup) -> Volume | None:
+    """The two names differ after a rename. A limited key may speak only of its own directories."""
+    volume = damaged.name.partition("@")[0]
+    directory = damaged.backup.partition("@")[0]
+    if volume != directory and own_pool():
+        return state.find_volume(directory, 0)
+    # A snapshot outlives its volume, and can still be the base of a backup.
+    return state.find_volume(volume, 0) or state.find_volume(damaged.name, 0)
 
 
 def _restore_message(state: MetaState, restore: Restore) -> pb.BackupRestore:

@@ -27,9 +27,10 @@ from metaserver.features.clones.duties import Clones
 from metaserver.features.shares.duties import Shares
 from metaserver.features.snapshots.rpc import check_named
 from metaserver.features.transfers.records import Content, Remote
+from metaserver.features.transfers.room import check_fits
 from metaserver.features.volumes.records import facts_of
 from metaserver.features.volumes.rpc import create_volume_command
-from metaserver.service.metaserver import now_ms
+from metaserver.service.metaserver import DEFAULT_POOL, now_ms
 
 
 @dataclass
@@ -90,6 +91,10 @@ class CloneCalls(Calls):
         source = request.source
         if len(source.version) > URL_CHARACTERS_MAX:
             raise InvalidError(f"A source's version has at most {URL_CHARACTERS_MAX} characters.")
+        state, wanted = self._state, request.volume
+        pool = state.pool_of_name(wanted.pool_name or DEFAULT_POOL)
+        if pool and request.data_bytes and not state.find_volume(wanted.name, 0):
+            check_fits(state, self._meta.health, pool, request.data_bytes)
         command = LoadVolume(
             request_id_of(request.header),
             replace(

@@ -77,7 +77,9 @@ class ImageCopies:
     def _crowded(self) -> list[Volume]:
         state = self._state
         parents = map(state.volumes.get, state.lineage.with_children(policy.CLONES_PER_PLACEMENT))
-        return [each for each in parents if each and policy.is_crowded(state, each)]
+        # While a snapshot loads, all of it counts as data, and reading that fetches it.
+        loaded = (each for each in parents if each and not state.load_of(each.volume_id))
+        return [each for each in loaded if policy.is_crowded(state, each)]
 
     async def _try_copy(self, snapshot: Volume) -> bool:
         if len(policy.placements_of(self._state, snapshot)) > policy.copies_max(

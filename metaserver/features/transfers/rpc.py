@@ -116,12 +116,14 @@ class TransferCalls(Calls):
         # Under another worker's name, a key would get that worker's tasks with their credentials.
         name = f"{request.worker} (key {key.name})" if (key := acting_key.get()) else request.worker
         orders = await self._workers.heartbeat(
-            Worker(name, request.backups_max, request.local_transfer_id),
+            Worker(name, request.backups_max, request.local_transfer_id, request.reads_all_images),
             [report_of(each) for each in request.reports],
             request.leaving,
         )
         state = self._state
+        own_ids = [r.transfer_id for r in request.reports] + [t.transfer_id for t in orders.start]
         return pb.WorkerHeartbeatResponse(
+            room_bytes=self._workers.rooms(own_ids),
             start=await self._assignments(orders.start),
             stop_ids=orders.stop_ids,
             cancelled_ids=[i for i in orders.stop_ids if i in state.transfers.ended],

@@ -16,10 +16,12 @@ from typing import NamedTuple
 
 from curve_py.errors import CurveError, ErrorKind
 from curve_py.placement import volume_ranges
+from curve_py.sources.pin import Pin
 from curve_py.sources.source import WINDOW_BYTES
 from metaserver.domain.state import MetaState
 from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer
 from metaserver.features.transfers.records import Progress, Transfer, TransferKind
+from metaserver.features.transfers.room import room_bytes
 from metaserver.service.health import Health
 from metaserver.service.metaserver import now_ms
 from metaserver.service.passes import Pace, on_change, repeat, wait_for
@@ -29,6 +31,7 @@ SILENT_SECONDS = 5.0  # after which a worker's transfers go to another
 _UNSERVED_SECONDS = 20.0
 _BUSY_POLL_SECONDS, _IDLE_POLL_SECONDS = 0.1, 1.0
 _SAVE_SECONDS = 5.0
+_ROOM_SECONDS = 0.5
 _PASS_PAUSE_SECONDS = 0.02
 _WANTED_MAX = 256  # windows of one load; the chunkservers repeat the others
 _BACKUPS_HELD_MAX = 64  # by one worker, with those that wait for their repository
@@ -53,6 +56,7 @@ class Worker:
     name: str
     backups_max: int
     local_transfer_id: int  # not 0: it is a client that loads a source of its own
+    reads_all_images: bool = True
     heard_at: float = field(default_factory=time.monotonic)
 
 
@@ -90,6 +94,8 @@ class Workers:
         self._workers: dict[str, Worker] = {}
         self._runs: dict[int, _Run] = {}
         self._polls: set[asyncio.Event] = set()
+        self._rooms: dict[int, int] = {}  # by load
+        self._rooms_due = 0.0
 
     @property
     def _state(self) -> MetaState:
@@ -152,6 +158,19 @@ class Workers:
             self._add_work(worker, reported, orders)
         return orders
 
+    def rooms(self, transfer_ids: Iterable[int]) -> dict[int, int]:
+        """For those that are loads, their equal shares of the room in their pools."""
+        state, ids = self._state, set(transfer_ids)
+        if time.monotonic() >= self._rooms_due:
+            loads: dict[int, list[int]] = {}
+            for load in (each for each in state.transfers.loads.values() if each.is_active):
+                loads.setdefault(state.volumes[load.base_id].pool_id, []).append(load.transfer_id)
+            self._rooms_due, self._rooms = time.monotonic() + _ROOM_SECONDS, {}
+            for pool_id, own in loads.items():
+                if (room := room_bytes(state, self._health, state.pools[pool_id])) is not None:
+                    self._rooms |= dict.fromkeys(own, room // len(own))
+        return {number: self._rooms[number] for number in ids & self._rooms.keys()}
+
     async def fail(self, transfer: Transfer, error: CurveError) -> None:
         """Ends a run that cannot be handed to its worker."""
         progress = replace(
@@ -199,8 +218,9 @@ class Workers:
         for transfer, run in active:
             number, kind = transfer.transfer_id, transfer.kind
             fits = number == worker.local_transfer_id if transfer.is_local else turns[kind]
-            if fits and self._is_free(transfer, run):
+            if fits and self._is_free(transfer, run) and self._can_read(worker, transfer):
                 run.worker, run.progress = worker.name, transfer.progress
+                self._rooms_due = 0.0
                 held[worker.name, kind] += 1
                 busy[worker.name, kind] += 1
                 turns[kind] = has_turn(kind)
@@ -209,6 +229,11 @@ class Workers:
                     orders.start.append(transfer)
                 orders.wanted += [(number, offset) for offset in run.wanted]
                 run.wanted.clear()
+
+    def _can_read(self, worker: Worker, transfer: Transfer) -> bool:
+        """A worker of version 0.2.0 would fail the load of an image in a newer format."""
+        content = transfer.content
+        return worker.reads_all_images or not (content and Pin.names_format(content.version))
 
     def _is_free(self, transfer: Transfer, run: _Run) -> bool:
         """A base must not be written before all its copysets have created it (R17)."""

@@ -21,7 +21,7 @@ class Frozen:
         self.history, self.blocks, self.read_bytes = history, dict(blocks), 0
         number = len(history.snapshots) + 1
         self.description = Description(
-            name=f"disk@s{number}",
+            name=f"{history.volume}@s{number}",
             uuid=f"uuid-{number}",
             volume_uuid="uuid",
             volume_created_at_ms=history.born,
@@ -51,7 +51,9 @@ class Frozen:
 
 class History:
     def __init__(self, path, born=1000):
+        """`path` may also be the URL of a bucket."""
         self.path, self.url, self.born = path, str(path), born
+        self.volume = "disk"
         self.repository = Repository(self.url, create=True)
         self.catalog = BackupCatalog(self.url)
         self.snapshots, self.random = [], random.Random(born)
@@ -62,13 +64,19 @@ class History:
         self.snapshots.append(Frozen(self, {b: d for b, d in blocks.items() if b not in discarded}))
         return self.snapshots[-1]
 
+    def rename(self, volume):
+        self.volume = volume
+        for each in self.snapshots:
+            each.name = each.description.name = f"{volume}@{each.name.partition('@')[2]}"
+
     def back_up(self, snapshot, repository=None, **options):
         repository = repository or self.repository
         bases = {each.name: each.description.identity for each in self.snapshots}
         order = chains.Order(snapshot.description, bases, b"secret", **options)
-        backup, manifest = chains.begin(repository, order)
+        directory = chains.directory_of(repository, snapshot.description, bases)
+        backup, manifest = chains.begin(repository, order, directory)
         if not backup.is_complete:
-            throttle, base_id = Throttle(), int(manifest.base.removeprefix("disk@s") or 0)
+            throttle, base_id = Throttle(), int(manifest.base.partition("@s")[2] or 0)
             throttle.step_bytes = MIB
             base = base_id, SIZE
             writer.BackupWriter(repository, backup, manifest, snapshot, base, throttle).run(int)
@@ -88,6 +96,9 @@ class History:
 
     def files(self, pattern="*"):
         return sorted(path for path in self.path.rglob(pattern) if path.is_file())
+
+    def names(self):
+        return sorted(self.repository.objects.keys(""))
 
     def hooked(self, step, action):
         """Another user of the repository, which runs `action` before its request number `step`."""

@@ -3,7 +3,9 @@
 The snapshots are held in memory, so that a test can act between any two steps of a backup.
 """
 
+import os
 import shutil
+import tracemalloc
 from pathlib import Path
 
 import pytest
@@ -12,7 +14,15 @@ from harness.models.backup_history import BLOCK, FAR, History, at_each_step
 from csi_driver.backups import remote
 from csi_driver.handle import BackupHandle
 from curve_py.backup import chains, writer
-from curve_py.backup.documents import SEGMENT_BYTES, Manifest, compress
+from curve_py.backup.catalog import BackupCatalog
+from curve_py.backup.documents import (
+    DOCUMENT_BYTES_MAX,
+    SEGMENT_BYTES,
+    SEGMENTS_MAX,
+    Manifest,
+    checksum,
+    compress,
+)
 from curve_py.backup.keys import create_key_file, new_key, read_key
 from curve_py.backup.location import parse_location
 from curve_py.backup.notes import ClusterNotes
@@ -29,7 +39,7 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.proto.transfer_pb2 import BackupClaim
+from curve_py.proto.transfer_pb2 import BackupClaim, BackupNotes
 
 
 @pytest.fixture
@@ -299,3 +309,112 @@ def test_stored_backups_of_format_1_still_open(tmp_path, kind):
         snapshot.blocks = {block: bytes([value]) * BLOCK for block, value in values.items()}
         history.check(snapshot, key)
         history.catalog.delete(snapshot.name)
+
+
+def test_a_renamed_volume_keeps_its_chain(history):
+    history.back_up(history.snapshot(range(40)))
+    for volume in ("new", "newer", "disk"):
+        base = history.snapshots[-1].name
+        history.rename(volume)
+        manifest = history.back_up(snapshot := history.snapshot([1]))
+        assert (manifest.base, manifest.read_bytes) == (base, BLOCK)
+        history.check(snapshot)
+    names = ["disk@s1", "new@s2", "newer@s3", "disk@s4"]
+    assert [each.name for each in history.catalog.list()] == names
+    assert [each.name for each in history.catalog.list("new")] == ["new@s2"]
+    for name in names[:-1]:
+        history.catalog.delete(name)
+    history.check(snapshot)
+
+
+def test_another_volume_takes_the_former_name_of_a_renamed_one(history):
+    history.back_up(history.snapshot([0]))
+    history.rename("old")
+    history.back_up(kept := history.snapshot([1]))
+    successor = History(history.path, born=2000)
+    successor.snapshot()
+    successor.back_up(namesake := successor.snapshot([2]))
+    assert (kept.name, namesake.name) == ("old@s2", "disk@s2")
+    history.check(kept)
+    successor.check(namesake)
+    history.catalog.delete(namesake.name)
+    history.check(kept)
+
+
+def test_an_interrupted_restore_into_a_file_resumes(history, tmp_path):
+    history.back_up(snapshot := history.snapshot([0, 40, FAR + 1]))
+    history.back_up(other := history.snapshot([0, 41]))
+    path, told, seen = tmp_path / "disk.raw", [], []
+
+    def interrupt(done_bytes, _):
+        if done_bytes > 40 * BLOCK:
+            raise KeyboardInterrupt
+
+    for wanted, resumes in ((snapshot, True), (other, False)):
+        with pytest.raises(KeyboardInterrupt):
+            history.catalog.restore_to_file(snapshot.name, path, progress=interrupt)
+        assert not path.exists()
+        catalog = BackupCatalog(history.url, tell=told.append)
+        catalog.restore_to_file(wanted.name, path, progress=lambda done, _: seen.append(done))
+        assert (seen[0] > SEGMENT_BYTES, bool(told)) == (resumes, resumes)
+        with path.open("rb") as file:
+            found = {b: os.pread(file.fileno(), BLOCK, b * BLOCK) for b in wanted.blocks}
+        assert (found, path.stat().st_size) == (wanted.blocks, wanted.description.size_bytes)
+        path.unlink()
+        del told[:], seen[:]
+    assert [each.name for each in tmp_path.iterdir()] == ["repository"]
+
+
+BOMBS = {
+    "blanks": lambda: b" " * (2 * DOCUMENT_BYTES_MAX),
+    "values": lambda: b'{"other": [' + b"0," * (DOCUMENT_BYTES_MAX // 3) + b"0]}",
+    "errors": lambda: (
+        b'{"segments": {' + b"".join(b'"%d":0,' % n for n in range(50_000)) + b'"a":0}}'
+    ),
+    "labels": lambda: b'{"snapshot": {"labels": {"a": "' + b"a" * (1 << 24) + b'"}}}',
+}
+
+
+@pytest.mark.parametrize("bomb", BOMBS)
+def test_manifests_that_unpack_to_much_take_little_memory_in_sum(history, bomb):
+    # The ballast keeps the ratio of compression from giving the document away.
+    ballast = b'{"ballast": "%s", ' % os.urandom(400_000).hex().encode()
+    data = compress(ballast + BOMBS[bomb]()[1:])
+    for _ in range(6):
+        history.back_up(history.snapshot([0]))
+    for path in history.files(COMPLETE):
+        path.write_bytes(data)
+    tracemalloc.start()
+    try:
+        assert {each.state for each in history.catalog.list()} == {"damaged"}
+        assert tracemalloc.get_traced_memory()[1] < 3 * DOCUMENT_BYTES_MAX
+    finally:
+        tracemalloc.stop()
+
+
+def test_the_largest_manifest_is_read(history):
+    history.back_up(snapshot := history.snapshot([0]))
+    repository, backup = history.repository, history.repository.find(snapshot.name)
+    manifest = repository.manifest(backup)
+    [segment] = manifest.segments.values()
+    manifest.segments = {
+        n: segment._replace(sha256=checksum(b"%d" % n)) for n in range(SEGMENTS_MAX)
+    }
+    repository.objects.put(backup.key(COMPLETE), manifest.encode())
+    assert repository.manifest(backup) == manifest
+
+
+def test_a_mark_that_its_own_cluster_has_forgotten_keeps_no_backup(history):
+    history.back_up(snapshot := history.snapshot([0]))
+    repository = history.repository
+    repository.mark_reader(repository.find(snapshot.name), "1@gone", "first")
+
+    def delete(**noted):
+        notes = ClusterNotes(repository, lambda *_: BackupNotes(**noted))
+        notes.delete(repository.backups())
+
+    for noted in ({"incarnation": "second", "has_all_restores": True}, {"incarnation": "first"}):
+        with pytest.raises(ConflictError, match="still being loaded"):
+            delete(**noted)
+    delete(incarnation="first", has_all_restores=True)
+    assert history.names() == [MARKER]

@@ -48,7 +48,7 @@ def test_spellings_of_a_handle_have_one_normal_form():
         (parse_parameters, PLAN | {"backupPublicKey": ""}, "backupPublicKey"),
         (parse_parameters, PLAN | {"backupPublicKey": new_key().identities[0]}, "a private key"),
         (parse_parameters, {"sourceImageFormat": "raw"}, "sourceImage is"),
-        (parse_parameters, {"sourceImage": "s3://a/b", "sourceImageFormat": "vmdk"}, "qcow2"),
+        (parse_parameters, {"sourceImage": "s3://a/b", "sourceImageFormat": "qed"}, "qcow2"),
         (credentials_of, {"accessKey": "hush"}, "needs the keys"),
         (credentials_of, AWS | {"AWS_SESSION_TOKEN": "hush\nhush"}, "one line"),
         (parse_backup_handle, "s3://bucket/data@monday", "URL#VOLUME@NAME"),

@@ -1,4 +1,4 @@
-"""The disk in a qcow2 file as a source. A qemu-nbd process decodes the file.
+"""The disk in an image file as a source. A qemu-nbd process decodes the file.
 
     reader -> libnbd -> qemu-nbd -> QemuFeed -> the Source of the file
 
@@ -23,30 +23,26 @@ from contextlib import ExitStack, contextmanager, suppress
 from curve_py.errors import ClosedError, CorruptError, UnavailableError, UnsupportedError
 from curve_py.host_errors import explain
 from curve_py.sources import libnbd
-from curve_py.sources.formats import HEAD_BYTES, check_qcow2
+from curve_py.sources.headers import Header, check_header, truncated_error
 from curve_py.sources.pin import changed_error
 from curve_py.sources.qemu_feed import QemuFeed
 from curve_py.sources.source import Range, Source
 
 _CONNECTIONS = 16
+_SECTOR_BYTES = 512  # some formats can be read only in these
 _MAP_BYTES = 1024**3  # of the disk, for one question about holes
 _TAIL_SEARCH_BYTES = 1024**4
-_IMAGE = {
-    "driver": "qcow2",
-    "backing": None,
-    "l2-cache-size": 4 * 1024**2,
-    "file": {"driver": "nbd", "server": {"type": "fd", "str": "4"}},
-}
+_FILE = {"driver": "nbd", "server": {"type": "fd", "str": "4"}}
 # qemu-nbd takes a listening socket only as systemd passes one: as descriptor 3, with its own PID.
 _ACTIVATE = 'export LISTEN_FDS=1 LISTEN_PID=$$; exec "$@" 3<&0 4<&1 </dev/null >&2'
 _COMMAND = (
     *("setpriv", "--pdeathsig", "KILL", "--", "/bin/sh", "-c", _ACTIVATE, "sh"),
-    *("qemu-nbd", "--read-only", f"--shared={_CONNECTIONS}", f"json:{json.dumps(_IMAGE)}"),
+    *("qemu-nbd", "--read-only", f"--shared={_CONNECTIONS}"),
 )
 
 
-def check_tools() -> None:
-    """Raises UnsupportedError if this host cannot read qcow2."""
+def check_tools(image_format: str) -> None:
+    """Raises UnsupportedError if this host cannot read the format."""
     missing = [program for program in ("qemu-nbd", "setpriv") if not shutil.which(program)]
     try:
         libnbd.load()
@@ -54,27 +50,33 @@ def check_tools() -> None:
         missing.append("libnbd")
     if missing:
         raise UnsupportedError(
-            f"Host {os.uname().nodename} cannot read qcow2 without {' and '.join(missing)}.",
+            f"Host {os.uname().nodename} cannot read {image_format} images without "
+            f"{' and '.join(missing)}.",
             "Install the packages qemu-utils, libnbd0 and util-linux, or import a raw image.",
         )
 
 
-class Qcow2Source:
-    """Owns `file`. Errors call it `name`."""
+class QemuSource:
+    """Owns `file`. Errors call it `name`. Without `size_bytes`, it starts QEMU to learn that."""
 
-    def __init__(self, file: Source, name: str, size_bytes: int) -> None:
-        self._file, self._name = file, name
+    def __init__(self, file: Source, name: str, image_format: str, size_bytes: int = 0) -> None:
+        self._file, self._name, self._format = file, name, image_format
         self.size_bytes = size_bytes
         self._lock = threading.Lock()
         self._qemu: _Qemu | None = None
         self._closed = False
+        if not size_bytes:
+            self.size_bytes = self._running().size_bytes
 
     def data_ranges(self, offset: int) -> Iterator[Range]:
         return self._ranges(offset, self.size_bytes)
 
     def read(self, offset: int, size: int) -> bytearray:
+        before, after = offset % _SECTOR_BYTES, -(offset + size) % _SECTOR_BYTES
         with self._running().connection() as connection:
-            return connection.read(offset, size)
+            data = connection.read(offset - before, before + size + after)
+        del data[before + size :], data[:before]
+        return data
 
     def check_tail(self) -> None:
         """Finds most truncations early, because the disk's last data is usually the file's last.
@@ -112,21 +114,23 @@ class Qcow2Source:
                 self._qemu.close()
                 self._qemu = None
             if self._qemu is None:
-                head = bytes(self._file.read(0, min(HEAD_BYTES, self._file.size_bytes)))
-                if check_qcow2(self._name, head) != self.size_bytes:
-                    raise changed_error(self._name)
+                header = check_header(self._file, self._name, self._format)
+                check_tools(self._format)
                 try:
-                    self._qemu = _Qemu(self._file, self._name, head)
+                    self._qemu = _Qemu(self._file, self._name, header)
                 except OSError as error:
                     raise explain(error) from None
+            if self.size_bytes not in (0, self._qemu.size_bytes):
+                raise changed_error(self._name)
             return self._qemu
 
 
 class _Qemu:
     """One qemu-nbd process and the connections to it."""
 
-    def __init__(self, file: Source, name: str, head: bytes) -> None:
-        self._name = name
+    def __init__(self, file: Source, name: str, header: Header) -> None:
+        self._name, self._format = name, header.format
+        self._command = (*_COMMAND, f"json:{json.dumps(header.options | {'file': _FILE})}")
         self.dead = False
         self._idle: queue.SimpleQueue[libnbd.Connection | None] = queue.SimpleQueue()
         self._connection_count = 0
@@ -134,7 +138,7 @@ class _Qemu:
             listener, clients = _private_sockets(stack)
             log = stack.enter_context(tempfile.TemporaryFile())
             ours, theirs = socket.socketpair()
-            self._feed = QemuFeed(file, name, head, ours)
+            self._feed = QemuFeed(file, name, header, ours)
             started: Future[subprocess.Popen[bytes]] = Future()
             with listener, theirs:
                 arguments = (started, listener.fileno(), theirs.fileno(), log.fileno())
@@ -145,6 +149,8 @@ class _Qemu:
                     self._idle.put(connection := libnbd.Connection())
                     self._connection_count += 1
                     connection.connect(client)
+                self.size_bytes = connection.size_bytes()
+                self._feed.is_open = True
             except libnbd.NbdError as error:
                 self.close()
                 said = os.pread(log.fileno(), 2000, 0).decode(errors="replace")
@@ -185,7 +191,7 @@ class _Qemu:
         try:
             # With these arguments Python uses vfork, which runs none of gRPC's fork handlers.
             process = subprocess.Popen(
-                _COMMAND,
+                self._command,
                 stdin=listener,
                 stdout=feed,
                 stderr=log,
@@ -209,9 +215,12 @@ class _Qemu:
                 f"The qemu-nbd process that reads {self._name} has exited.",
                 "If this repeats, check the host's memory and run `qemu-img check IMAGE`.",
             )
+        if "truncated" in reason:
+            return truncated_error(self._name)
         return CorruptError(
-            f"QEMU cannot read the qcow2 image {self._name}: {reason}.",
-            "Check it with `qemu-img check IMAGE`, or copy it again.",
+            f"QEMU cannot read the {self._format} image {self._name}: {reason}.",
+            "Check it with `qemu-img check IMAGE`, or copy it again. If it has a parent disk, "
+            "merge the two first.",
         )
 
 
@@ -220,7 +229,7 @@ def _private_sockets(stack: ExitStack) -> tuple[socket.socket, list[socket.socke
     listener, *clients = (
         stack.enter_context(socket.socket(socket.AF_UNIX)) for _ in range(_CONNECTIONS + 1)
     )
-    with tempfile.TemporaryDirectory(prefix="curve-qcow2-") as directory:
+    with tempfile.TemporaryDirectory(prefix="curve-qemu-") as directory:
         descriptor = os.open(directory, os.O_PATH)
         stack.callback(os.close, descriptor)
         path = f"/proc/self/fd/{descriptor}/socket"  # $TMPDIR may be too long for an address

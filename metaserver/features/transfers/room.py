@@ -1,0 +1,48 @@
+"""How much a load may write into its pool, so that the pool's other volumes can still be written.
+
+The figures come from the stores' last heartbeats. A pool without any has no limit. Thread: the
+asyncio loop.
+"""
+
+from __future__ import annotations
+
+from curve_py.errors import NoSpaceError
+from curve_py.sizes import format_size
+from metaserver.domain.health_view import StoreState
+from metaserver.domain.state import MetaState
+from metaserver.features.pools.records import Pool
+from metaserver.service.health import Health
+
+LOAD_FILL_PERCENT_MAX = 95  # of a store without its headroom
+
+
+def _rooms(state: MetaState, health: Health, pool: Pool) -> list[int]:
+    """Of each store that is up. One that is down takes no writes."""
+    stores = {store for copyset in state.copysets_of(pool) for store in copyset.replicas}
+    live, rooms = health.live(), []
+    up = (store for store in stores if live.state_of(store) is StoreState.UP)
+    for heartbeat in filter(None, map(health.heartbeat, up)):
+        usage = heartbeat.report.usage
+        limit_bytes = (usage.capacity_bytes - usage.headroom_bytes) * LOAD_FILL_PERCENT_MAX // 100
+        if usage.capacity_bytes:
+            rooms.append(max(0, limit_bytes - usage.used_bytes - usage.reserved_bytes))
+    return rooms
+
+
+def room_bytes(state: MetaState, health: Health, pool: Pool) -> int | None:
+    """Of the fullest store, which all of the next writes may reach."""
+    return min(_rooms(state, health, pool), default=None)
+
+
+def check_fits(state: MetaState, health: Health, pool: Pool, data_bytes: int) -> None:
+    """Raises NoSpaceError only if no distribution over the stores would do."""
+    rooms = _rooms(state, health, pool)
+    silent_count = len(state.disks_for(pool)) - len(rooms)
+    free_bytes = (sum(rooms) + max(0, silent_count) * max(rooms, default=0)) // pool.replica_count
+    if rooms and data_bytes > free_bytes:
+        raise NoSpaceError(
+            f"The source has {format_size(data_bytes)} of data, which do not fit into the "
+            f"{format_size(free_bytes)} that pool '{pool.name}' has free for a load.",
+            "Free space, add chunkservers, or choose another pool. `curve backup restore --output` "
+            "writes a file instead.",
+        )
