@@ -14,7 +14,7 @@ import os
 import secrets as random
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from curve_py.backup.location import Location, parse_location
 from curve_py.errors import (
@@ -28,6 +28,9 @@ from curve_py.errors import (
 from curve_py.files import sync_folder
 from curve_py.host_errors import explain
 from curve_py.proto.transfer_pb2 import TransferSecrets
+
+if TYPE_CHECKING:
+    from types_boto3_s3.type_defs import GetObjectOutputTypeDef
 
 OBJECT_BYTES_MAX = 1024**3
 # What a network or FUSE file system answers while its server is away.
@@ -107,20 +110,29 @@ class _InBucket:
         self.keeps_versions |= answer.get("VersionId", "null") != "null"
 
     def get(self, key: str, offset: int = 0, size: int = 0) -> bytes:
+        limit = size or OBJECT_BYTES_MAX
+
+        def read(answer: GetObjectOutputTypeDef) -> bytes:
+            with self._about(key), contextlib.closing(answer["Body"]) as body:
+                self._check(answer)
+                if offset and not answer.get("ContentRange", "").startswith(f"bytes {offset}-"):
+                    raise self._bucket.not_s3()
+                is_within = answer.get("ContentLength", limit + 1) <= limit
+                return body.read(None if is_within else limit)
+
         try:
-            with self._about(key) as arguments:
-                if size:
-                    arguments["Range"] = f"bytes={offset}-{offset + size - 1}"
-                answer = self._client.get_object(**arguments)
-                with contextlib.closing(answer["Body"]) as body:
-                    self._check(answer)
-                    if offset and not answer.get("ContentRange", "").startswith(f"bytes {offset}-"):
-                        raise self._bucket.not_s3()
-                    limit = size or OBJECT_BYTES_MAX
-                    is_within = answer.get("ContentLength", limit + 1) <= limit
-                    return body.read(None if is_within else limit)
+            answer = self._ask_for(key, offset, size)
+            with contextlib.suppress(UnavailableError):  # boto3 repeats no broken body
+                return read(answer)
+            return read(self._ask_for(key, offset, size))
         except CorruptError:  # the range begins beyond the end
             return b""
+
+    def _ask_for(self, key: str, offset: int, size: int) -> GetObjectOutputTypeDef:
+        with self._about(key) as arguments:
+            if size:
+                arguments["Range"] = f"bytes={offset}-{offset + size - 1}"
+            return self._client.get_object(**arguments)
 
     def put(self, key: str, data: bytes, *, replace: bool = True) -> None:
         if not replace:

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.faulty_proxy import FAULTS, FaultyProxy
 from harness.models.volume import KIB, MIB, Model
 from harness.wait import eventually
 
@@ -269,6 +270,25 @@ def test_a_restored_volume_is_usable_before_it_is_loaded(client, model, minio, u
     model.verify("heir")
     model.delete("heir")
     eventually(lambda: not any("reader-" in key for key in keys(url)))
+
+
+def test_reads_of_a_restored_volume_wait_through_any_error_of_the_store(
+    client, model, minio, bucket
+):
+    with FaultyProxy(minio.address) as proxy, ThreadPoolExecutor(1) as thread:
+        url = f"s3://{bucket}?endpoint={proxy.url}"
+        back_up(client, name := filled(model, "patient", 4 * MIB), url)
+        load_id = restored(client, model, name, "waits", url, rate=CRAWL)
+        proxy.choose = lambda _: FAULTS["denied"]
+        reading = thread.submit(model.verify, "waits")
+        for fault, words in (("unknown 400", "SomethingNew"), ("page with 404", "answers 404")):
+            proxy.choose = lambda _, fault=fault: FAULTS[fault]
+            task = eventually(
+                lambda: client.transfers().get(load_id), holds=lambda t, w=words: w in t.error
+            )
+            assert task.state == "waiting"
+        proxy.choose = lambda _: None
+        reading.result()
 
 
 def test_a_corrupt_backup_gives_errors_until_it_is_repaired(client, model, url):

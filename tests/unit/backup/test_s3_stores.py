@@ -229,6 +229,7 @@ def test_no_passing_error_fails_a_load_a_verification_or_a_restore(proxy, fault,
     assert not any(key.endswith("damaged") for key in history.names())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fault", FAULTS)
 def test_no_passing_error_spoils_a_backup_or_a_deletion(proxy, fault):
     history = History(proxy.repository)
@@ -265,6 +266,13 @@ def test_no_passing_error_fails_the_load_of_an_image(proxy, minio, fault, scheme
         proxy.fail("", FAULTS[fault])
         assert until_it_passes(lambda: image.read(4096, 4096)) == content[4096:8192]
         assert proxy.injected
+
+
+def test_one_broken_download_does_not_keep_a_repository_from_opening(proxy):
+    Repository(proxy.repository, create=True)
+    proxy.fail("get curve", FAULTS["cut off"], 1)
+    assert BackupCatalog(proxy.repository).list() == []
+    assert proxy.injected
 
 
 def test_trouble_with_a_role_passes(proxy, tmp_path, monkeypatch):
