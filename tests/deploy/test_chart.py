@@ -122,8 +122,8 @@ def test_refused_values(values, cause):
 
 
 def test_the_driver_is_told_which_claims_are_the_servers():
-    variable, _ = pods(render())["curve-csi-controller"]["containers"][0]["env"]
-    assert variable["name"] == "CURVE_SERVER_CLAIMS"
+    variables = pods(render())["curve-csi-controller"]["containers"][0]["env"]
+    [variable] = (each for each in variables if each["name"] == "CURVE_SERVER_CLAIMS")
     for claim in ("data-curve-metaserver-0", "log-curve-chunkserver-eu-1-12"):
         assert re.fullmatch(variable["value"], f"storage/{claim}")
     for claim in ("other/data-curve-chunkserver-0", "storage/data-web-0"):
