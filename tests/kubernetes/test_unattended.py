@@ -57,8 +57,13 @@ def stores(bed):
 def assert_is_whole_without(bed, store_ids):
     wait_until_whole(bed)
     assert not store_ids & {each["store_id"] for each in stores(bed)}
-    listed = json.loads(curve_command(bed, "metaserver", "list", "--json"))["metaservers"]
-    assert [(each["state"], each["is_up"]) for each in listed] == [("voter", True)] * 3
+
+    def metaservers():
+        listed = json.loads(curve_command(bed, "metaserver", "list", "--json"))["metaservers"]
+        return [(each["state"], each["is_up"]) for each in listed]
+
+    # On a busy bed, one may miss the short time limit of the list.
+    eventually_on_bed(metaservers, holds=lambda found: found == [("voter", True)] * 3, seconds=120)
 
 
 def delete_namespace(bed):
