@@ -284,7 +284,7 @@ def test_a_rename_keeps_the_backup_chain(site):
     site.snapshots.create("w@b")
     done = site.client.transfers().wait(site.back_up("w@b"))
     assert (done.base, done.done_bytes) == ("v@a", 64 * KIB)
-    site.client.backups().restore("w@b", "new", site.url, rate="4KiB/s")
+    site.client.backups().restore("w@b", "new", site.url, rate="64KiB/s")
     site.model.copy("v", "new")
     site.curve("backup", "delete", "v@a", "--from", site.url)
     with pytest.raises(ConflictError, match="still being loaded"):

@@ -337,7 +337,8 @@ def use_snapshots_and_backups(session):
     task = record("backup create", "v@s", "--to", url)["task"]
     record("task wait", task["task_id"])
     record("backup restore", "v@s", "restored", "--from", url, "--wait")
-    record("volume import", "imported", age)
+    (image := session.directory / "disk.raw").write_bytes(bytes(range(256)) * 16)
+    record("volume import", "imported", image)
     for verb in ("show", "verify"):
         record(f"backup {verb}", "v@s", "--from", url)
     record("metadata backup", "--to", url)
