@@ -22,7 +22,7 @@ from curve_py.backup.reader import BackupReader
 from curve_py.errors import BusyError, CorruptError, ExistsError
 from curve_py.files import sync_folder
 from curve_py.sources.source import Range
-from curve_py.sources.zeros import block_runs
+from curve_py.sources.zeros import write_sparse
 
 Progress = Callable[[int, int], None]  # bytes that are done, and their total
 _SAVE_SECONDS = 5.0
@@ -72,7 +72,7 @@ class RawFile:
         def copy(window: Range) -> int:
             throttle.admit(window[1])
             try:
-                self._put(window[0], reader.read(*window))
+                write_sparse(self._descriptor, window[0], reader.read(*window))
             except tolerated:
                 skipped.append(window)
             return sum(window)
@@ -121,12 +121,6 @@ class RawFile:
         os.fsync(self._descriptor)
         trailer = f"{self._backup} {self.done_bytes:020}\n".encode()
         os.pwrite(self._descriptor, trailer, self._reader.size_bytes)
-
-    def _put(self, offset: int, data: bytearray) -> None:
-        for start, run, is_zero in block_runs(data):
-            written = len(run) if is_zero else 0
-            while written < len(run):
-                written += os.pwrite(self._descriptor, run[written:], offset + start + written)
 
     def _finish(self) -> None:
         os.ftruncate(self._descriptor, self._reader.size_bytes)

@@ -21,7 +21,7 @@ from curve_py.errors import CorruptError, HostExhaustedError, InvalidError, Unsu
 from curve_py.host_errors import explain
 from curve_py.sizes import format_size
 from curve_py.sources.source import WINDOW_BYTES, Source
-from curve_py.sources.zeros import block_runs
+from curve_py.sources.zeros import write_sparse
 from curve_py.types import VOLUME_BYTES_MAX
 
 _PIECE_BYTES = 4 * WINDOW_BYTES
@@ -76,10 +76,7 @@ def temporary_copy(name: str, pieces: Iterable[bytes]) -> io.FileIO:
             size_bytes = 0
             for piece in _joined(pieces):
                 _check_room(name, directory, size_bytes + len(piece))
-                for start, run, is_zero in block_runs(piece):
-                    done = len(run) if is_zero else 0
-                    while done < len(run):
-                        done += os.pwrite(file.fileno(), run[done:], size_bytes + start + done)
+                write_sparse(file.fileno(), size_bytes, piece)
                 size_bytes += len(piece)
             file.truncate(size_bytes)
         except OSError as error:

@@ -1,7 +1,8 @@
-"""Tells data from zeros, so that volumes, backups and files stay sparse. Pure, any thread."""
+"""Tells data from zeros, so that volumes, backups and files stay sparse. Any thread."""
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from itertools import groupby
 
@@ -19,3 +20,11 @@ def block_runs(data: bytes | bytearray) -> Iterator[tuple[int, memoryview, bool]
     for zero, run in groupby(range(0, len(data), BLOCK_BYTES), is_zero):
         offsets = list(run)
         yield offsets[0], memoryview(data)[offsets[0] : offsets[-1] + BLOCK_BYTES], zero
+
+
+def write_sparse(descriptor: int, offset: int, data: bytes | bytearray) -> None:
+    """Writes the blocks that are not zero. Blocks, and raises OSError."""
+    for start, run, is_zero in block_runs(data):
+        written = len(run) if is_zero else 0
+        while written < len(run):
+            written += os.pwrite(descriptor, run[written:], offset + start + written)
