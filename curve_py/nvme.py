@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from curve_py.errors import InvalidError
+from curve_py.types import SECTOR_BYTES
 from curve_py.user_files import decode_text, expand_home
 from curve_py.volume_map import split_address
 
@@ -69,6 +70,7 @@ class NvmeSubsystem:
     read_only: bool = False
     slot: int = 0  # of this target
     paths: tuple[NvmePath, ...] = ()  # all gateways; empty for a single export, which has no ANA
+    sector_bytes: int = SECTOR_BYTES
 
 
 def subsystem_nqn(uuid: str) -> str:

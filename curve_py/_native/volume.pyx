@@ -52,6 +52,7 @@ cdef extern from "native/export/nvme/config.h" namespace "curve::exports::nvme" 
     cdef cppclass SubsystemConfig:
         string nqn, firmware
         uint64_t size_bytes
+        uint32_t sector_bytes
         cbool read_only, any_host
         cmap[string, HostAccess] hosts
         uint16_t slot
@@ -140,7 +141,7 @@ cdef extern from "curve_py/_native/volume_glue.h" namespace "curve::glue" nogil:
     void set_uuid(SubsystemConfig& config, const char* bytes)
     cbool node_fuse_start(CVolumeNode& node, uint64_t volume, const string& uuid, cbool read_only, int fd, uint64_t& into,
                           Error& error)
-    cbool node_fuse_attach(CVolumeNode& node, uint64_t fuse, const string& uuid, cbool read_only, uint32_t& into, Error& error)
+    cbool node_fuse_attach(CVolumeNode& node, uint64_t fuse, const string& uuid, cbool read_only, uint32_t sector_bytes, cbool partitions, uint32_t& into, Error& error)
     cbool node_nbd_serve(CVolumeNode& node, uint64_t volume, int fd, cbool read_only, uint64_t& into, Error& error)
     cbool node_ublk_serve(CVolumeNode& node, uint64_t volume, uint32_t number, uint16_t depth, uint64_t& into, Error& error)
     int node_submit_and_wait(CVolumeNode& node, uint64_t volume, int type, uint64_t offset, uint64_t size, void* memory,
@@ -166,6 +167,7 @@ cdef _fill_config(SubsystemConfig* config, subsystem):
     config.nqn = subsystem_nqn(subsystem.uuid).encode()
     config.firmware = VERSION.encode()
     config.size_bytes = subsystem.size_bytes
+    config.sector_bytes = subsystem.sector_bytes
     config.read_only = subsystem.read_only
     config.any_host = subsystem.access.any_host
     config.slot = subsystem.slot
@@ -511,7 +513,7 @@ cdef class VolumeNode:
             raise native_error(code_number(error.code), error.message.decode())
         return fuse
 
-    def fuse_attach(self, uint64_t fuse, str uuid, bint read_only):
+    def fuse_attach(self, uint64_t fuse, str uuid, bint read_only, uint32_t sector_bytes=4096, bint partitions=False):
         """Makes the loop device; its number."""
         cdef CVolumeNode* node = self._open()
         cdef string text = uuid.encode()
@@ -519,7 +521,7 @@ cdef class VolumeNode:
         cdef Error error
         cdef cbool good
         with nogil:
-            good = node_fuse_attach(node[0], fuse, text, read_only, number, error)
+            good = node_fuse_attach(node[0], fuse, text, read_only, sector_bytes, partitions, number, error)
         if not good:
             raise native_error(code_number(error.code), error.message.decode())
         return number

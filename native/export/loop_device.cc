@@ -122,7 +122,9 @@ int open_file(int fuse_fd, const std::string& uuid, bool read_only, const char**
   return file < 0 ? -errno : file;
 }
 
-int attach_apart(int fuse_fd, const std::string& uuid, bool read_only, Attempt* attempt) {
+int attach_apart(int fuse_fd, const std::string& uuid, const LoopOptions& options,
+                 Attempt* attempt) {
+  const bool read_only = options.read_only;
   const Descriptor file(open_file(fuse_fd, uuid, read_only, &attempt->what));
   if (file < 0) return file;
   attempt->what = "/dev/loop-control";
@@ -130,8 +132,9 @@ int attach_apart(int fuse_fd, const std::string& uuid, bool read_only, Attempt* 
   if (control < 0) return -errno;
   loop_config config{};
   config.fd = static_cast<uint32_t>(static_cast<int>(file));
-  config.block_size = kLoopBlockBytes;
-  config.info.lo_flags = LO_FLAGS_DIRECT_IO | (read_only ? LO_FLAGS_READ_ONLY : 0);
+  config.block_size = options.sector_bytes;
+  config.info.lo_flags = LO_FLAGS_DIRECT_IO | (read_only ? LO_FLAGS_READ_ONLY : 0) |
+                         (options.partitions ? LO_FLAGS_PARTSCAN : 0);
   const std::string name = loop_file_name(uuid);
   std::memcpy(config.info.lo_file_name, name.data(),
               std::min(name.size(), sizeof config.info.lo_file_name - 1));
@@ -160,10 +163,10 @@ Result<int> open_fuse() {
   return fd;
 }
 
-Result<uint32_t> attach_loop(int fuse_fd, const std::string& uuid, bool read_only) {
+Result<uint32_t> attach_loop(int fuse_fd, const std::string& uuid, const LoopOptions& options) {
   Attempt attempt;
   const int result =
-      run_apart(fuse_fd, [&] { return attach_apart(fuse_fd, uuid, read_only, &attempt); });
+      run_apart(fuse_fd, [&] { return attach_apart(fuse_fd, uuid, options, &attempt); });
   if (result < 0) return problem(attempt.what, -result);
   return attempt.number;
 }

@@ -13,7 +13,11 @@
 
 namespace curve::exports {
 
-inline constexpr uint32_t kLoopBlockBytes = 4096;
+struct LoopOptions {
+  bool read_only = false;
+  uint32_t sector_bytes = 4096;  // the logical and the physical size
+  bool partitions = false;       // the kernel reads the partition table
+};
 
 // "curve:<uuid>": what FuseExport is to call its file.
 std::string loop_file_name(const std::string& uuid);
@@ -21,7 +25,7 @@ std::string loop_file_name(const std::string& uuid);
 Result<int> open_fuse();
 // Makes the file system of `fuse_fd`, which is being served, and a device over its file; its
 // number.
-Result<uint32_t> attach_loop(int fuse_fd, const std::string& uuid, bool read_only);
+Result<uint32_t> attach_loop(int fuse_fd, const std::string& uuid, const LoopOptions& options);
 // The device takes the size that the file has now.
 Outcome grow_loop(uint32_t number);
 // kBusy while it is mounted or open, unless `force`: then it goes when the last one closes it. Ok

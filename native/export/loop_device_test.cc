@@ -45,7 +45,7 @@ class LoopDeviceTest : public ::testing::Test {
     auto fd = open_fuse();
     ASSERT_TRUE(fd) << fd.error().message;
     serve(*fd, false);
-    auto number = attach_loop(*fd, uuid_, read_only);
+    auto number = attach_loop(*fd, uuid_, {.read_only = read_only});
     ASSERT_TRUE(number) << number.error().message;
     number_ = *number;
     attached_ = true;

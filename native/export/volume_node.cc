@@ -484,10 +484,11 @@ void VolumeNode::fuse_grew(uint64_t fuse) {
   state_->ask(&Shard::fuses, fuse, false, [](auto& e) { return e->grew(), true; });
 }
 
-Result<uint32_t> VolumeNode::fuse_attach(uint64_t fuse, const std::string& uuid, bool read_only) {
+Result<uint32_t> VolumeNode::fuse_attach(uint64_t fuse, const std::string& uuid,
+                                         const LoopOptions& options) {
   const int fd = fuse_fd(fuse);
   if (fd <= 0) return Error{Code::kNotFound, "no such export"};
-  return attach_loop(fd, uuid, read_only);
+  return attach_loop(fd, uuid, options);
 }
 
 void VolumeNode::fuse_stop(uint64_t fuse) { state_->close_export(&Shard::fuses, fuse); }

@@ -12,6 +12,7 @@
 
 #include "native/client/volume_client.h"
 #include "native/export/fuse_export.h"
+#include "native/export/loop_device.h"
 #include "native/export/nbd_device.h"
 #include "native/export/nbd_server.h"
 #include "native/export/nvme/config.h"
@@ -79,7 +80,7 @@ class VolumeNode {
   Result<uint64_t> fuse_start(uint64_t volume, const std::string& uuid, bool read_only, int fd);
   int fuse_fd(uint64_t fuse) const;  // of the export: to be duplicated, not closed
   // Makes the device; its number. Blocks.
-  Result<uint32_t> fuse_attach(uint64_t fuse, const std::string& uuid, bool read_only);
+  Result<uint32_t> fuse_attach(uint64_t fuse, const std::string& uuid, const LoopOptions& options);
   void fuse_grew(uint64_t fuse);
   bool fuse_ended(uint64_t fuse) const;
   bool fuse_can_resend(uint64_t fuse) const;

@@ -46,8 +46,7 @@ void add_command(fuzz::Input& input, HostPdus& pdus) {
   entry.namespace_id = input.near(kNamespaceId);
   for (uint32_t* dword : {&entry.dword10, &entry.dword11, &entry.dword12, &entry.dword13})
     *dword = input.number();
-  const uint32_t sizes[] = {0, (entry.dword12 + 1) * kLogicalBlockBytes,
-                            (entry.dword10 >> 16) * 4 + 4};
+  const uint32_t sizes[] = {0, (entry.dword12 + 1) * kSectorBytes, (entry.dword10 >> 16) * 4 + 4};
   entry.data_bytes = input.near(sizes[input.byte() % 3]);
   pdus.command(entry, padded(input, input.byte() & 1 ? entry.data_bytes % 20'000 : 0));
 }
@@ -55,7 +54,7 @@ void add_command(fuzz::Input& input, HostPdus& pdus) {
 void add_data(fuzz::Input& input, HostPdus& pdus) {
   DataRange range{input.byte(), input.byte()};
   range.offset_bytes = input.number();
-  const auto data = padded(input, input.near(kLogicalBlockBytes << input.byte() % 4) % 70'000);
+  const auto data = padded(input, input.near(kSectorBytes << input.byte() % 4) % 70'000);
   range.bytes = input.near(data.size());
   pdus.pdu(PduType::kHostData, bytes_of(range), data);
 }

@@ -13,11 +13,10 @@
 namespace curve::exports::nvme {
 
 inline constexpr uint32_t kNamespaceId = 1, kAnaGroup = 1;  // a subsystem has one of each
-inline constexpr uint32_t kLogicalBlockBytes = kSectorBytes;
 inline constexpr uint32_t kTransferBytesMax = kIoBytesMax;
 inline constexpr uint32_t kCapsuleDataBytesMax = 16 * 1024;
 inline constexpr uint16_t kQueueEntriesMax = 128;
-inline constexpr uint16_t kIoQueuesMax = 8;
+inline constexpr uint16_t kIoQueuesMax = 32;
 inline constexpr uint8_t kEventRequestsMax = 4;
 inline constexpr uint16_t kSlots = 15, kControllersPerSlot = 4096;
 inline constexpr uint32_t kConnectionsMax = 4096;
@@ -47,7 +46,8 @@ struct SubsystemConfig {
   std::string nqn;
   std::array<uint8_t, 16> uuid{};
   std::string firmware;
-  uint64_t size_bytes = 0;  // while there is no device
+  uint64_t size_bytes = 0;               // while there is no device
+  uint32_t sector_bytes = kSectorBytes;  // the size of a logical block: 512 or 4096
   bool read_only = false;
   std::map<std::string, HostAccess> hosts;  // by NQN
   bool any_host = false;

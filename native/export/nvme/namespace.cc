@@ -81,7 +81,7 @@ Status Namespace::check(const Command& command, bool read_only) const {
   switch (entry.opcode) {
     case kRead:
     case kWrite:
-      has_right_size = entry.data_bytes == range_of(command, 0).count * kLogicalBlockBytes;
+      has_right_size = entry.data_bytes == range_of(command, 0).count * config_.sector_bytes;
       break;
     case kDatasetManagement:  // a host may send unused ranges too
       has_right_size = entry.data_bytes >= range_count(entry) * kDatasetRangeBytes;
@@ -98,7 +98,7 @@ Status Namespace::check(const Command& command, bool read_only) const {
   if (entry.namespace_id != kNamespaceId && !is_for_all) return Status::kInvalidNamespace;
   if (!is_active()) return status_of(Code::kFenced);
   if (read_only && changes_data(entry)) return Status::kWriteProtected;
-  const uint64_t blocks = size_bytes() / kLogicalBlockBytes;
+  const uint64_t blocks = size_bytes() / config_.sector_bytes;
   for (uint32_t index = 0; index < range_count(entry); ++index) {
     const BlockRange range = range_of(command, index);
     if (range.first > blocks || range.count > blocks - range.first) return Status::kOutOfRange;
@@ -128,8 +128,8 @@ void Namespace::submit(Command* command) {
   client::IoRequest& request = command->request;
   request = {};
   request.type = type_of(entry);
-  request.offset_bytes = range.first * kLogicalBlockBytes;
-  request.bytes = range.count * kLogicalBlockBytes;
+  request.offset_bytes = range.first * config_.sector_bytes;
+  request.bytes = range.count * config_.sector_bytes;
   request.no_unmap = entry.opcode == kWriteZeroes && !(entry.dword12 & kZeroesDeallocate);
   if (entry.opcode == kWrite) request.buffers = {&command->data, 1};
   if (entry.opcode == kRead) {

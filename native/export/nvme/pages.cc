@@ -64,7 +64,11 @@ void identify_controller(const View& view, std::span<std::byte> page) {
 }
 
 void identify_namespace(const View& view, std::span<std::byte> page) {
-  const uint64_t blocks = view.space.size_bytes() / kLogicalBlockBytes;
+  const uint32_t block_bytes = view.config.sector_bytes;
+  const uint64_t blocks = view.space.size_bytes() / block_bytes;
+  const auto last_of = [&](uint32_t bytes) {
+    return static_cast<uint16_t>(bytes / block_bytes - 1);
+  };
   const bool is_multipath = view.config.is_multipath();
   store<uint64_t>(page, 0, blocks);                                // NSZE
   store<uint64_t>(page, 8, blocks);                                // NCAP
@@ -72,12 +76,14 @@ void identify_namespace(const View& view, std::span<std::byte> page) {
   store<uint8_t>(page, 24, 0x10);          // NSFEAT: the preferred sizes are given
   store<uint8_t>(page, 30, is_multipath);  // NMIC
   store<uint8_t>(page, 33, 0x09);  // DLFEAT: free blocks read as zeros; Write Zeroes can free
-  store<uint16_t>(page, 68, kSectorsPerBlock - 1);                  // NPDG
-  store<uint16_t>(page, 70, kSectorsPerBlock - 1);                  // NPDA
-  store<uint32_t>(page, 92, is_multipath ? kAnaGroup : 0);          // ANAGRPID
-  store<uint8_t>(page, 99, view.read_only);                         // NSATTR
-  store(page, 104, view.config.uuid);                               // NGUID
-  store<uint8_t>(page, 130, std::countr_zero(kLogicalBlockBytes));  // LBADS of the only format
+  store(page, 64, last_of(kSectorBytes));                    // NPWG
+  store(page, 66, last_of(kSectorBytes));                    // NPWA
+  store(page, 68, last_of(kBlockBytes));                     // NPDG
+  store(page, 70, last_of(kBlockBytes));                     // NPDA
+  store<uint32_t>(page, 92, is_multipath ? kAnaGroup : 0);   // ANAGRPID
+  store<uint8_t>(page, 99, view.read_only);                  // NSATTR
+  store(page, 104, view.config.uuid);                        // NGUID
+  store<uint8_t>(page, 130, std::countr_zero(block_bytes));  // LBADS of the only format
 }
 
 void describe_namespace(const View& view, std::span<std::byte> page) {

@@ -15,7 +15,8 @@ Subsystem::Subsystem(Transport& transport, SubsystemConfig config, Discover disc
       announced_bytes_(config_.size_bytes) {}
 
 void Subsystem::configure(SubsystemConfig config) {
-  if (config.slot != config_.slot || config.is_multipath() != config_.is_multipath())
+  if (config.slot != config_.slot || config.is_multipath() != config_.is_multipath() ||
+      config.sector_bytes != config_.sector_bytes)
     disconnect_all();
   config_ = std::move(config);
   close_controllers(

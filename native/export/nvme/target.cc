@@ -85,6 +85,8 @@ Result<io::Address> Target::listen(const io::Address& address, bool knows_all_su
 
 Outcome Target::put(SubsystemConfig config) {
   if (config.slot >= kSlots) return Error{Code::kInvalid, "the slot of a path is 0 to 14"};
+  if (config.sector_bytes != 512 && config.sector_bytes != kSectorBytes)
+    return Error{Code::kInvalid, "a sector has 512 or 4096 bytes"};
   std::shared_ptr<Subsystem>& subsystem = state_->subsystems[config.nqn];
   if (subsystem && subsystem->config() == config) return {};
   if (subsystem) {

@@ -22,7 +22,7 @@ class TestQueue : public Client {
   void push() { send(std::exchange(unsent_, {})); }
   void write(uint16_t command_id = 0) {
     pdus.command({.opcode = kWrite, .command_id = command_id, .namespace_id = kNamespaceId},
-                 Bytes(kLogicalBlockBytes));
+                 Bytes(kSectorBytes));
     push();
   }
   // Sends what `pdus` has built, and waits for one completion.
