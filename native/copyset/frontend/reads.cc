@@ -39,6 +39,15 @@ uint32_t chunks_empty_in_all(const Store& store, const Copyset& copyset,
   return empty;
 }
 
+// R9. During a live migration, two clients call themselves the sole writer. A leader has all writes
+// of the other client only once it has applied the fence that shuts that client out.
+bool needs_no_round(const Request& request) {
+  if (!request.is_of_sole_writer()) return false;
+  return !request.copyset->fences.admits_several(request.body.volume) ||
+         CURVE_MUTANT("r9_sole_writer_beside_another") ||
+         CURVE_MUTANT("r9_every_client_is_sole_writer");
+}
+
 }  // namespace
 
 bool Reads::is_confirmed(Request& request) {
@@ -49,7 +58,7 @@ bool Reads::is_confirmed(Request& request) {
 
 void Reads::start(Request* request) {
   store_.replica.host().note_work(store_.now_ns());
-  const bool is_current = request->is_of_sole_writer() || is_confirmed(*request);
+  const bool is_current = needs_no_round(*request) || is_confirmed(*request);
   if (!is_current || !may_read(*request->copyset)) return park(request);
   if (request->asks_for_bits()) return block_status(request);
   if (sessions_.too_many_orphans()) return router_.answer(request, Code::kBusy);

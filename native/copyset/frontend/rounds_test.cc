@@ -7,9 +7,11 @@ namespace {
 
 struct Rounds : SimulatedSpine {
   // The leaders' leases hold for a while after this.
-  void attach_and_part_the_stores() {
+  void attach_and_part_the_stores(Epoch ceiling = 1, std::vector<Epoch> revoked = {}) {
     form();
-    fence(5, 1);
+    ask_everywhere([&](StoreServer& server, auto& copysets, auto done) {
+      server.fence(5, 1, ceiling, revoked, copysets, std::move(done));
+    });
     open_client(5, 1);
     ASSERT_EQ(io(client::IoType::kWrite, 0, data), Code::kOk);
     wait(kSecond);
@@ -31,6 +33,16 @@ struct Rounds : SimulatedSpine {
 
 TEST_F(Rounds, TheSoleWriterNeedsNoFollower) {
   attach_and_part_the_stores();
+  EXPECT_TRUE(reads_alone());
+}
+
+TEST_F(Rounds, BesideASecondWriterItWaitsForAMajority) {
+  attach_and_part_the_stores(2);
+  EXPECT_FALSE(reads_alone());
+}
+
+TEST_F(Rounds, OnceTheSecondWriterIsShutOutItNeedsNoFollower) {
+  attach_and_part_the_stores(2, {2});
   EXPECT_TRUE(reads_alone());
 }
 

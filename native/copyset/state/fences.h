@@ -57,6 +57,11 @@ class Fences {
     return std::binary_search(fence.revoked.begin(), fence.revoked.end(), epoch) ? Code::kFenced
                                                                                  : Code::kOk;
   }
+  bool admits_several(VolumeId volume) const {
+    const auto it = by_volume_.find(volume);
+    if (it == by_volume_.end()) return false;
+    return it->second.ceiling > it->second.floor + it->second.revoked.size();
+  }
   bool deleted(VolumeId volume) const {
     const auto behind = deleted_.upper_bound(volume);
     return behind != deleted_.begin() && volume <= std::prev(behind)->second;
