@@ -29,7 +29,4 @@ def run(
 
 
 def _backups_sentence(name: str) -> str:
-    return (
-        f"Its next backup is a full one. The earlier ones keep the name '{name}' and no longer "
-        "expire; remove them with `curve backup delete`."
-    )
+    return f"Its backups go on. The earlier ones keep the name '{name}'."
