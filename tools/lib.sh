@@ -125,16 +125,18 @@ install_requirements() {
   _once "$CURVE_VENV/.curve-requirements-${*:-run}" "$digest" _install_requirements "$@"
 }
 
+# The build directory is kept, so that a later build compiles only what changed; that wants the
+# build requirements in the environment itself. Same compiler flags and as deep a directory as the
+# developer build, so that ccache serves both.
+CURVE_PIP_BUILD=(--no-deps --no-build-isolation "--config-settings=build-dir=$CURVE_BUILD-package"
+  --config-settings=cmake.define.CURVE_WERROR=ON)
+
 # install_package: the package with its native extension into the virtual environment, as `pip
-# install .` makes it. The build directory is kept, so that a later installation compiles only what
-# changed; that wants the build requirements in the environment itself. Same compiler flags and as
-# deep a directory as the developer build, so that ccache serves both.
+# install .` makes it.
 install_package() {
   [ -n "$(ls "$CURVE_VENV"/.curve-requirements-* 2>/dev/null)" ] || install_requirements
   _once "$CURVE_VENV/.curve-package" "$(_package_digest)" \
-    _pip_install --no-deps --no-build-isolation --force-reinstall \
-    --config-settings=build-dir="$CURVE_BUILD-package" \
-    --config-settings=cmake.define.CURVE_WERROR=ON .
+    _pip_install --force-reinstall "${CURVE_PIP_BUILD[@]}" .
 }
 
 # build_native [DIRECTORY [CMAKE OPTION...]]: configures and builds everything native, tests
