@@ -46,6 +46,8 @@ from csi_driver.snapshots.records import find_volume
 from csi_driver.snapshots.schedules import delete_scheduled_snapshots, set_schedules
 from csi_driver.volume_request import VolumeRequest, context_of, parse_request, volume_name
 from curve_py.client.attachment import FENCE_SECONDS
+from curve_py.client.calls import run_async
+from curve_py.client.operations import check_sectors_known
 from curve_py.client.records import MODE_TO_PROTO
 from curve_py.errors import ExistsError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
@@ -155,9 +157,11 @@ class Controller(SnapshotController):
             pool_name=wanted.parameters.pool,
             stripe_unit_bytes=wanted.parameters.stripe_unit_bytes,
             stripe_count=wanted.parameters.stripe_count,
+            sector_bytes=wanted.parameters.sector_bytes,
             labels=wanted.labels(),
             schedules=wanted.parameters.schedules.messages(),
         )
+        await run_async(self._client, check_sectors_known(request.sector_bytes))
         try:
             volume: pb.Volume = await self._client.call("CreateVolume", request)
         except ExistsError:  # another controller was quicker

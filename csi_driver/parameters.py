@@ -29,7 +29,7 @@ from csi_driver.snapshots.schedule_parameters import Schedules, parse_schedules
 from curve_py.errors import CurveError
 from curve_py.luks.header import HEADER_BYTES
 from curve_py.qos import check_limits
-from curve_py.sizes import exact_size, parse_size
+from curve_py.sizes import exact_size, parse_device_sector, parse_size
 from curve_py.types import NAME_CHARACTERS_MAX, VOLUME_BYTES_MAX
 
 KUBERNETES_PREFIX = "csi.storage.k8s.io/"
@@ -81,6 +81,7 @@ class Parameters:
     pool: str = ""
     stripe_unit_bytes: int = 0
     stripe_count: int = 0
+    sector_bytes: int = 0
     pool_zones_only: bool = False
     auto_grow: AutoGrow | None = None
     trim_interval_seconds: int = 0
@@ -124,6 +125,7 @@ class Parameters:
             "stripeUnit": str(self.stripe_unit_bytes),
             "stripeCount": str(self.stripe_count),
             "accessibleFrom": "pool-zones" if self.pool_zones_only else "anywhere",
+            **({"sectorSize": str(self.sector_bytes)} if self.sector_bytes else {}),
             **self.context(),
             **self.schedules.normal(),
             **(self.image.normal() if self.image else {}),
@@ -150,6 +152,8 @@ MEANINGS = {
     "stripeUnit": "Consecutive bytes on one copyset. Default: `16MiB`.",
     "stripeCount": "Number of copysets, and so of leaders, that share each 16 GiB. Raise it for a "
     "volume that needs more IOPS than one leader can serve. Default: `1`.",
+    "sectorSize": "`512` or `4096`. Default: `4096`, or that of the volume's source. Shares "
+    "ignore it.",
     "accessibleFrom": "`anywhere` (default), or `pool-zones`: only nodes in the zones where the "
     "pool has chunkservers may use the volume.",
     "autoGrowLimit": "Turns automatic growth on, up to this size (rounded down to MiB).",
@@ -229,6 +233,7 @@ def parse_parameters(
         pool=ours.get("pool", ""),
         stripe_unit_bytes=_size("stripeUnit", ours["stripeUnit"]) if "stripeUnit" in ours else 0,
         stripe_count=_number("stripeCount", ours.get("stripeCount", "0"), 0, 1024),
+        sector_bytes=_sector_bytes(ours.get("sectorSize")),
         pool_zones_only=accessible == "pool-zones",
         auto_grow=parse_auto_grow(ours),
         trim_interval_seconds=parse_interval("trimInterval", ours.get("trimInterval", "0s")),
@@ -241,6 +246,13 @@ def parse_parameters(
         image=parse_source_image(ours),
         limits=_limits(ours),
     )
+
+
+def _sector_bytes(text: str | None) -> int:
+    try:
+        return parse_device_sector(text)
+    except CurveError as error:
+        raise invalid(f"sectorSize: {error}") from None
 
 
 def parse_mutable_parameters(given: Mapping[str, str]) -> dict[str, int]:

@@ -206,7 +206,11 @@ def _for_share(parameters: Parameters, request: csi.CreateVolumeRequest) -> Para
     says_xfs = SHARE_FILE_SYSTEM in {*named, parameters.file_system}
     options = parameters.mkfs_options if says_xfs else ()
     return replace(
-        parameters, file_system=SHARE_FILE_SYSTEM, mkfs_options=options, transport=Transport.AGENT
+        parameters,
+        file_system=SHARE_FILE_SYSTEM,
+        mkfs_options=options,
+        transport=Transport.AGENT,
+        sector_bytes=0,
     )
 
 

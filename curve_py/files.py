@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import os
+import stat
+import sys
 from pathlib import Path
+
+_BLKSSZGET = 0x1268
 
 
 def write_durably(path: Path, content: str, like: os.stat_result | None = None) -> None:
@@ -42,3 +47,11 @@ def state_folder() -> Path:
     """Where a program keeps what it learns from the cluster. Without a home it is not absolute."""
     state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
     return Path(os.environ.get("STATE_DIRECTORY", "").partition(":")[0] or f"{state}/curve")
+
+
+def device_sector_bytes(path: str) -> int:
+    """The logical sector size of a block device; 0 for any other file. Raises OSError."""
+    if not stat.S_ISBLK(os.stat(path).st_mode):
+        return 0
+    with open(path, "rb", buffering=0) as device:
+        return int.from_bytes(fcntl.ioctl(device, _BLKSSZGET, bytes(4)), sys.byteorder)

@@ -110,14 +110,14 @@ def add(number: int, uuid: str) -> None:
     _command(_ADD_DEV, number, data=data)
 
 
-def start(number: int, device_bytes: int, read_only: bool) -> None:
+def start(number: int, device_bytes: int, read_only: bool, sector_bytes: int) -> None:
     """Creates the block device. This process must serve its queue already."""
-    shift = SECTOR_BYTES.bit_length() - 1
+    logical, physical = sector_bytes.bit_length() - 1, SECTOR_BYTES.bit_length() - 1
     request_max, discard_max, sectors = (
         each // _KERNEL_SECTOR_BYTES
         for each in (_REQUEST_BYTES_MAX, _DISCARD_BYTES_MAX, device_bytes)
     )
-    parts = _BASIC.pack(read_only, shift, shift, shift, shift, request_max, sectors)
+    parts = _BASIC.pack(read_only, logical, physical, physical, physical, request_max, sectors)
     parts += _DISCARD.pack(BLOCK_BYTES, discard_max, discard_max, 1)
     head = _HEAD.pack(_HEAD.size + len(parts), _BASIC_AND_DISCARD)
     _command(_SET_PARAMS, number, data=head + parts)

@@ -11,7 +11,7 @@ import re
 from fractions import Fraction
 
 from curve_py.errors import InvalidError
-from curve_py.types import SECTOR_BYTES
+from curve_py.types import SECTOR_BYTES, SMALL_SECTOR_BYTES
 
 _PATTERN = re.compile(
     r"\s*\+?(?P<number>(?:[0-9]{1,64}(?:\.[0-9]{0,64})?|\.[0-9]{1,64})(?:[eE][+-]?[0-9]{1,2})?)"
@@ -78,3 +78,15 @@ def format_size(size_bytes: int) -> str:
         power += 1
     number = f"{size_bytes / 1024**power:.2f}".rstrip("0").rstrip(".") if power else str(size_bytes)
     return f"{number} {_BINARY_NAMES[power]}"
+
+
+def parse_device_sector(given: str | int | None) -> int:
+    """The sector size of a volume's devices; 0 for None. Raises InvalidError."""
+    if given is None:
+        return 0
+    spelled = re.sub(r"\s*(bytes?|i?b|i)$", "", str(given).strip().lower()).replace(" ", "")
+    if spelled in ("512", "512e", "512n"):
+        return SMALL_SECTOR_BYTES
+    if spelled in ("4096", "4k", "4kn"):
+        return SECTOR_BYTES
+    raise InvalidError(f"A sector cannot have the size {given!r:.40}.", "Give 512 or 4096.")

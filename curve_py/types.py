@@ -16,6 +16,7 @@ VolumeId = NewType("VolumeId", int)  # never used twice; 0 is no volume
 Epoch = NewType("Epoch", int)  # of an attachment (R12)
 
 SECTOR_BYTES = 4096
+SMALL_SECTOR_BYTES = 512  # a device may show these; the stores always work in SECTOR_BYTES
 BLOCK_BYTES = 64 * 1024
 CHUNK_BYTES = 16 * 1024 * 1024
 REPLICAS_MAX = 7

@@ -22,6 +22,8 @@ from csi_driver.snapshots.records import call, find_snapshot, snapshot_named
 from csi_driver.volume_request import VolumeRequest
 from curve_py.backup.keys import Key, parse_key, read_key
 from curve_py.backup.requests import restore_request
+from curve_py.client.calls import run_async
+from curve_py.client.operations import check_sectors_known
 from curve_py.errors import ExistsError, NotFoundError, UnauthenticatedError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2
@@ -81,6 +83,9 @@ async def create(
     volume.size_bytes = size_of_copy(wanted, view_of(load, wanted.source))
     volume.stripe_unit_bytes = parameters.stripe_unit_bytes or volume.stripe_unit_bytes
     volume.stripe_count = parameters.stripe_count or volume.stripe_count
+    # A backup has its own, and an image takes that of the class if there is one.
+    volume.sector_bytes = volume.sector_bytes or parameters.sector_bytes
+    await run_async(client, check_sectors_known(volume.sector_bytes))
     volume.labels.update(wanted.labels())
     volume.schedules.extend(parameters.schedules.messages())
     try:

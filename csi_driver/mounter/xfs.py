@@ -42,6 +42,9 @@ def make(device: str, uuid: str, options: list[str], seconds: float) -> None:
     """Formats a device. `options` are words that mkfs_options.py has accepted."""
     size_bytes = device_bytes(device)
     words = ["-m", f"uuid={uuid}", *options]
+    # On a device with 512-byte sectors, each log write would make the leader read the rest.
+    if not {"-s", "-b"} & set(options):
+        words += ["-s", "size=4096"]
     shapes_groups = any(re.search(r"\b(agcount|agsize)=", word) for word in options)
     if size_bytes < 4 * _GROUP_BYTES and not shapes_groups:
         group_mib = min(_GROUP_BYTES, size_bytes - _LAST_GROUP_BYTES) >> 20

@@ -22,6 +22,7 @@ from curve_py.errors import ExistsError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2
 from curve_py.service.meta_client import AsyncMetaClient
+from curve_py.types import SECTOR_BYTES
 
 _FILE_SYSTEMS = {pb.VOLUME_CONTENT_EXT4: "ext4", pb.VOLUME_CONTENT_XFS: "xfs"}
 
@@ -51,7 +52,7 @@ async def create_clone(
 ) -> None:
     """Does nothing if the name is in use. The caller then compares that volume with its request."""
     size_bytes = size_of_copy(wanted, source)
-    _check_stripes(wanted, source)
+    _check_layout(wanted, source)
     pool = wanted.parameters.pool or DEFAULT_POOL
     if pool != source.pool_name:
         await Pools(client).find(pool)
@@ -114,11 +115,12 @@ def _check_kind(wanted: VolumeRequest, source: pb.Volume) -> None:
         )
 
 
-def _check_stripes(wanted: VolumeRequest, source: pb.Volume) -> None:
+def _check_layout(wanted: VolumeRequest, source: pb.Volume) -> None:
     parameters = wanted.parameters
     for key, asked, actual in (
         ("stripeUnit", parameters.stripe_unit_bytes, source.stripe_unit_bytes),
         ("stripeCount", parameters.stripe_count, source.stripe_count),
+        ("sectorSize", parameters.sector_bytes, source.sector_bytes or SECTOR_BYTES),
     ):
         if asked not in (0, actual):
             raise invalid(

@@ -170,6 +170,7 @@ class Description(BaseModel):
     taken_at_ms: _Count
     stripe_unit_bytes: Annotated[int, Field(ge=0, lt=2**32)]
     stripe_count: Annotated[int, Field(ge=0, lt=2**32)]
+    sector_bytes: Literal[512, 4096] = 4096
     content: str = "unknown"  # or "new", "raw", "ext4", "xfs"
     share: bool = False
     group: str = ""

@@ -56,7 +56,9 @@ def restore_request(
     content = f"VOLUME_CONTENT_{described.content.upper()}"
     request = meta_pb2.LoadVolumeRequest(
         volume=meta_pb2.CreateVolumeRequest(
-            stripe_unit_bytes=described.stripe_unit_bytes, stripe_count=described.stripe_count
+            stripe_unit_bytes=described.stripe_unit_bytes,
+            stripe_count=described.stripe_count,
+            sector_bytes=described.sector_bytes,
         ),
         source=pb.LoadSource(
             url=repository.url,

@@ -29,6 +29,21 @@ JsonOption = Annotated[
 SharedOption = Annotated[
     bool, typer.Option("--shared", help="Attach beside other shared attachments.")
 ]
+MigrateOption = Annotated[
+    bool,
+    typer.Option(
+        "--migrate",
+        help="For a live migration: attach beside the present writer, until it detaches.",
+    ),
+]
+SectorSizeOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="BYTES",
+        help="Of its devices: 512 or 4096. Default: 4096, or what an imported image needs.",
+        show_default=False,
+    ),
+]
 AcceptRiskOption = Annotated[
     bool, typer.Option("--accept-risk", help="Go on although the data is then less protected.")
 ]
@@ -58,6 +73,15 @@ SecretOption = Annotated[
         show_default=False,
     ),
 ]
+
+
+def check_one_of(**given: object) -> None:
+    """Raises InvalidError if several of these options are given."""
+    options = [f"--{name.replace('_', '-')}" for name, value in given.items() if value]
+    if len(options) > 1:
+        raise InvalidError(
+            f"{options[0]} and {options[1]} exclude each other.", "Give one of them."
+        )
 
 
 def finite_seconds(seconds: float | None) -> float | None:

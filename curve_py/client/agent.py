@@ -16,7 +16,7 @@ import grpc
 import grpc.aio
 
 from curve_py.client.attachment import ATTACH_SECONDS as ATTACHED_SECONDS
-from curve_py.errors import UnavailableError
+from curve_py.errors import UnavailableError, UnsupportedError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto.agent_pb2_grpc import NodeAgentStub
 from curve_py.service.connection_options import channel_options
@@ -31,29 +31,17 @@ ROUTE_SECONDS = 60.0  # longer than the agent waits for a share's server
 # An agent that is being replaced is back by then; every call may be made twice.
 REPLACED_SECONDS = 5.0
 _PAUSE_SECONDS = 0.05
+_NEWER_FIELDS = ("migrate", "persist", "partitions")
 _OPTIONS = channel_options(first_pause_ms=50, pause_ms_max=500)
 
 
-def _attach_request(
-    volume_name: str,
-    volume_id: int,
-    device_type: pb.DeviceType,
-    read_only: bool,
-    shared: bool,
-    steal: bool,
-    volume_uuid: str,
-    published: bool,
-) -> pb.AttachDeviceRequest:
-    return pb.AttachDeviceRequest(
-        volume_name=volume_name,
-        volume_id=volume_id,
-        device_type=device_type,
-        read_only=read_only,
-        shared=shared,
-        steal=steal,
-        volume_uuid=volume_uuid,
-        published=published,
-    )
+def _check_understood(request: pb.AttachDeviceRequest, agent: pb.ListDevicesResponse) -> None:
+    """An older agent would ignore these fields, and might fence the guest that is to migrate."""
+    if agent.version in ("", "0.2.0"):
+        option = next(each for each in _NEWER_FIELDS if getattr(request, each))
+        raise UnsupportedError(
+            f"The node agent is too old for --{option}.", "Restart it with: curve upgrade"
+        )
 
 
 class _Attempts:
@@ -99,19 +87,27 @@ class AgentClient:
         steal: bool = False,
         volume_uuid: str = "",
         published: bool = False,
+        migrate: bool = False,
+        persist: bool = False,
+        partitions: bool = False,
         seconds: float = ATTACH_SECONDS,
     ) -> pb.Device:
         """The device, usable. Raises CurveError."""
-        request = _attach_request(
-            volume_name,
-            volume_id,
-            device_type,
-            read_only,
-            shared,
-            steal,
-            volume_uuid,
-            published,
+        request = pb.AttachDeviceRequest(
+            volume_name=volume_name,
+            volume_id=volume_id,
+            device_type=device_type,
+            read_only=read_only,
+            shared=shared,
+            steal=steal,
+            volume_uuid=volume_uuid,
+            published=published,
+            migrate=migrate,
+            persist=persist,
+            partitions=partitions,
         )
+        if migrate or persist or partitions:
+            _check_understood(request, self.list())
         device: pb.Device = self._call("Attach", request, seconds)
         return device
 
@@ -121,10 +117,16 @@ class AgentClient:
         volume_name: str = "",
         volume_id: int = 0,
         force: bool = False,
+        stays_persistent: bool = False,
         seconds: float = CALL_SECONDS,
     ) -> bool:
         """Whether there was a device. Raises ConflictError while it is open, unless `force`."""
-        request = pb.DetachDeviceRequest(volume_name=volume_name, volume_id=volume_id, force=force)
+        request = pb.DetachDeviceRequest(
+            volume_name=volume_name,
+            volume_id=volume_id,
+            force=force,
+            stays_persistent=stays_persistent,
+        )
         answer: pb.DetachDeviceResponse = self._call("Detach", request, seconds)
         return answer.found
 
@@ -193,19 +195,27 @@ class AsyncAgentClient:
         steal: bool = False,
         volume_uuid: str = "",
         published: bool = False,
+        migrate: bool = False,
+        persist: bool = False,
+        partitions: bool = False,
         seconds: float = ATTACH_SECONDS,
     ) -> pb.Device:
         """As AgentClient.attach."""
-        request = _attach_request(
-            volume_name,
-            volume_id,
-            device_type,
-            read_only,
-            shared,
-            steal,
-            volume_uuid,
-            published,
+        request = pb.AttachDeviceRequest(
+            volume_name=volume_name,
+            volume_id=volume_id,
+            device_type=device_type,
+            read_only=read_only,
+            shared=shared,
+            steal=steal,
+            volume_uuid=volume_uuid,
+            published=published,
+            migrate=migrate,
+            persist=persist,
+            partitions=partitions,
         )
+        if migrate or persist or partitions:
+            _check_understood(request, await self.list())
         device: pb.Device = await self._call("Attach", request, seconds)
         return device
 

@@ -404,10 +404,11 @@ class AsyncVolumes:
         stripe_count: int = 1,
         pool: str = "",
         labels: Mapping[str, str] | None = None,
+        sector_size: int | str | None = None,
     ) -> VolumeInfo:
         """Creates a thin volume. See `Volumes.create`."""
         operation = operations.create_volume(
-            name, size, stripe_unit_bytes, stripe_count, pool, labels
+            name, size, stripe_unit_bytes, stripe_count, pool, labels, sector_size
         )
         return await run_async(self._client, operation)
 
@@ -428,12 +429,14 @@ class AsyncVolumes:
         pool: str = "",
         rate: int | str = 0,
         progress: OnProgress | None = None,
+        sector_size: int | str | None = None,
+        explain: Callable[[str], None] | None = None,
     ) -> VolumeInfo:
         """Creates a volume from a disk image. See `Volumes.import_image`."""
-        options = transfer_operations.load_options(name, size, pool, rate)
+        options = transfer_operations.load_options(name, size, pool, rate, sector_size)
         cluster = self._cluster.metaservers, self._cluster.credential
         operation = transfer_operations.import_image(
-            str(source), image_format, sha256, options, cluster, progress
+            str(source), image_format, sha256, options, cluster, progress, explain
         )
         return await run_async(self._client, operation)
 
@@ -507,6 +510,10 @@ class AsyncVolumes:
         )
         return await run_async(self._client, operation)
 
+    async def set_sector_size(self, name: str, sector_size: int | str) -> VolumeInfo:
+        """Gives the volume's devices sectors of 512 or 4096 bytes. It must not be in use."""
+        return await run_async(self._client, operations.set_sector_size(name, sector_size))
+
     async def rename(self, name: str, new_name: str) -> VolumeInfo:
         """Renames the volume and its snapshots. Its id, UUID and data stay."""
         return await run_async(self._client, operations.rename_volume(name, new_name))
@@ -524,10 +531,11 @@ class AsyncVolumes:
         *,
         refuse_when_attached: bool = False,
         holder: str | None = None,
+        migrate: bool = False,
     ) -> AsyncVolume:
         """Attaches the volume and returns it, ready for I/O. See `Volumes.open`."""
         mode = attach_mode(mode, name)
-        request = attachment.attach_request(name, mode, holder, refuse_when_attached)
+        request = attachment.attach_request(name, mode, holder, refuse_when_attached, migrate)
         return await self.attach(request, mode)
 
     async def attach(

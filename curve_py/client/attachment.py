@@ -18,6 +18,7 @@ from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.qos import AttachmentQos
 from curve_py.service.meta_client import MetaClient
+from curve_py.types import SECTOR_BYTES
 from curve_py.volume_map import Ticket, as_exclusive, with_qos, with_ticket
 
 FENCE_SECONDS = 60.0  # for calls that are answered once every copyset has applied a fence (R12)
@@ -41,6 +42,7 @@ class Attached:
     map_version: int
     encoded_map: bytes = field(repr=False)  # it may hold a ticket
     ticket_generation: int = 0
+    sector_bytes: int = SECTOR_BYTES
 
 
 def native_map(message: pb.VolumeMap) -> bytes:
@@ -57,14 +59,20 @@ def native_map(message: pb.VolumeMap) -> bytes:
 
 
 def attach_request(
-    name: str, mode: AttachMode, holder: str | None, refuse_when_attached: bool
+    name: str,
+    mode: AttachMode,
+    holder: str | None,
+    refuse_when_attached: bool,
+    migrate: bool = False,
 ) -> pb.AttachVolumeRequest:
     """The fields that every attach sets. The node agent sets more."""
     return pb.AttachVolumeRequest(
         name=name,
         mode=MODE_TO_PROTO[mode],
         holder=holder or default_holder(),
-        refuse_when_attached=refuse_when_attached,
+        refuse_when_attached=refuse_when_attached or migrate,  # older metaservers ignore migrate
+        migrate=migrate,
+        knows_sector_size=True,
     )
 
 
@@ -78,6 +86,7 @@ def attach(request: pb.AttachVolumeRequest) -> Operation[Attached]:
         answer.map.map_version,
         native_map(answer.map),
         answer.map.ticket.generation,
+        answer.sector_bytes or SECTOR_BYTES,
     )
 
 

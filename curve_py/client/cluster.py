@@ -380,12 +380,13 @@ class Volumes:
         stripe_count: int = 1,
         pool: str = "",
         labels: Mapping[str, str] | None = None,
+        sector_size: int | str | None = None,
     ) -> VolumeInfo:
         """Creates a thin volume. `size` is a number of bytes or a text such as "10GiB". An empty
-        `pool` means the pool `default`.
+        `pool` means the pool `default`. `sector_size` is 512, or by default 4096.
         """
         operation = operations.create_volume(
-            name, size, stripe_unit_bytes, stripe_count, pool, labels
+            name, size, stripe_unit_bytes, stripe_count, pool, labels, sector_size
         )
         return run(self._client, operation)
 
@@ -409,15 +410,18 @@ class Volumes:
         pool: str = "",
         rate: int | str = 0,
         progress: OnProgress | None = None,
+        sector_size: int | str | None = None,
+        explain: Callable[[str], None] | None = None,
     ) -> VolumeInfo:
         """Creates a volume from a disk image: a path, or an HTTP or S3 URL. The volume can be used
         at once, while the task `load_id` loads it. A local file, a compressed image and one that
         must have the digest `sha256` are loaded before the call returns; `progress` follows that.
+        Without `sector_size`, the image decides it, and `explain` receives a sentence on how.
         """
-        options = transfer_operations.load_options(name, size, pool, rate)
+        options = transfer_operations.load_options(name, size, pool, rate, sector_size)
         cluster = self._cluster.metaservers, self._cluster.credential
         operation = transfer_operations.import_image(
-            str(source), image_format, sha256, options, cluster, progress
+            str(source), image_format, sha256, options, cluster, progress, explain
         )
         return run(self._client, operation)
 
@@ -495,6 +499,10 @@ class Volumes:
         )
         return run(self._client, operation)
 
+    def set_sector_size(self, name: str, sector_size: int | str) -> VolumeInfo:
+        """Gives the volume's devices sectors of 512 or 4096 bytes. It must not be in use."""
+        return run(self._client, operations.set_sector_size(name, sector_size))
+
     def rename(self, name: str, new_name: str) -> VolumeInfo:
         """Renames the volume and its snapshots. Its id, UUID and data stay."""
         return run(self._client, operations.rename_volume(name, new_name))
@@ -513,15 +521,17 @@ class Volumes:
         *,
         refuse_when_attached: bool = False,
         holder: str | None = None,
+        migrate: bool = False,
     ) -> Volume:
         """Attaches the volume and returns it, ready for I/O. Conflicting attachments are fenced;
         with `refuse_when_attached`, they cause a ConflictError instead. `holder` is the name under
         which commands show this attachment. A snapshot, "VOLUME@NAME", is always opened read-only.
+        With `migrate`, the present exclusive attachment stays beside this one until either closes.
         """
         cluster, client = self._cluster, self._client
         mode = attach_mode(mode, name)
         node = cluster.node()  # first, so that a host that cannot do I/O fences no other user
-        request = attachment.attach_request(name, mode, holder, refuse_when_attached)
+        request = attachment.attach_request(name, mode, holder, refuse_when_attached, migrate)
         attached = attachment.attach_blocking(client, request)
 
         def detach() -> None:

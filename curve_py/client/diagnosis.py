@@ -102,6 +102,7 @@ def diagnose(survey: Survey) -> HealthReport:
     found += feature_findings(survey)
     found += (finding("service_copy", c.name, c.refusal, c.remedy) for c in status.copies)
     found += map(_foreign, status.foreign_chunkservers)
+    found += map(_long_migration, status.long_migrations)
     if status.metadata_reverted:
         found.append(_metadata_reverted())
     if not (status.pools or status.foreign_chunkservers):
@@ -281,6 +282,15 @@ def _metadata_reverted() -> Finding:
         "ones. Attached volumes keep working.",
         "Start them with their current disks. If those are gone, run `curve metadata backup`, and "
         "restore that backup (docs/guides/recovery.md, Reverted metadata).",
+    )
+
+
+def _long_migration(name: str) -> Finding:
+    return finding(
+        "migration_unfinished",
+        name,
+        f"Two hosts can still write volume '{name}', long after its live migration began.",
+        f"Detach or unexport it on the host without the guest. See: curve volume show {name}",
     )
 
 

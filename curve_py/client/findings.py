@@ -13,6 +13,7 @@ NEARLY_FULL_PERCENT = 85
 AUTHORITY_WARNING_DAYS = 30
 REVERT_NOTICE_HOURS = 24
 SLOW_REQUEST_SECONDS = 3
+LONG_MIGRATION_SECONDS = 3600
 HUNG_REQUEST_SECONDS = 30
 
 
@@ -56,6 +57,11 @@ CODES: dict[str, tuple[Severity, str]] = {
         "A chunkserver is refused, because other metaservers with this cluster id gave it data.",
     ),
     "io_slow": (_WARN, f"A request to a volume has waited for {SLOW_REQUEST_SECONDS} s or more."),
+    "migration_unfinished": (
+        _WARN,
+        f"A live migration has left a volume with two writers for {LONG_MIGRATION_SECONDS // 60} "
+        "minutes.",
+    ),
     "service_copy": (
         _WARN,
         "A second copy of a service runs, as on a cloned host, and is refused.",

@@ -28,7 +28,6 @@ from curve_py.client import block_device
 from curve_py.errors import BusyError, CurveIoError, UnsupportedError
 
 MAJOR = 43
-BLOCK_BYTES = 4096
 # How long a request waits for a connection before it fails. One that was sent already has no limit.
 DEAD_CONNECTION_SECONDS = 600
 
@@ -127,13 +126,13 @@ def free_numbers() -> list[int]:
     return [*free, numbers[-1] + 1 if numbers else 0]
 
 
-def connect(number: int, uuid: str, size: int, flags: int) -> int:
+def connect(number: int, uuid: str, size: int, flags: int, sector_bytes: int) -> int:
     """Makes the device; our end of its connection. `flags`: the protocol's transmission flags.
     Raises BusyError when somebody has it, CurveIoError, UnsupportedError.
     """
     fields = {
         "NBD_ATTR_SIZE_BYTES": size,
-        "NBD_ATTR_BLOCK_SIZE_BYTES": BLOCK_BYTES,
+        "NBD_ATTR_BLOCK_SIZE_BYTES": sector_bytes,
         "NBD_ATTR_SERVER_FLAGS": flags,
         "NBD_ATTR_CLIENT_FLAGS": 0,
         "NBD_ATTR_DEAD_CONN_TIMEOUT": DEAD_CONNECTION_SECONDS,

@@ -6,17 +6,19 @@ any I/O: calls.py runs them. The methods of `Cluster` and `Volumes` document the
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from curve_py.client import records
 from curve_py.client.calls import Operation, Rpc, feature_call
-from curve_py.errors import InvalidError, UnsupportedError
+from curve_py.errors import ForbiddenError, InvalidError, NotFoundError, UnsupportedError
 from curve_py.pool_settings import are_in_force
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import check_limits
-from curve_py.sizes import parse_rate, parse_sector_size
+from curve_py.sizes import parse_device_sector, parse_rate, parse_sector_size
+from curve_py.types import SMALL_SECTOR_BYTES
 
 _POOL_SETTINGS = "disk classes, quotas or trash"
 
@@ -162,6 +164,8 @@ def recover_copysets(
 
 # --- Volumes ------------------------------------------------------------------------------------
 
+_SMALL_SECTORS = "sectors of 512 bytes"
+
 
 def create_volume(
     name: str,
@@ -170,6 +174,7 @@ def create_volume(
     stripe_count: int,
     pool: str,
     labels: Mapping[str, str] | None = None,
+    sector_size: int | str | None = None,
 ) -> Operation[records.VolumeInfo]:
     check_stripes(stripe_unit_bytes, stripe_count)
     request = pb.CreateVolumeRequest(
@@ -179,9 +184,23 @@ def create_volume(
         stripe_unit_bytes=stripe_unit_bytes,
         stripe_count=stripe_count,
         labels=labels,
+        sector_bytes=parse_device_sector(sector_size),
     )
+    yield from check_sectors_known(request.sector_bytes)
     answer = yield Rpc("CreateVolume", request)
     return records.volume_info(answer)
+
+
+def check_sectors_known(sector_bytes: int) -> Operation[None]:
+    """Raises UnsupportedError if the metaservers would ignore that a request has this size."""
+    if sector_bytes == SMALL_SECTOR_BYTES:
+        with contextlib.suppress(InvalidError, NotFoundError, ForbiddenError):  # it names no volume
+            yield from feature_call(_SMALL_SECTORS, "SetSectorSize", pb.SetSectorSizeRequest())
+
+
+def set_sector_size(name: str, sector_size: int | str) -> Operation[records.VolumeInfo]:
+    request = pb.SetSectorSizeRequest(name=name, sector_bytes=parse_device_sector(sector_size))
+    return records.volume_info((yield from feature_call(_SMALL_SECTORS, "SetSectorSize", request)))
 
 
 def get_volume(name: str) -> Operation[records.VolumeInfo]:

@@ -18,7 +18,7 @@ from curve_py.proto import common_pb2 as common
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import qos_pb2
 from curve_py.qos import NO_LIMITS, QosLimits
-from curve_py.types import copyset_text, uuid_bytes, uuid_text
+from curve_py.types import SECTOR_BYTES, copyset_text, uuid_bytes, uuid_text
 from curve_py.version import UNREPORTED_VERSION
 
 
@@ -122,6 +122,7 @@ class VolumeInfo:
     schedules: tuple[ScheduleInfo, ...] = ()
     load_id: int = 0  # not 0: this task has yet to load a part of its content
     qos: QosLimits = NO_LIMITS
+    sector_bytes: int = SECTOR_BYTES  # of its devices
 
 
 @dataclass(frozen=True, slots=True)
@@ -396,6 +397,7 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
         tuple(map(schedule_info, message.schedules)),
         message.load_id,
         qos=qos_limits(message.qos),
+        sector_bytes=message.sector_bytes or SECTOR_BYTES,
     )
 
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from curve_py.access.credential import Credential
 from curve_py.client.attachment import FENCE_SECONDS
 from curve_py.client.calls import Blocking, Operation, Pause, Rpc, feature_call
-from curve_py.client.operations import get_volume
+from curve_py.client.operations import check_sectors_known, get_volume
 from curve_py.client.records import VolumeInfo, volume_info
 from curve_py.client.snapshot_records import is_snapshot_name
 from curve_py.client.transfer_records import (
@@ -42,7 +42,7 @@ from curve_py.errors import (
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.proto.keys_pb2 import AdoptBackupsRequest
-from curve_py.sizes import parse_rate, parse_sector_size
+from curve_py.sizes import parse_device_sector, parse_rate, parse_sector_size
 
 if TYPE_CHECKING:
     from curve_py.sources.images import Image
@@ -193,14 +193,23 @@ def metadata_schedule() -> Operation[BackupPlan | None]:
 
 
 def load_options(
-    name: str, size: int | str | None, pool: str, rate: int | str
+    name: str,
+    size: int | str | None,
+    pool: str,
+    rate: int | str,
+    sector_size: int | str | None = None,
 ) -> meta_pb2.LoadVolumeRequest:
     """The part of a request that does not depend on the source."""
     size_bytes = 0 if size is None else parse_sector_size(size)
     if size is not None and not size_bytes:  # on the wire, 0 selects the default
         raise InvalidError("A volume cannot be smaller than its source.", "Leave the size out.")
     return meta_pb2.LoadVolumeRequest(
-        volume=meta_pb2.CreateVolumeRequest(name=name, size_bytes=size_bytes, pool_name=pool),
+        volume=meta_pb2.CreateVolumeRequest(
+            name=name,
+            size_bytes=size_bytes,
+            pool_name=pool,
+            sector_bytes=parse_device_sector(sector_size),
+        ),
         source=pb.LoadSource(bytes_per_second=parse_rate(rate)),
     )
 
@@ -243,6 +252,7 @@ def import_image(
     request: meta_pb2.LoadVolumeRequest,
     cluster: tuple[Sequence[str], Credential],
     progress: OnProgress | None,
+    explain: Callable[[str], None] | None = None,
 ) -> Operation[VolumeInfo]:
     """`cluster` has the metaservers and the secret."""
     name = request.volume.name
@@ -270,10 +280,23 @@ def import_image(
         image: Image = yield Blocking(prepare)
         request.source.MergeFrom(image.source)
         volume = yield from load(request)
+        if explain and not request.volume.sector_bytes:
+            explain(_sector_sentence(volume, image))
         if not request.source.local:
             return volume
         yield Blocking(load_locally)
     return (yield from get_volume(volume.name))
+
+
+def _sector_sentence(volume: VolumeInfo, image: Image) -> str:
+    detected = image.source.sector_bytes
+    if volume.sector_bytes == detected:
+        return f"It has sectors of {detected} bytes, {image.sector_reason}."
+    return (
+        f"It has sectors of {volume.sector_bytes} bytes, but may need {detected}, "
+        f"{image.sector_reason}. Once all servers are upgraded, run: curve volume sector-size "
+        f"{volume.name} {detected}"
+    )
 
 
 def _check_name_is_free(name: str) -> Operation[None]:
@@ -294,6 +317,7 @@ def load(
     """Waits briefly until a worker has opened the source, so that a mistake fails this call. If no
     worker has the load yet, `mark` protects the source from deleters that do not ask this cluster.
     """
+    yield from check_sectors_known(request.volume.sector_bytes)
     volume = volume_info((yield from _call("LoadVolume", request, FENCE_SECONDS)))
     if mark and volume.load_id and (first := (yield from get(volume.load_id))).state == "queued":
         yield from mark(first)

@@ -36,6 +36,11 @@ class VolumeBase:
         return self.attachment.epoch
 
     @property
+    def sector_bytes(self) -> int:
+        """The sector size of the volume's devices. The library takes multiples of 512 anyway."""
+        return self.attachment.sector_bytes
+
+    @property
     def fenced(self) -> bool:
         """Whether this client has learned that the attachment was lost."""
         return bool(self._lost) or (not self._closed and self._node.fenced(self._handle))

@@ -201,6 +201,7 @@ class Exporter:
                 name,
                 mode,
                 refuse_when_attached=bool(request.get("refuse_when_attached")),
+                migrate=bool(request.get("migrate")),
                 holder=f"{self._server.holder} {self._server.address} pid {os.getpid()}"[:128],
             )
             try:

@@ -73,7 +73,9 @@ class NvmeServer:
 
     def add(self, volume: Volume, uuid: str, access: NvmeAccess) -> None:
         read_only = volume.mode is AttachMode.READ_ONLY
-        self._node.nvme_put(NvmeSubsystem(uuid, volume.size, access, read_only))
+        self._node.nvme_put(
+            NvmeSubsystem(uuid, volume.size, access, read_only, sector_bytes=volume.sector_bytes)
+        )
         self._node.nvme_activate(uuid, volume.handle)
         self._uuids[volume.name] = uuid
 

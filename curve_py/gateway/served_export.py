@@ -25,6 +25,7 @@ from curve_py.gateway.stall_watch import STALL_SECONDS, StallWatch
 from curve_py.nvme import NvmeAccess, NvmeHost, NvmePath, NvmeSubsystem
 from curve_py.proto import gateway_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
+from curve_py.types import SECTOR_BYTES
 
 _log = logging.getLogger(__name__)
 
@@ -167,4 +168,5 @@ def _subsystem(assignment: pb.ExportAssignment, gateway: str) -> NvmeSubsystem:
         assignment.read_only,
         slot=next(path.slot for path in assignment.paths if path.gateway == gateway),
         paths=tuple(NvmePath(path.address, path.slot) for path in assignment.paths),
+        sector_bytes=assignment.sector_bytes or SECTOR_BYTES,
     )

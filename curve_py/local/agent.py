@@ -147,7 +147,7 @@ class LocalAgent:
         with unanswered, self.client() as agent:
             for device in agent.list().devices:
                 with unanswered:
-                    agent.detach(volume_id=device.volume_id)
+                    agent.detach(volume_id=device.volume_id, stays_persistent=True)
         return self._processes.stop([AGENT], AGENT_SECONDS)
 
     def _worker_pid(self) -> int | None:

@@ -141,12 +141,14 @@ class Exports:
         refuse: bool,
         nvme: NvmeAccess | None = None,
         options: str = "",
+        migrate: bool = False,
     ) -> tuple[Export, builtins.list[str]]:
         """Exports the volume at the address; starts the process if there is none. Returns also who
         was fenced by it. With `nvme` the protocol is NVMe/TCP, for those hosts. Raises CurveError.
         """
         self.release(volume)
-        request = {"verb": "add", "volume": volume, "mode": mode, "refuse_when_attached": refuse}
+        request = {"verb": "add", "volume": volume, "mode": mode, "migrate": migrate}
+        request["refuse_when_attached"] = refuse or migrate  # an older exporter ignores migrate
         if nvme is not None:
             address = NVME_PREFIX + address
             request |= {**asdict(nvme), "options": options}
@@ -173,15 +175,17 @@ class Exports:
                 continue  # it ended since its last volume was taken away
             return Export(**answer["export"]), answer["fenced"]
 
-    def remove(self, volume: str) -> tuple[builtins.list[Export], int]:
-        """Ends every export of the volume, also what dead ones have left. Raises NotFoundError when
-        there is none.
+    def remove(self, volume: str, address: str = "") -> tuple[builtins.list[Export], int]:
+        """Ends every export of the volume, also what dead ones have left; with `address` only the
+        export there. Raises NotFoundError when there is none.
 
         Returns them, and how many requests were cut off because they did not end.
         """
         removed: builtins.list[Export] = []
         cut_off = 0
         for place, name in self._running_anywhere():
+            if address and not any(e.address == address for e in place._listed(name)):
+                continue
             answer = place._call(name, {"verb": "remove", "volume": volume})
             removed += [Export(**export) for export in answer["removed"]]
             cut_off += answer["requests_cut_off"]
@@ -190,7 +194,7 @@ class Exports:
         removed += self.release(volume)
         if not removed:
             raise NotFoundError(
-                f"Volume '{volume}' is not exported from here.",
+                f"Volume '{volume}' is not exported {f'at {address}' if address else 'from here'}.",
                 "See `curve volume list`. For an export on gateways, use `curve gateway unexport`.",
             )
         return removed, cut_off
@@ -199,8 +203,11 @@ class Exports:
         found: list[Export] = []
         for place, name in self._running_anywhere():
             with contextlib.suppress(UnavailableError):
-                found += [Export(**e) for e in place._call(name, {"verb": "list"})["exports"]]
+                found += place._listed(name)
         return found
+
+    def _listed(self, name: str) -> builtins.list[Export]:
+        return [Export(**each) for each in self._call(name, {"verb": "list"})["exports"]]
 
     def record(self, name: str, exports: builtins.list[Export]) -> None:
         """Writes down what a process exports; for the process itself."""

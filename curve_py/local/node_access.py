@@ -37,11 +37,17 @@ def attach_device(
     read_only: bool = False,
     shared: bool = False,
     steal: bool = False,
+    migrate: bool = False,
     **options: Any,
 ) -> pb.Device:
     """As `AgentClient.attach`, with the rights of the directory's credential. Raises CurveError."""
     attach = partial(
-        agent.attach, volume_name=volume_name, read_only=read_only, shared=shared, **options
+        agent.attach,
+        volume_name=volume_name,
+        read_only=read_only,
+        shared=shared,
+        migrate=migrate,
+        **options,
     )
     with Cluster.connect(directory.path) as cluster:
         held = cluster.credential.held()
@@ -58,7 +64,7 @@ def attach_device(
         # An agent may end a holder of its node that does not begin with "agent ", as a leftover.
         holder = f"agent to be, for {attachment.default_holder()}"
         mode = attach_mode(volume_name, read_only, shared)
-        request = attachment.attach_request(volume_name, mode, holder, not steal)
+        request = attachment.attach_request(volume_name, mode, holder, not steal, migrate)
         request.node_id = node_id
         try:
             run(cluster.client, attachment.attach(request))

@@ -13,9 +13,11 @@ from pathlib import Path
 from typing import Any
 
 from curve_py.errors import ConflictError, CurveIoError
+from curve_py.files import device_sector_bytes
 from curve_py.luks.cryptsetup import cryptsetup
 from curve_py.luks.passphrase import Passphrase
 from curve_py.signatures import foreign_content
+from curve_py.types import SECTOR_BYTES
 
 HEADER_BYTES = 16 << 20  # cryptsetup's default, and one chunk, so the data stays aligned
 SIGNATURE = "crypto_LUKS"  # as blkid names it
@@ -27,7 +29,6 @@ _FORMAT_OPTIONS = (
     "--type=luks2",
     f"--cipher={_CIPHER}",
     "--key-size=512",
-    "--sector-size=4096",
     f"--offset={HEADER_BYTES // 512}",
     "--luks2-keyslots-size=2M",  # eight slots
     # By default cryptsetup takes up to 1 GiB, whatever the limit of its container is.
@@ -69,7 +70,10 @@ def ensure_header(
             "Only a new volume is encrypted, at its first attachment. Use this one "
             "without encryption, or copy its data into a new encrypted volume.",
         )
-    cryptsetup("luksFormat", *_FORMAT_OPTIONS, device, passphrase=passphrase, inherited=inherited)
+    sectors = f"--sector-size={device_sector_bytes(device) or SECTOR_BYTES}"
+    cryptsetup(
+        "luksFormat", *_FORMAT_OPTIONS, sectors, device, passphrase=passphrase, inherited=inherited
+    )
     return True
 
 

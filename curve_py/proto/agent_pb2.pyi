@@ -30,7 +30,7 @@ DEVICE_STATE_LOST: DeviceState
 DEVICE_STATE_STARTING: DeviceState
 
 class Device(_message.Message):
-    __slots__ = ("volume_id", "volume_name", "volume_uuid", "device_type", "device", "major", "minor", "link", "size_bytes", "read_only", "shared", "state", "lost_reason", "attachment_id", "epoch", "attached_at_ms")
+    __slots__ = ("volume_id", "volume_name", "volume_uuid", "device_type", "device", "major", "minor", "link", "size_bytes", "read_only", "shared", "state", "lost_reason", "attachment_id", "epoch", "attached_at_ms", "sector_bytes", "partitions", "persistent_link")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_UUID_FIELD_NUMBER: _ClassVar[int]
@@ -47,6 +47,9 @@ class Device(_message.Message):
     ATTACHMENT_ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     ATTACHED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    PERSISTENT_LINK_FIELD_NUMBER: _ClassVar[int]
     volume_id: int
     volume_name: str
     volume_uuid: str
@@ -63,10 +66,13 @@ class Device(_message.Message):
     attachment_id: int
     epoch: int
     attached_at_ms: int
-    def __init__(self, volume_id: _Optional[int] = ..., volume_name: _Optional[str] = ..., volume_uuid: _Optional[str] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., device: _Optional[str] = ..., major: _Optional[int] = ..., minor: _Optional[int] = ..., link: _Optional[str] = ..., size_bytes: _Optional[int] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., state: _Optional[_Union[DeviceState, str]] = ..., lost_reason: _Optional[str] = ..., attachment_id: _Optional[int] = ..., epoch: _Optional[int] = ..., attached_at_ms: _Optional[int] = ...) -> None: ...
+    sector_bytes: int
+    partitions: _containers.RepeatedScalarFieldContainer[str]
+    persistent_link: str
+    def __init__(self, volume_id: _Optional[int] = ..., volume_name: _Optional[str] = ..., volume_uuid: _Optional[str] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., device: _Optional[str] = ..., major: _Optional[int] = ..., minor: _Optional[int] = ..., link: _Optional[str] = ..., size_bytes: _Optional[int] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., state: _Optional[_Union[DeviceState, str]] = ..., lost_reason: _Optional[str] = ..., attachment_id: _Optional[int] = ..., epoch: _Optional[int] = ..., attached_at_ms: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., partitions: _Optional[_Iterable[str]] = ..., persistent_link: _Optional[str] = ...) -> None: ...
 
 class AttachDeviceRequest(_message.Message):
-    __slots__ = ("volume_name", "volume_id", "device_type", "read_only", "shared", "steal", "volume_uuid", "published")
+    __slots__ = ("volume_name", "volume_id", "device_type", "read_only", "shared", "steal", "volume_uuid", "published", "migrate", "persist", "partitions")
     VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     DEVICE_TYPE_FIELD_NUMBER: _ClassVar[int]
@@ -75,6 +81,9 @@ class AttachDeviceRequest(_message.Message):
     STEAL_FIELD_NUMBER: _ClassVar[int]
     VOLUME_UUID_FIELD_NUMBER: _ClassVar[int]
     PUBLISHED_FIELD_NUMBER: _ClassVar[int]
+    MIGRATE_FIELD_NUMBER: _ClassVar[int]
+    PERSIST_FIELD_NUMBER: _ClassVar[int]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
     volume_name: str
     volume_id: int
     device_type: DeviceType
@@ -83,17 +92,22 @@ class AttachDeviceRequest(_message.Message):
     steal: bool
     volume_uuid: str
     published: bool
-    def __init__(self, volume_name: _Optional[str] = ..., volume_id: _Optional[int] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., steal: _Optional[bool] = ..., volume_uuid: _Optional[str] = ..., published: _Optional[bool] = ...) -> None: ...
+    migrate: bool
+    persist: bool
+    partitions: bool
+    def __init__(self, volume_name: _Optional[str] = ..., volume_id: _Optional[int] = ..., device_type: _Optional[_Union[DeviceType, str]] = ..., read_only: _Optional[bool] = ..., shared: _Optional[bool] = ..., steal: _Optional[bool] = ..., volume_uuid: _Optional[str] = ..., published: _Optional[bool] = ..., migrate: _Optional[bool] = ..., persist: _Optional[bool] = ..., partitions: _Optional[bool] = ...) -> None: ...
 
 class DetachDeviceRequest(_message.Message):
-    __slots__ = ("volume_name", "volume_id", "force")
+    __slots__ = ("volume_name", "volume_id", "force", "stays_persistent")
     VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
+    STAYS_PERSISTENT_FIELD_NUMBER: _ClassVar[int]
     volume_name: str
     volume_id: int
     force: bool
-    def __init__(self, volume_name: _Optional[str] = ..., volume_id: _Optional[int] = ..., force: _Optional[bool] = ...) -> None: ...
+    stays_persistent: bool
+    def __init__(self, volume_name: _Optional[str] = ..., volume_id: _Optional[int] = ..., force: _Optional[bool] = ..., stays_persistent: _Optional[bool] = ...) -> None: ...
 
 class DetachDeviceResponse(_message.Message):
     __slots__ = ("found",)
@@ -106,16 +120,28 @@ class ListDevicesRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class ListDevicesResponse(_message.Message):
-    __slots__ = ("node_id", "devices", "version", "shares")
+    __slots__ = ("node_id", "devices", "version", "shares", "missing")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     DEVICES_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     SHARES_FIELD_NUMBER: _ClassVar[int]
+    MISSING_FIELD_NUMBER: _ClassVar[int]
     node_id: str
     devices: _containers.RepeatedCompositeFieldContainer[Device]
     version: str
     shares: _containers.RepeatedCompositeFieldContainer[RoutedShare]
-    def __init__(self, node_id: _Optional[str] = ..., devices: _Optional[_Iterable[_Union[Device, _Mapping]]] = ..., version: _Optional[str] = ..., shares: _Optional[_Iterable[_Union[RoutedShare, _Mapping]]] = ...) -> None: ...
+    missing: _containers.RepeatedCompositeFieldContainer[MissingDevice]
+    def __init__(self, node_id: _Optional[str] = ..., devices: _Optional[_Iterable[_Union[Device, _Mapping]]] = ..., version: _Optional[str] = ..., shares: _Optional[_Iterable[_Union[RoutedShare, _Mapping]]] = ..., missing: _Optional[_Iterable[_Union[MissingDevice, _Mapping]]] = ...) -> None: ...
+
+class MissingDevice(_message.Message):
+    __slots__ = ("link", "volume_name", "reason")
+    LINK_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_NAME_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    link: str
+    volume_name: str
+    reason: str
+    def __init__(self, link: _Optional[str] = ..., volume_name: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class RouteShareRequest(_message.Message):
     __slots__ = ("volume_id",)

@@ -248,7 +248,7 @@ class GatewayHeartbeatRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., instance_id: _Optional[bytes] = ..., address: _Optional[str] = ..., version: _Optional[str] = ..., listening: _Optional[bool] = ..., leaving: _Optional[bool] = ..., stopped: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[ExportReport, _Mapping]]] = ..., number: _Optional[int] = ...) -> None: ...
 
 class ExportAssignment(_message.Message):
-    __slots__ = ("volume_id", "version", "name", "uuid", "size_bytes", "read_only", "any_host", "hosts", "paths", "active", "generation")
+    __slots__ = ("volume_id", "version", "name", "uuid", "size_bytes", "read_only", "any_host", "hosts", "paths", "active", "generation", "sector_bytes")
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
@@ -260,6 +260,7 @@ class ExportAssignment(_message.Message):
     PATHS_FIELD_NUMBER: _ClassVar[int]
     ACTIVE_FIELD_NUMBER: _ClassVar[int]
     GENERATION_FIELD_NUMBER: _ClassVar[int]
+    SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
     volume_id: int
     version: int
     name: str
@@ -271,7 +272,8 @@ class ExportAssignment(_message.Message):
     paths: _containers.RepeatedCompositeFieldContainer[ExportPath]
     active: str
     generation: int
-    def __init__(self, volume_id: _Optional[int] = ..., version: _Optional[int] = ..., name: _Optional[str] = ..., uuid: _Optional[str] = ..., size_bytes: _Optional[int] = ..., read_only: _Optional[bool] = ..., any_host: _Optional[bool] = ..., hosts: _Optional[_Iterable[_Union[HostAccess, _Mapping]]] = ..., paths: _Optional[_Iterable[_Union[ExportPath, _Mapping]]] = ..., active: _Optional[str] = ..., generation: _Optional[int] = ...) -> None: ...
+    sector_bytes: int
+    def __init__(self, volume_id: _Optional[int] = ..., version: _Optional[int] = ..., name: _Optional[str] = ..., uuid: _Optional[str] = ..., size_bytes: _Optional[int] = ..., read_only: _Optional[bool] = ..., any_host: _Optional[bool] = ..., hosts: _Optional[_Iterable[_Union[HostAccess, _Mapping]]] = ..., paths: _Optional[_Iterable[_Union[ExportPath, _Mapping]]] = ..., active: _Optional[str] = ..., generation: _Optional[int] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
 
 class GatewayHeartbeatResponse(_message.Message):
     __slots__ = ("assignments", "ended_volume_ids", "more")

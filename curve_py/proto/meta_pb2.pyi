@@ -2,6 +2,7 @@ from curve_py.proto import activity_pb2 as _activity_pb2
 from curve_py.proto import common_pb2 as _common_pb2
 from curve_py.proto import event_pb2 as _event_pb2
 from curve_py.proto import gateway_pb2 as _gateway_pb2
+from curve_py.proto import host_pb2 as _host_pb2
 from curve_py.proto import qos_pb2 as _qos_pb2
 from curve_py.proto import restore_pb2 as _restore_pb2
 from curve_py.proto import share_pb2 as _share_pb2
@@ -282,7 +283,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies", "stalls")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies", "stalls", "long_migrations")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -311,6 +312,7 @@ class ClusterStatus(_message.Message):
     FEATURES_AUTOMATIC_FIELD_NUMBER: _ClassVar[int]
     COPIES_FIELD_NUMBER: _ClassVar[int]
     STALLS_FIELD_NUMBER: _ClassVar[int]
+    LONG_MIGRATIONS_FIELD_NUMBER: _ClassVar[int]
     cluster: ClusterInfo
     leader: NodeStatus
     chunkservers: _containers.RepeatedCompositeFieldContainer[Chunkserver]
@@ -339,7 +341,8 @@ class ClusterStatus(_message.Message):
     features_automatic: int
     copies: _containers.RepeatedCompositeFieldContainer[ServiceCopy]
     stalls: _containers.RepeatedCompositeFieldContainer[VolumeStall]
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ...) -> None: ...
+    long_migrations: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PoolCondition(_message.Message):
     __slots__ = ("pool_id", "copysets_degraded", "copysets_at_risk", "copysets_without_leader")
@@ -1014,7 +1017,7 @@ class Publication(_message.Message):
     def __init__(self, node_id: _Optional[str] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., single_node: _Optional[bool] = ..., published_at_ms: _Optional[int] = ..., host_nqn: _Optional[str] = ...) -> None: ...
 
 class Volume(_message.Message):
-    __slots__ = ("id", "name", "pool_id", "pool_name", "size_bytes", "stripe_unit_bytes", "stripe_count", "placement_id", "created_at_ms", "version", "attachments", "uuid", "labels", "content", "publications", "region_chunks", "is_share", "is_exported", "is_snapshot", "source_name", "source_id", "flattening", "snapshot_count", "schedules", "load_id", "qos", "copyset_count")
+    __slots__ = ("id", "name", "pool_id", "pool_name", "size_bytes", "stripe_unit_bytes", "stripe_count", "placement_id", "created_at_ms", "version", "attachments", "uuid", "labels", "content", "publications", "region_chunks", "is_share", "is_exported", "is_snapshot", "source_name", "source_id", "flattening", "snapshot_count", "schedules", "load_id", "qos", "copyset_count", "sector_bytes")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1049,6 +1052,7 @@ class Volume(_message.Message):
     LOAD_ID_FIELD_NUMBER: _ClassVar[int]
     QOS_FIELD_NUMBER: _ClassVar[int]
     COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
     pool_id: int
@@ -1076,10 +1080,23 @@ class Volume(_message.Message):
     load_id: int
     qos: _qos_pb2.QosLimits
     copyset_count: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., placement_id: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., version: _Optional[int] = ..., attachments: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., uuid: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ..., region_chunks: _Optional[int] = ..., is_share: _Optional[bool] = ..., is_exported: _Optional[bool] = ..., is_snapshot: _Optional[bool] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., flattening: _Optional[bool] = ..., snapshot_count: _Optional[int] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., load_id: _Optional[int] = ..., qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., copyset_count: _Optional[int] = ...) -> None: ...
+    sector_bytes: int
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., pool_id: _Optional[int] = ..., pool_name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., placement_id: _Optional[int] = ..., created_at_ms: _Optional[int] = ..., version: _Optional[int] = ..., attachments: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., uuid: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., content: _Optional[_Union[VolumeContent, str]] = ..., publications: _Optional[_Iterable[_Union[Publication, _Mapping]]] = ..., region_chunks: _Optional[int] = ..., is_share: _Optional[bool] = ..., is_exported: _Optional[bool] = ..., is_snapshot: _Optional[bool] = ..., source_name: _Optional[str] = ..., source_id: _Optional[int] = ..., flattening: _Optional[bool] = ..., snapshot_count: _Optional[int] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., load_id: _Optional[int] = ..., qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., copyset_count: _Optional[int] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
+
+class SetSectorSizeRequest(_message.Message):
+    __slots__ = ("header", "name", "volume_id", "sector_bytes")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    name: str
+    volume_id: int
+    sector_bytes: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
 
 class CreateVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "size_bytes", "pool_name", "stripe_unit_bytes", "stripe_count", "labels", "schedules")
+    __slots__ = ("header", "name", "size_bytes", "pool_name", "stripe_unit_bytes", "stripe_count", "labels", "schedules", "sector_bytes")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1095,6 +1112,7 @@ class CreateVolumeRequest(_message.Message):
     STRIPE_COUNT_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
     SCHEDULES_FIELD_NUMBER: _ClassVar[int]
+    SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     size_bytes: int
@@ -1103,7 +1121,8 @@ class CreateVolumeRequest(_message.Message):
     stripe_count: int
     labels: _containers.ScalarMap[str, str]
     schedules: _containers.RepeatedCompositeFieldContainer[_snapshot_pb2.SnapshotSchedule]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., pool_name: _Optional[str] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ...) -> None: ...
+    sector_bytes: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., pool_name: _Optional[str] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schedules: _Optional[_Iterable[_Union[_snapshot_pb2.SnapshotSchedule, _Mapping]]] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
 
 class LoadVolumeRequest(_message.Message):
     __slots__ = ("header", "volume", "source", "content", "share", "data_bytes")
@@ -1325,7 +1344,7 @@ class VolumeUsage(_message.Message):
     def __init__(self, volume_id: _Optional[int] = ..., size_bytes: _Optional[int] = ..., allocated_bytes: _Optional[int] = ..., stores: _Optional[_Iterable[_Union[StoreSpace, _Mapping]]] = ...) -> None: ...
 
 class AttachVolumeRequest(_message.Message):
-    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation")
+    __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -1338,6 +1357,8 @@ class AttachVolumeRequest(_message.Message):
     CONTINUES_EPOCH_FIELD_NUMBER: _ClassVar[int]
     GATEWAY_FIELD_NUMBER: _ClassVar[int]
     GATEWAY_GENERATION_FIELD_NUMBER: _ClassVar[int]
+    MIGRATE_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_SECTOR_SIZE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     volume_id: int
@@ -1350,17 +1371,21 @@ class AttachVolumeRequest(_message.Message):
     continues_epoch: int
     gateway: str
     gateway_generation: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ...) -> None: ...
+    migrate: bool
+    knows_sector_size: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., volume_id: _Optional[int] = ..., mode: _Optional[_Union[AttachMode, str]] = ..., holder: _Optional[str] = ..., refuse_when_attached: _Optional[bool] = ..., node_id: _Optional[str] = ..., published: _Optional[bool] = ..., continues_attachment_id: _Optional[int] = ..., continues_epoch: _Optional[int] = ..., gateway: _Optional[str] = ..., gateway_generation: _Optional[int] = ..., migrate: _Optional[bool] = ..., knows_sector_size: _Optional[bool] = ...) -> None: ...
 
 class AttachVolumeResponse(_message.Message):
-    __slots__ = ("attachment", "map", "fenced")
+    __slots__ = ("attachment", "map", "fenced", "sector_bytes")
     ATTACHMENT_FIELD_NUMBER: _ClassVar[int]
     MAP_FIELD_NUMBER: _ClassVar[int]
     FENCED_FIELD_NUMBER: _ClassVar[int]
+    SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
     attachment: Attachment
     map: VolumeMap
     fenced: _containers.RepeatedCompositeFieldContainer[Attachment]
-    def __init__(self, attachment: _Optional[_Union[Attachment, _Mapping]] = ..., map: _Optional[_Union[VolumeMap, _Mapping]] = ..., fenced: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ...) -> None: ...
+    sector_bytes: int
+    def __init__(self, attachment: _Optional[_Union[Attachment, _Mapping]] = ..., map: _Optional[_Union[VolumeMap, _Mapping]] = ..., fenced: _Optional[_Iterable[_Union[Attachment, _Mapping]]] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
 
 class DetachVolumeRequest(_message.Message):
     __slots__ = ("header", "volume_id", "attachment_id", "wait_fenced", "attach_request_id")

@@ -7,6 +7,7 @@ from curve_py.proto import activity_pb2 as curve__py_dot_proto_dot_activity__pb2
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 from curve_py.proto import event_pb2 as curve__py_dot_proto_dot_event__pb2
 from curve_py.proto import gateway_pb2 as curve__py_dot_proto_dot_gateway__pb2
+from curve_py.proto import host_pb2 as curve__py_dot_proto_dot_host__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
 from curve_py.proto import qos_pb2 as curve__py_dot_proto_dot_qos__pb2
 from curve_py.proto import restore_pb2 as curve__py_dot_proto_dot_restore__pb2
@@ -62,6 +63,21 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/EnableFeature',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.EnableFeatureRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
+        self.TakeHostOrder = channel.unary_unary(
+                '/curve.v1.MetaService/TakeHostOrder',
+                request_serializer=curve__py_dot_proto_dot_host__pb2.TakeHostOrderRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_host__pb2.HostOrder.FromString,
+                _registered_method=True)
+        self.OrderHost = channel.unary_unary(
+                '/curve.v1.MetaService/OrderHost',
+                request_serializer=curve__py_dot_proto_dot_host__pb2.OrderHostRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_host__pb2.HostReport.FromString,
+                _registered_method=True)
+        self.ListHosts = channel.unary_unary(
+                '/curve.v1.MetaService/ListHosts',
+                request_serializer=curve__py_dot_proto_dot_host__pb2.ListHostsRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_host__pb2.HostList.FromString,
                 _registered_method=True)
         self.HoldName = channel.unary_unary(
                 '/curve.v1.MetaService/HoldName',
@@ -196,6 +212,11 @@ class MetaServiceStub:
         self.RenameVolume = channel.unary_unary(
                 '/curve.v1.MetaService/RenameVolume',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.RenameVolumeRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
+        self.SetSectorSize = channel.unary_unary(
+                '/curve.v1.MetaService/SetSectorSize',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.SetSectorSizeRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
                 _registered_method=True)
         self.DeleteVolume = channel.unary_unary(
@@ -519,6 +540,25 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def TakeHostOrder(self, request, context):
+        """Restarts of outdated services (host.proto). An agent under systemd waits in TakeHostOrder, and reports with its next call.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def OrderHost(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListHosts(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def HoldName(self, request, context):
         """Keeps the name of the instance in the header, or says why another instance has it.
         """
@@ -694,6 +734,13 @@ class MetaServiceServicer:
 
     def RenameVolume(self, request, context):
         """Its id and UUID stay, and its snapshots follow. EXISTS: the name is in use. CONFLICT: a user depends on the old name.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetSectorSize(self, request, context):
+        """CONFLICT while the volume is attached, published or exported.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1120,6 +1167,21 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.EnableFeatureRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
+            'TakeHostOrder': grpc.unary_unary_rpc_method_handler(
+                    servicer.TakeHostOrder,
+                    request_deserializer=curve__py_dot_proto_dot_host__pb2.TakeHostOrderRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_host__pb2.HostOrder.SerializeToString,
+            ),
+            'OrderHost': grpc.unary_unary_rpc_method_handler(
+                    servicer.OrderHost,
+                    request_deserializer=curve__py_dot_proto_dot_host__pb2.OrderHostRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_host__pb2.HostReport.SerializeToString,
+            ),
+            'ListHosts': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListHosts,
+                    request_deserializer=curve__py_dot_proto_dot_host__pb2.ListHostsRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_host__pb2.HostList.SerializeToString,
+            ),
             'HoldName': grpc.unary_unary_rpc_method_handler(
                     servicer.HoldName,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.HoldNameRequest.FromString,
@@ -1253,6 +1315,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
             'RenameVolume': grpc.unary_unary_rpc_method_handler(
                     servicer.RenameVolume,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.RenameVolumeRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'SetSectorSize': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetSectorSize,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.SetSectorSizeRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
             ),
             'DeleteVolume': grpc.unary_unary_rpc_method_handler(
@@ -1654,6 +1721,87 @@ class MetaService:
             '/curve.v1.MetaService/EnableFeature',
             curve__py_dot_proto_dot_meta__pb2.EnableFeatureRequest.SerializeToString,
             curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def TakeHostOrder(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/TakeHostOrder',
+            curve__py_dot_proto_dot_host__pb2.TakeHostOrderRequest.SerializeToString,
+            curve__py_dot_proto_dot_host__pb2.HostOrder.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def OrderHost(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/OrderHost',
+            curve__py_dot_proto_dot_host__pb2.OrderHostRequest.SerializeToString,
+            curve__py_dot_proto_dot_host__pb2.HostReport.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListHosts(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListHosts',
+            curve__py_dot_proto_dot_host__pb2.ListHostsRequest.SerializeToString,
+            curve__py_dot_proto_dot_host__pb2.HostList.FromString,
             options,
             channel_credentials,
             insecure,
@@ -2382,6 +2530,33 @@ class MetaService:
             target,
             '/curve.v1.MetaService/RenameVolume',
             curve__py_dot_proto_dot_meta__pb2.RenameVolumeRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetSectorSize(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/SetSectorSize',
+            curve__py_dot_proto_dot_meta__pb2.SetSectorSizeRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
             options,
             channel_credentials,

@@ -64,7 +64,7 @@ class BackupOrders(_message.Message):
     def __init__(self, orders: _Optional[_Iterable[_Union[BackupOrder, _Mapping]]] = ..., omitted_count: _Optional[int] = ...) -> None: ...
 
 class LoadSource(_message.Message):
-    __slots__ = ("url", "format", "version", "size_bytes", "local", "secrets", "bytes_per_second")
+    __slots__ = ("url", "format", "version", "size_bytes", "local", "secrets", "bytes_per_second", "sector_bytes")
     URL_FIELD_NUMBER: _ClassVar[int]
     FORMAT_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -72,6 +72,7 @@ class LoadSource(_message.Message):
     LOCAL_FIELD_NUMBER: _ClassVar[int]
     SECRETS_FIELD_NUMBER: _ClassVar[int]
     BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    SECTOR_BYTES_FIELD_NUMBER: _ClassVar[int]
     url: str
     format: str
     version: str
@@ -79,7 +80,8 @@ class LoadSource(_message.Message):
     local: bool
     secrets: TransferSecrets
     bytes_per_second: int
-    def __init__(self, url: _Optional[str] = ..., format: _Optional[str] = ..., version: _Optional[str] = ..., size_bytes: _Optional[int] = ..., local: _Optional[bool] = ..., secrets: _Optional[_Union[TransferSecrets, _Mapping]] = ..., bytes_per_second: _Optional[int] = ...) -> None: ...
+    sector_bytes: int
+    def __init__(self, url: _Optional[str] = ..., format: _Optional[str] = ..., version: _Optional[str] = ..., size_bytes: _Optional[int] = ..., local: _Optional[bool] = ..., secrets: _Optional[_Union[TransferSecrets, _Mapping]] = ..., bytes_per_second: _Optional[int] = ..., sector_bytes: _Optional[int] = ...) -> None: ...
 
 class Transfer(_message.Message):
     __slots__ = ("id", "kind", "state", "name", "volume_id", "url", "schedule", "started_at_ms", "ended_at_ms", "size_bytes", "done_bytes", "stored_bytes", "worker", "error", "error_kind", "remedy", "base")

@@ -60,8 +60,10 @@ _LONG_METHODS = frozenset(
     {
         "CheckCopyset",
         "EnableFeature",
+        "OrderHost",
         "ReadMetadata",
         "RestoreMetadata",
+        "TakeHostOrder",
         "TakeSyncOrders",
         "TraceVolume",
     }

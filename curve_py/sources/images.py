@@ -22,7 +22,7 @@ from curve_py.backup.patience import Patience
 from curve_py.errors import InvalidError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.sizes import format_size
-from curve_py.sources import http, staging
+from curve_py.sources import http, sector_size, staging
 from curve_py.sources.compression import decompressed
 from curve_py.sources.file import FileSource, open_file
 from curve_py.sources.formats import (
@@ -48,6 +48,7 @@ class Image:
     # Its `url` has no secret, and its `size_bytes` need not be a multiple of a sector.
     source: pb.LoadSource
     open: Callable[[], Source]
+    sector_reason: str  # a clause that explains `source.sector_bytes`
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,11 +189,15 @@ def _describe(found: _Found, open_plain: Callable[[], Source], name: str, given:
             )
         if isinstance(disk, QemuSource):
             disk.check_tail()
+        is_raw_file = image_format == "raw" and name == found.source.url and not _scheme(name)
+        found.source.sector_bytes, reason = sector_size.detect(disk, name if is_raw_file else "")
     # The metaservers' log knows only two formats of images.
     source, is_known = found.source, image_format in ("raw", "qcow2")
     source.format, source.size_bytes = image_format if is_known else "qcow2", disk.size_bytes
     source.version = replace(found.pin, format="" if is_known else image_format).text()
-    return Image(source, lambda: _disk_in(open_plain(), name, image_format, source.size_bytes))
+    return Image(
+        source, lambda: _disk_in(open_plain(), name, image_format, source.size_bytes), reason
+    )
 
 
 def _find(stack: ExitStack, text: str, secrets: pb.TransferSecrets | None) -> _Found:

@@ -24,6 +24,7 @@ from curve_py.errors import (
     UnsupportedError,
 )
 from curve_py.proto import meta_pb2, snapshot_pb2, transfer_pb2
+from curve_py.types import SMALL_SECTOR_BYTES
 from curve_py.worker.job import Job
 from curve_py.worker.stalls import Turns, Watch
 
@@ -211,6 +212,7 @@ class BackupJob(_ClaimingJob):
             taken_at_ms=snapshot.created_at_ms,
             stripe_unit_bytes=layout.stripe_unit_bytes,
             stripe_count=layout.stripe_count,
+            sector_bytes=512 if layout.sector_bytes == SMALL_SECTOR_BYTES else 4096,
             content=layout.content,
             share=snapshot.of_share,
             group=snapshot.group,

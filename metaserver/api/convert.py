@@ -119,6 +119,7 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         schedules=[schedule_message(state, each) for each in volume.schedules],
         qos=None if volume.qos == NO_LIMITS else asdict(volume.qos),
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),
+        sector_bytes=volume.sector_bytes,
     )
 
 

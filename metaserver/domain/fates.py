@@ -49,6 +49,13 @@ SIZES = Undone(
     "Later resizes are undone, except as far as a volume's data proves them.",
     "Repeat each resize before you use the volume. See: curve volume list",
 )
+SECTORS = Undone(
+    "sectors",
+    "Later changes of a sector size are undone. A recovered volume has the sector size of its "
+    "source if the backup knows that, and otherwise 4096.",
+    "Set it again with `curve volume sector-size` if a volume shows no partitions or does not "
+    "mount. Do not format such a volume.",
+)
 NAMES = Undone(
     "names",
     "Later renames are undone, so a name may mean another volume than before. Later volumes "

@@ -149,6 +149,7 @@ class MetaState:
         self.provisioned_bytes: Counter[int] = Counter()  # by pool
         self.trash: dict[int, Trashed] = {}  # by volume, in no order that replicas share
         self.attachment_count = 0
+        self.migrating: set[int] = set()  # volumes with two exclusive attachments
         self.export_changes: Counter[str] = Counter()  # by gateway, for polls that wait
         self._exports_of_gateway: dict[str, set[int]] = {}
         self._volume_id_of_name: dict[str, int] = {}
@@ -359,6 +360,8 @@ class MetaState:
             self.volume_bytes += sign * volume.size_bytes
             self.provisioned_bytes[volume.pool_id] += sign * volume.size_bytes
         self.attachment_count += sign * len(volume.attachments)
+        if volume.exclusive_attachments[1:]:
+            (self.migrating.add if sign > 0 else self.migrating.discard)(volume.volume_id)
         for publication in volume.publications:
             self._publications_of_node[publication.node_id] += sign
 

@@ -50,6 +50,7 @@ from metaserver.features.gateways.duties import Gateways
 from metaserver.features.gateways.metrics import GatewayMetrics
 from metaserver.features.gateways.rpc import GatewayCalls
 from metaserver.features.members.duties import Membership
+from metaserver.features.members.host_orders import HostCalls
 from metaserver.features.members.member_list import MemberList
 from metaserver.features.members.records import Member
 from metaserver.features.members.rpc import MemberCalls
@@ -225,6 +226,7 @@ def assemble(
         JoinCalls(*base, keys),
         LoginCalls(replicator, keys, settings.kubernetes_audience, settings.kubernetes_accounts),
         MemberCalls(*base, membership, listed, node),
+        HostCalls(*base),
         EventCalls(*base),
         RestoreCalls(*base, restore),
     ]

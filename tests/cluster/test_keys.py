@@ -47,12 +47,12 @@ RPCS = {
         CreateExport UpdateExport DeleteExport CreateSnapshots DeleteSnapshot RollbackVolume
         FlattenVolume CancelTransfer RetryTransfer PrepareWorker CreateShare UpdateShare
         PublishShare UnpublishShare CreateShareDirectory ResizeShareDirectory
-        DeleteShareDirectory""",
+        DeleteShareDirectory SetSectorSize""",
     "AaPpNS": "ResizeVolume SetVolumeContent",
     "AaNS": "OpenHeadroom",
     "Aa": "CheckCopyset TraceVolume",
     "AaPpNGW": "AttachVolume DetachVolume GetVolumeMap WatchVolumeMap ReportStall",
-    "AN": "RegisterNode FollowShares TakeSyncOrders",
+    "AN": "RegisterNode FollowShares TakeSyncOrders TakeHostOrder",
     "AS": "ShareHeartbeat TakeShare",
     "AG": "GatewayHeartbeat",
     "AaPpW": "UpdateBackupNotes",
@@ -60,7 +60,7 @@ RPCS = {
     "A": """CreatePool GrowPool UpdatePool DeletePool RecoverCopysets StartEvents DrainChunkserver
         RemoveChunkserver SetMaintenance RemoveGateway ChangeMetaservers ScheduleMetadata
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken
-        EnableFeature AdoptBackups""",
+        EnableFeature AdoptBackups OrderHost ListHosts""",
     "": """RegisterChunkserver Heartbeat ReportMisses RecordRefusal GetKeyringState
         InstallKeyring AdmitNode""",
 }

@@ -91,3 +91,14 @@ def test_a_refused_mount_option_is_named_without_its_value(node):
         node.end_use(volume)
         node.delete(volume)
     assert "hush" not in (node.directory / "csi.log").read_text()
+
+
+def test_a_class_chooses_the_sector_size(node):
+    invalid = grpc.StatusCode.INVALID_ARGUMENT
+    assert "512 or 4096" in refusal(invalid, node.create, "odd-sectors", BLOCK, sectorSize="520")
+    volume = node.create("small-sectors", XFS, sectorSize="512")
+    target = node.use(volume, XFS)
+    assert subprocess.check_output(["blockdev", "--getss", node.devices()[0].device]) == b"512\n"
+    assert b"sectsz=4096" in subprocess.check_output(["xfs_info", str(target)])
+    node.end_use(volume)
+    node.delete(volume)

@@ -10,7 +10,14 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.chunkserver.names import check_attachable
-from curve_py.cli.options import DirOption, JsonOption, ReadOnlyOption, SharedOption
+from curve_py.cli.options import (
+    DirOption,
+    JsonOption,
+    MigrateOption,
+    ReadOnlyOption,
+    SharedOption,
+    check_one_of,
+)
 from curve_py.cli.output import Output
 from curve_py.cli.volume import encryption
 from curve_py.cli.volume.fields import device_fields
@@ -33,6 +40,7 @@ class DeviceChoice(StrEnum):
     UBLK = "ublk"
 
 
+_FSTAB_OPTIONS = "_netdev,nofail,x-systemd.after=curve-agent.service,x-systemd.device-timeout=0"
 _TYPES = {
     DeviceChoice.AUTO: pb.DEVICE_TYPE_UNSPECIFIED,
     DeviceChoice.FUSE: pb.DEVICE_TYPE_FUSE,
@@ -52,6 +60,16 @@ def run(
         bool,
         typer.Option("--steal", help="Fence the volume's present user and take the volume over."),
     ] = False,
+    migrate: MigrateOption = False,
+    persist: Annotated[
+        bool,
+        typer.Option(
+            "--persist", help="Attach it at each boot, as /dev/curve/NAME, until detached."
+        ),
+    ] = False,
+    partitions: Annotated[
+        bool, typer.Option("--partitions", help="Show its partitions, or read its table again.")
+    ] = False,
     key_file: Annotated[
         Path | None,
         typer.Option(
@@ -69,16 +87,21 @@ def run(
     The node agent serves it, and is started if it does not run; it needs root. A snapshot
     VOLUME@NAME becomes a read-only device.
     """
-    if read_only and shared:
-        raise InvalidError("--read-only and --shared exclude each other.", "Give one of them.")
-    if key_file and raw:
-        raise InvalidError("--key-file and --raw exclude each other.", "Give one of them.")
+    check_one_of(read_only=read_only, shared=shared, migrate=migrate)
+    check_one_of(steal=steal, migrate=migrate)
+    check_one_of(key_file=key_file, raw=raw)
+    if key_file and (persist or partitions):
+        raise InvalidError(
+            "--persist and --partitions do not decrypt, because the agent never gets a passphrase.",
+            "Attach it once with --key-file alone. Then use --raw --persist, and /etc/crypttab.",
+        )
     passphrase = read_passphrase(key_file) if key_file else None
     directory = ClusterDirectory(dir)
     directory.load()
     Exports(directory).release(name)
     options = ["--device-type", str(device_type)] if device_type is not DeviceChoice.AUTO else []
     chosen = {"--read-only": read_only, "--shared": shared, "--steal": steal, "--raw": raw}
+    chosen |= {"--migrate": migrate, "--persist": persist, "--partitions": partitions}
     options += [option for option, is_given in chosen.items() if is_given]
     options += ["--key-file", str(key_file)] if key_file else []
     with LocalAgent(directory).ensure("volume", "attach", name, *options) as agent:
@@ -95,11 +118,19 @@ def run(
                     read_only=read_only,
                     shared=shared,
                     steal=steal,
+                    migrate=migrate,
+                    persist=persist,
+                    partitions=partitions,
                 )
 
         if passphrase:
             device, mapping = encryption.attach_and_open(
-                directory, agent, name, passphrase, attach, exclusive=not (shared or read_only)
+                directory,
+                agent,
+                name,
+                passphrase,
+                attach,
+                exclusive=not (shared or read_only or migrate),
             )
             path = f"/dev/mapper/{mapping.name}"
             fields = device_fields(device) | {
@@ -112,4 +143,10 @@ def run(
             if not raw:
                 encryption.check_needs_no_key(directory, name)
             fields = device_fields(attach())
-    Output(json).result({"device": fields}, fields["device"])
+    output, link = Output(json), fields["persistent_link"]
+    output.result({"device": fields}, link if persist else fields["device"])
+    if partitions:
+        output.note(f"Partitions: {' '.join(fields['partitions']) or 'none'}")
+    if persist:
+        source = f"{link}-part1" if fields["partitions"] else link
+        output.note(f"A line for /etc/fstab: {source} /MOUNT/POINT auto {_FSTAB_OPTIONS} 0 2")

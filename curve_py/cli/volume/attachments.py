@@ -20,12 +20,13 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
         volumes = [v for v in cluster.volumes().list() if v.attachments]
         volumes += _attached_snapshots(cluster)
     agent = LocalAgent(ClusterDirectory(dir))
-    devices: list[pb.Device] = []
+    listed = pb.ListDevicesResponse()
     if agent.is_running:
         with agent.client("volume", "attachments") as client:
-            devices = list(client.list().devices)
+            listed = client.list()
+    devices = listed.devices
     device_of = {device.attachment_id: device for device in devices}
-    rows = [
+    rows: list[tuple[object, ...]] = [
         (
             volume.name,
             a.attachment_id,
@@ -42,6 +43,9 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
         for device in devices
         if device.attachment_id not in known
     ]
+    rows += [
+        (m.volume_name, "-", "-", "-", f"{m.link} is missing. {m.reason}") for m in listed.missing
+    ]
     Output(json).table(
         {
             "attachments": [
@@ -50,6 +54,10 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
                 for a in volume.attachments
             ],
             "devices": [device_fields(device) for device in devices],
+            "missing": [
+                {"volume": m.volume_name, "link": m.link, "reason": m.reason}
+                for m in listed.missing
+            ],
         },
         ("volume", "#id", "mode", "attached by", "device here"),
         rows,
@@ -71,6 +79,6 @@ def _shown(device: pb.Device | None) -> str:
     if device is None:
         return ""
     if device.state == pb.DEVICE_STATE_SERVING:
-        return device.device
+        return device.device + f" ({device.persistent_link})" * bool(device.persistent_link)
     state = "lost" if device.state == pb.DEVICE_STATE_LOST else "starting"
     return f"{device.device or 'gone'} ({state})"

@@ -10,6 +10,7 @@ from curve_py.cli.options import (
     DirOption,
     JsonOption,
     PoolOption,
+    SectorSizeOption,
     StripeCountOption,
     StripeUnitOption,
 )
@@ -27,6 +28,7 @@ def run(
     stripe_unit: StripeUnitOption = "16MiB",
     stripe_count: StripeCountOption = 1,
     pool: PoolOption = "default",
+    sector_size: SectorSizeOption = None,
     encrypted: Annotated[
         bool,
         typer.Option(
@@ -46,6 +48,7 @@ def run(
             stripe_count=stripe_count,
             pool=pool,
             labels={LABEL: LABEL_VALUE} if encrypted else None,
+            sector_size=sector_size,
         )
     Output(json).result(
         {"volume": volume_fields(volume)},

@@ -20,7 +20,14 @@ from curve_py.cli.nvme_options import (
     HostKeyOption,
     access_of,
 )
-from curve_py.cli.options import DirOption, JsonOption, ReadOnlyOption, SharedOption
+from curve_py.cli.options import (
+    DirOption,
+    JsonOption,
+    MigrateOption,
+    ReadOnlyOption,
+    SharedOption,
+    check_one_of,
+)
 from curve_py.cli.output import Output
 from curve_py.client import AttachMode, Cluster
 from curve_py.client.directory import ClusterDirectory
@@ -59,6 +66,7 @@ def run(
     controller_key: ControllerKeyOption = None,
     read_only: ReadOnlyOption = False,
     shared: SharedOption = False,
+    migrate: MigrateOption = False,
     foreground: Annotated[
         bool, typer.Option("--foreground", help="Stay, and end the export when interrupted.")
     ] = False,
@@ -70,7 +78,10 @@ def run(
         typer.Option("--refuse", help="Fail if the volume is attached, instead of taking it over."),
     ] = False,
     steal: Annotated[
-        bool, typer.Option("--steal", help="Take it over even from a device of this machine.")
+        bool,
+        typer.Option(
+            "--steal", help="Take it over even from a device of this machine, or with --shared."
+        ),
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
@@ -78,16 +89,17 @@ def run(
     """Export a volume over NBD or NVMe/TCP, from a process of its own.
 
     An exclusive export (the default) fences the volume's present user. If that is a device of this
-    machine, it needs --steal. Volumes at one address share a process, and clients choose among them
-    by name or NQN. Unless it is on a loopback address, an NVMe/TCP export needs --allow-host or
-    --allow-any-host. A snapshot VOLUME@NAME is exported read-only.
+    machine, it needs --steal. So does --shared, to fence an exclusive user. Volumes at one address
+    share a process, and clients choose among them by name or NQN. Unless it is on a loopback
+    address, an NVMe/TCP export needs --allow-host or --allow-any-host. A snapshot VOLUME@NAME is
+    exported read-only.
     """
     if bool(nbd) == bool(nvme):
         raise typer.BadParameter("Give either --nbd ADDRESS or --nvme ADDRESS.")
     if nbd and (allow_host or any_host or host_key or controller_key):
         raise InvalidError("NBD has no hosts or keys.", "Use --nvme, or leave those options out.")
-    if read_only and shared:
-        raise InvalidError("--read-only and --shared exclude each other.", "Give one of them.")
+    check_one_of(read_only=read_only, shared=shared, migrate=migrate)
+    check_one_of(steal=steal, migrate=migrate)
     mode = AttachMode.EXCLUSIVE
     if read_only or is_snapshot_name(name):
         mode = AttachMode.READ_ONLY
@@ -99,11 +111,14 @@ def run(
     given = access_of(allow_host, any_host, host_key, controller_key)
     access = _access_at(address, given) if nvme else None
     options = _options_of(given, host_key, controller_key)
-    if not steal and mode is not AttachMode.READ_ONLY:
+    if not (steal or migrate) and mode is not AttachMode.READ_ONLY:
         _check_device(directory, name, mode)
     check_attachable(directory, name)
     exports = Exports(directory)
-    export, fenced = exports.add(name, address, str(mode), metrics, refuse, access, options)
+    refuse |= shared and not steal
+    export, fenced = exports.add(
+        name, address, str(mode), metrics, refuse, access, options, migrate
+    )
     output = Output(json)
     output.result(
         {"export": export_fields(export), "fenced": fenced},

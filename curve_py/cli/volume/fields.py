@@ -54,4 +54,7 @@ def device_fields(device: pb.Device) -> dict[str, Any]:
         "attachment_id": device.attachment_id,
         "epoch": device.epoch,
         "attached_at_ms": device.attached_at_ms,
+        "sector_bytes": device.sector_bytes,
+        "partitions": list(device.partitions),
+        "persistent_link": device.persistent_link,
     }

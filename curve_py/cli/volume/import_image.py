@@ -11,7 +11,7 @@ from curve_py.cli.backup.options import (
     RateOption,
     WaitOption,
 )
-from curve_py.cli.options import DirOption, JsonOption, PoolOption
+from curve_py.cli.options import DirOption, JsonOption, PoolOption, SectorSizeOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import following, report_load
 from curve_py.client import Cluster
@@ -32,6 +32,7 @@ def run(
     ] = "",
     size: LargerSizeOption = None,
     pool: PoolOption = "",
+    sector_size: SectorSizeOption = None,
     rate: RateOption = "0",
     wait: WaitOption = False,
     dir: DirOption = None,  # noqa: A002
@@ -43,7 +44,7 @@ def run(
     until it is loaded. A local file, a compressed image and one with --sha256 are loaded before the
     command returns.
     """
-    output = Output(json)
+    output, choices = Output(json), list[str]()
     with Cluster.connect(dir) as cluster:
         with following(output) as progress:
             volume = cluster.volumes().import_image(
@@ -55,5 +56,7 @@ def run(
                 pool=pool,
                 rate=rate,
                 progress=progress,
+                sector_size=sector_size,
+                explain=choices.append,
             )
-        report_load(cluster, volume, output, wait=wait)
+        report_load(cluster, volume, output, *choices, wait=wait)

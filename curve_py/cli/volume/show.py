@@ -44,6 +44,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
                 + ", without what it shares" * bool(volume.source or volume.snapshot_count)
                 + (f" ({missing} did not answer)" if missing else ""),
             ),
+            ("sectors", f"{volume.sector_bytes} bytes"),
             ("stripes", f"{volume.stripe_count} of {format_size(volume.stripe_unit_bytes)}"),
             *[("limits", limits)] * bool(limits),
             *[("cloned from", volume.source + " (being flattened)" * volume.flattening)]

@@ -76,7 +76,8 @@ class Maps:
             encoded,
             _qos_of(volume),
             ticket,
-            attachment.mode is AttachMode.EXCLUSIVE,
+            # R9: a deposed leader may not know of a later writer. The stores see to earlier ones.
+            attachment.mode is AttachMode.EXCLUSIVE and not attachment.was_joined,
         )
 
     def _table(self, state: MetaState, pool: Pool, count: int) -> _Table:
@@ -106,8 +107,11 @@ def _qos_of(volume: Volume) -> AttachmentQos | None:
     """Each attach and detach raises the volume's version, so all clients learn the new counts."""
     if volume.qos == NO_LIMITS:
         return None
+    # A migrating guest runs on one host at a time, so its two attachments count as one.
+    idle_count = len(volume.exclusive_attachments[1:])
     writer_count = sum(each.mode is not AttachMode.READ_ONLY for each in volume.attachments)
-    return AttachmentQos(volume.qos, max(len(volume.attachments), 1), max(writer_count, 1))
+    counts = (max(count - idle_count, 1) for count in (len(volume.attachments), writer_count))
+    return AttachmentQos(volume.qos, *counts)
 
 
 def _make_table(state: MetaState, pool: Pool, count: int) -> _Table:

@@ -44,6 +44,7 @@ class Attachment:
     fence_seq: int  # active once the volume's fenced_seq has reached it
     node_id: str = ""  # whose agent it is; a node has one attachment of a volume at most
     key: str = ""  # that has attached it; empty for the cluster's secret
+    was_joined: bool = False  # a live migration has added a second writer beside it
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,11 +8,12 @@ from typing import Any
 
 from curve_py.access.key import Role
 from curve_py.access.keyring import Adoption, Keyring
-from curve_py.errors import FencedError, InvalidError, NotFoundError
+from curve_py.errors import FencedError, InvalidError, NotFoundError, UnsupportedError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from curve_py.proto.gateway_pb2 import HostAccess
 from curve_py.service.callers import caller
+from curve_py.types import NVME_EXPORT_HOLDER, SECTOR_BYTES
 from metaserver.api.conditions import as_own_node
 from metaserver.api.convert import (
     any_content_of,
@@ -45,7 +46,8 @@ from metaserver.features.attachments.commands.publications import (
     node_to_forget,
 )
 from metaserver.features.attachments.maps import EncodedMap
-from metaserver.features.attachments.records import Attachment, Node
+from metaserver.features.attachments.records import Attachment, AttachMode, Node
+from metaserver.features.transfers.records import TransferKind
 from metaserver.features.volumes.records import VolumeContent
 from metaserver.service.acting_key import own_request_id
 from metaserver.service.metaserver import now_ms
@@ -91,6 +93,21 @@ def attachable(state: MetaState, key: KeyRecord, request: Any) -> None:
         gateway=request.gateway,
     )
     check_attach(state, key, command)
+
+
+def _check_sectors_do_not_matter(state: MetaState, request: pb.AttachVolumeRequest) -> None:
+    """A client before version 0.3.0 would give a device, or a backup, sectors of 4096 bytes."""
+    volume = state.find_volume(request.name, request.volume_id)
+    if volume is None or volume.sector_bytes == SECTOR_BYTES:
+        return
+    is_device = request.node_id or request.gateway or request.holder.startswith(NVME_EXPORT_HOLDER)
+    backups = (t for t in state.transfers.open.values() if t.kind is TransferKind.BACKUP)
+    if is_device or any(each.holder == request.holder for each in backups):
+        raise UnsupportedError(
+            f"Volume '{volume.name}' has sectors of {volume.sector_bytes} bytes, which "
+            f"{request.holder} is too old for.",
+            "Upgrade that agent, gateway, export or worker to version 0.3.0 or later.",
+        )
 
 
 def map_message(encoded: EncodedMap) -> pb.VolumeMap:
@@ -147,7 +164,15 @@ class AttachmentCalls(Calls):
             continues=request.continues_attachment_id,
             gateway=request.gateway,
             gateway_generation=request.gateway_generation if request.gateway else 0,
+            migrate=request.migrate and not request.continues_attachment_id,
         )
+        if not request.knows_sector_size:
+            _check_sectors_do_not_matter(self._state, request)
+        if command.migrate:
+            if command.mode is not AttachMode.EXCLUSIVE or command.gateway:
+                raise InvalidError("Only an exclusive attachment can migrate.")
+            await self._volume_of(request)  # a mistyped name must not begin the agreement
+            await self._meta.features.require_guards()
         answer = await self._attachments.attach(
             command, seconds_left(context), request.continues_epoch
         )
@@ -156,6 +181,7 @@ class AttachmentCalls(Calls):
             attachment=attachment_message(answer.volume, answer.attachment),
             map=map_message(self._attachments.encode_map(answer.volume, answer.attachment, issuer)),
             fenced=[attachment_message(answer.volume, a) for a in answer.fenced],
+            sector_bytes=answer.volume.sector_bytes,
         )
 
     @rpc(ADMINS | to(*CLIENTS, when=check_detach), VOLUME_ID)

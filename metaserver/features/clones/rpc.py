@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from curve_py.errors import InvalidError
+from curve_py.features import GUARDS
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.types import URL_CHARACTERS_MAX
@@ -13,7 +14,7 @@ from metaserver.adapters.sealing import seal
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import any_content_of, check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
-from metaserver.domain.cluster import has_layers
+from metaserver.domain.cluster import automatic_features, has_layers
 from metaserver.domain.touches import NEW_VOLUME_INSIDE, SNAPSHOT, VOLUME
 from metaserver.features.backups.notes import BackupNotes
 from metaserver.features.clones.commands.clones import (
@@ -29,7 +30,7 @@ from metaserver.features.snapshots.rpc import check_named
 from metaserver.features.transfers.records import Content, Remote
 from metaserver.features.transfers.room import check_fits
 from metaserver.features.volumes.records import facts_of
-from metaserver.features.volumes.rpc import create_volume_command
+from metaserver.features.volumes.rpc import create_volume_command, usable_sector_bytes
 from metaserver.service.metaserver import DEFAULT_POOL, now_ms
 
 
@@ -95,11 +96,15 @@ class CloneCalls(Calls):
         pool = state.pool_of_name(wanted.pool_name or DEFAULT_POOL)
         if pool and request.data_bytes and not state.find_volume(wanted.name, 0):
             check_fits(state, self._meta.health, pool, request.data_bytes)
+        # What an import detects by itself must not rule out the downgrade of an upgraded cluster.
+        may_detect = (state.agreement.required | automatic_features(state)) & GUARDS.bit
+        asked_bytes = wanted.sector_bytes or (source.sector_bytes if may_detect else 0)
         command = LoadVolume(
             request_id_of(request.header),
             replace(
                 create_volume_command(request.volume, b""),
                 content=any_content_of(request.content),
+                sector_bytes=await usable_sector_bytes(self._meta, asked_bytes),
                 schedules=await self._schedules_of(request.volume.schedules),
             ),
             Remote(source.url, seal(self._credential, source.secrets), source.bytes_per_second),

@@ -126,6 +126,7 @@ def _assignment(state: MetaState, export: Export) -> pb.ExportAssignment:
         name=volume.name,
         uuid=_uuid(state, export),
         size_bytes=volume.size_bytes,
+        sector_bytes=volume.sector_bytes,
         read_only=export.read_only,
         any_host=export.any_host,
         hosts=[

@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
+from curve_py.client.findings import LONG_MIGRATION_SECONDS
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2
 from curve_py.proto.activity_pb2 import Activity, GetActivityRequest
@@ -123,6 +124,7 @@ class StatusCalls(Calls):
             features_automatic=automatic_features(state),
             copies=list(islice(self._meta.instances.copies(), _COPIES_MAX)),
             stalls=islice(stalls, _TROUBLES_MAX),
+            long_migrations=islice(_long_migrations(state), _TROUBLES_MAX),
         )
         _narrow_status(state, answer)
         return answer
@@ -212,6 +214,14 @@ def snapshot_summary(state: MetaState) -> snapshot_pb2.SnapshotSummary:
         damaged_names=[volumes[i].name for i in sorted(index.damaged)[:_TROUBLES_MAX]],
         failed_schedules=failed[:_TROUBLES_MAX],
     )
+
+
+def _long_migrations(state: MetaState) -> Iterator[str]:
+    for volume in map(state.volumes.__getitem__, sorted(state.migrating)):
+        began_at_ms = volume.exclusive_attachments[-1].attached_at_ms
+        is_long = now_ms() - began_at_ms > 1000 * LONG_MIGRATION_SECONDS
+        if is_long and is_visible(state, volume.volume_id):
+            yield volume.name
 
 
 def _transfer_summary(

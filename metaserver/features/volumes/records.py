@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from curve_py.qos import NO_LIMITS, QosLimits
-from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER
+from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, SECTOR_BYTES
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.features.attachments.records import Attachment, AttachMode, Fence, Publication
 from metaserver.features.shares.records import Share
@@ -76,6 +76,7 @@ class Volume:
     schedules: tuple[Schedule, ...] = ()  # by name
     qos: QosLimits = NO_LIMITS
     trashed: Trashed | None = None
+    sector_bytes: int = SECTOR_BYTES  # of its devices
 
     @property
     def is_plain(self) -> bool:
@@ -103,6 +104,11 @@ class Volume:
     def is_fenced(self) -> bool:
         """Whether every attachment that has ended is shut out (R12)."""
         return self.fenced_seq >= self.fence_seq or not self.was_active
+
+    @property
+    def exclusive_attachments(self) -> tuple[Attachment, ...]:
+        """There are two during a live migration."""
+        return tuple(a for a in self.attachments if a.mode is AttachMode.EXCLUSIVE)
 
     def schedule(self, name: str) -> Schedule | None:
         return next((each for each in self.schedules if each.name == name), None)

@@ -42,6 +42,7 @@ class NewVolume(shapes.Body):
     pool: shapes.Text = "default"
     stripe_unit_bytes: shapes.Count = CHUNK_BYTES
     stripe_count: shapes.Count = 1
+    sector_size: shapes.Size | None = None
 
 
 class NewName(shapes.Body):
@@ -50,6 +51,10 @@ class NewName(shapes.Body):
 
 class NewSize(shapes.Body):
     size: shapes.Size
+
+
+class NewSectorSize(shapes.Body):
+    sector_size: shapes.Size
 
 
 class NewClone(shapes.Body):
@@ -144,6 +149,13 @@ async def get_volume_usage(cluster: Cluster, name: PathName) -> VolumeUsage:
 async def resize_volume(cluster: Cluster, name: PathName, body: NewSize) -> Volume:
     """A volume can only grow."""
     return volume_of(await cluster.run(operations.resize_volume(name, body.size)))
+
+
+@router.post("/{name}/sector-size")
+@needs("SetSectorSize")
+async def set_sector_size(cluster: Cluster, name: PathName, body: NewSectorSize) -> Volume:
+    """512 or 4096. The volume must not be in use."""
+    return volume_of(await cluster.run(operations.set_sector_size(name, body.sector_size)))
 
 
 @router.patch("/{name}/qos")

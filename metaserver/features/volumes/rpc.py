@@ -12,7 +12,8 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import share_pb2
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import QosLimits, check_limits
-from curve_py.types import CHUNK_BYTES, REGION_CHUNKS
+from curve_py.sizes import parse_device_sector
+from curve_py.types import CHUNK_BYTES, REGION_CHUNKS, SECTOR_BYTES
 from metaserver.api.conditions import assigned, is_assigned, not_of_other_nodes, safe_remotes
 from metaserver.api.convert import check_reference, request_id_of, seconds_left, volume_message
 from metaserver.api.rpc import MOUNTERS, PROVISIONERS, VIEWERS, Calls, rpc, to
@@ -27,10 +28,11 @@ from metaserver.features.volumes.commands.lifecycle import (
     SetVolumeQos,
 )
 from metaserver.features.volumes.commands.renaming import RenameVolume
+from metaserver.features.volumes.commands.sector_size import SetSectorSize
 from metaserver.features.volumes.records import Volume, VolumeContent
 from metaserver.features.volumes.resize import resize
 from metaserver.service.acting_key import acting_key, own_pool
-from metaserver.service.metaserver import DEFAULT_POOL, now_ms
+from metaserver.service.metaserver import DEFAULT_POOL, Metaserver, now_ms
 from metaserver.service.passes import in_slices
 
 _LIST_DEFAULT = 1000
@@ -55,6 +57,14 @@ def create_volume_command(
     )
 
 
+async def usable_sector_bytes(meta: Metaserver, asked_bytes: int) -> int:
+    """0 asks for the default. Raises CurveError if a server is too old for small sectors."""
+    sector_bytes = parse_device_sector(asked_bytes or SECTOR_BYTES)
+    if sector_bytes != SECTOR_BYTES:
+        await meta.features.require_guards()
+    return sector_bytes
+
+
 @dataclass
 class VolumeCalls(Calls):
     _check_unmounted: Callable[[str, int, str], Awaitable[None]]  # Shares.check_unmounted
@@ -62,6 +72,8 @@ class VolumeCalls(Calls):
     @rpc(to(*PROVISIONERS, when=safe_remotes), NEW_VOLUME)
     async def CreateVolume(self, request: pb.CreateVolumeRequest, _: Any) -> pb.Volume:
         command = create_volume_command(request, request_id_of(request.header))
+        sector_bytes = await usable_sector_bytes(self._meta, request.sector_bytes)
+        command = replace(command, sector_bytes=sector_bytes)
         if request.schedules:
             await self._meta.features.require_layers()
             command = replace(command, schedules=await self._schedules_of(request.schedules))
@@ -130,6 +142,17 @@ class VolumeCalls(Calls):
         await self._check_unmounted(request.name, request.volume_id, remedy)
         return await self._change_volume(
             RenameVolume(request_id, request.name, request.volume_id, request.new_name)
+        )
+
+    @rpc(PROVISIONERS, VOLUME)
+    async def SetSectorSize(self, request: pb.SetSectorSizeRequest, _: Any) -> pb.Volume:
+        request_id = request_id_of(request.header)
+        volume = await self._volume_of(request)  # a mistyped name must not begin the agreement
+        if await usable_sector_bytes(self._meta, request.sector_bytes) == volume.sector_bytes:
+            return self._volume_message(volume)
+        sector_bytes = request.sector_bytes or SECTOR_BYTES
+        return await self._change_volume(
+            SetSectorSize(request_id, request.name, request.volume_id, sector_bytes)
         )
 
     @rpc(PROVISIONERS, VOLUME)

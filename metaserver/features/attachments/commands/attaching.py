@@ -1,6 +1,7 @@
 """The commands that attach and detach volumes, and the fences that they raise (R12).
 
-Invariants: epochs and attachment ids are never used twice; fences only rise.
+Invariants: epochs and attachment ids are never used twice; fences only rise. A volume has at most
+one exclusive attachment, or two during a live migration. No timer decides which of the two stays.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from metaserver.domain.fencing import (
     without_attachments,
 )
 from metaserver.domain.key_scope import ANOTHER_KEY, forbid, granted_modes, holds, named_attachment
-from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState, Remembered
 from metaserver.domain.touches import VOLUME, VOLUME_ID
@@ -99,6 +100,7 @@ def _needs(task: Transfer, volume: Volume) -> bool:
 # --- Commands -------------------------------------------------------------------------------------
 
 
+@since(LOG_0_3, "migrate")
 @since(LOG_0_2, "gateway", "gateway_generation", "key")
 @dataclass(frozen=True, slots=True)
 class AttachVolume(Command[Attached]):
@@ -118,13 +120,14 @@ class AttachVolume(Command[Attached]):
     gateway: str = ""  # refused unless it is active for the volume's export, in this generation
     gateway_generation: int = 0
     key: str = ""
+    migrate: bool = False  # exclusive beside the present writer; it fences no other node
 
     def signed_by(self, key_name: str) -> Self:
         return replace(self, key=key_name)
 
 
 def _holder(command: AttachVolume) -> str:
-    return joined(command.mode, command.holder)
+    return joined("migration" if command.migrate else command.mode, command.holder)
 
 
 @handles(AttachVolume, VOLUME, fates.ATTACHMENTS, "volume.attach", _holder, guard=check_attach)
@@ -135,6 +138,8 @@ def attach_volume(state: MetaState, command: AttachVolume) -> Attached:
     if volume.is_branching:
         state.postpone_if_busy(volume)
     remaining = tuple(a for a in volume.attachments if a not in fenced)
+    if command.migrate:
+        remaining = tuple(replace(a, was_joined=a.mode is command.mode) for a in remaining)
     epoch = volume.next_epoch
     fence = raised(volume.fence, [*(a.epoch for a in remaining), epoch], epoch)
     if command.revoked_max and len(fence.revoked) > command.revoked_max:
@@ -195,6 +200,9 @@ def _put_out(
     state.check_not_exported(volume)
     _check_published(volume, command)
     displaced = _displaced(volume, command.node_id, command.mode)
+    if command.migrate:
+        _check_migration(volume, [a for a in volume.attachments if a not in own], displaced)
+        return own, ()
     put_out = {publication.node_id for publication in displaced}
     others = [a for a in volume.attachments if a not in own]
     conflicts = conflicting(others, command.mode)
@@ -204,14 +212,34 @@ def _put_out(
             user = f"attached {fenced[0].mode} by {fenced[0].holder}"
         else:
             user = f"published to node {displaced[0].node_id}"
+        is_by_hand = not (volume.publications or command.published)
         raise RefusedError(
             Reason.CONFLICT,
             f"Volume '{volume.name}' is {user}.",
             f"{freeing(volume, next(iter(fenced), None))}; `curve volume attach --steal` takes "
-            "it over.",
+            "it over." + " For a live migration, use --migrate." * is_by_hand,
         )
     # A node has one attachment: a new one, of an agent that was started again, replaces it.
     return (*own, *fenced), displaced
+
+
+def _check_migration(
+    volume: Volume, others: Iterable[Attachment], displaced: tuple[Publication, ...]
+) -> None:
+    writers = [a for a in others if a.mode is not AttachMode.READ_ONLY]
+    if displaced:
+        cause = f"published to node {displaced[0].node_id}"
+        remedy = "Use a ReadWriteMany block claim, or publish it --shared to both nodes."
+    elif any(a.mode is AttachMode.SHARED for a in writers):
+        cause, remedy = "attached shared", "Use --shared on the new host too."
+    elif len(writers) > 1:
+        cause = f"migrating already, from {writers[0].holder} to {writers[1].holder}"
+        remedy = "Detach it on the host that no longer runs the guest."
+    else:
+        return
+    raise RefusedError(
+        Reason.CONFLICT, f"Volume '{volume.name}' cannot migrate, because it is {cause}.", remedy
+    )
 
 
 @dataclass(frozen=True, slots=True)

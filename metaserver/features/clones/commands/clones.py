@@ -121,6 +121,7 @@ def _copy_to_pool(
         labels=command.labels,
         content=snapshot.content,
         region_chunks=snapshot.region_chunks,
+        sector_bytes=snapshot.sector_bytes,
         schedules=command.schedules,
     )
     content = Content("snapshot", str(snapshot.volume_id), snapshot.size_bytes)
@@ -150,6 +151,7 @@ def is_current_base(state: MetaState, base: Volume) -> bool:
         and state.lineage.parent_of(volume.volume_id) == base.volume_id
         and facts.idle_epoch == volume.next_epoch
         and (base.size_bytes, base.content) == (volume.size_bytes, volume.content)
+        and base.sector_bytes == volume.sector_bytes
     )
 
 
@@ -194,6 +196,7 @@ def rollback_volume(state: MetaState, command: RollbackVolume) -> Volume:
         without_attachments(volume, ()),  # of a share's server
         publications=(),
         content=snapshot.content,
+        sector_bytes=snapshot.sector_bytes,
         branch=branch,
         version=branch.serial,
     )

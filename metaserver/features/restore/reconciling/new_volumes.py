@@ -11,6 +11,7 @@ from dataclasses import asdict, replace
 
 from curve_py.placement import CHUNK_BYTES, region_of
 from curve_py.sizes import format_size
+from curve_py.types import SECTOR_BYTES
 from metaserver.domain.reach import copyset_count, reached_copysets, region_count
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
@@ -128,12 +129,13 @@ class NewVolumes:
     def _record(self, volume_id: int, layout: Layout) -> Volume:
         state, survey = self._state, self._survey
         chain = max((list(c.chain(volume_id)) for c in survey.traces(volume_id).values()), key=len)
-        own = chain[0]
+        own, ancestor = chain[0], self._known_ancestor(chain)
         volume = Volume(
             volume_id=volume_id,
             name=self._name(own),
             pool_id=survey.pool_of(volume_id),
-            size_bytes=self._inherited_bytes(chain),
+            size_bytes=ancestor.size_bytes if ancestor else 0,
+            sector_bytes=ancestor.sector_bytes if ancestor else SECTOR_BYTES,
             created_at_ms=self._at_ms,
             version=0,
             next_epoch=1,
@@ -194,10 +196,10 @@ class NewVolumes:
             name += "-1"
         return name
 
-    def _inherited_bytes(self, chain: Sequence[SeenLayer]) -> int:
-        """The size of the nearest ancestor that the backup knows."""
+    def _known_ancestor(self, chain: Sequence[SeenLayer]) -> Volume | None:
+        """The nearest one that the backup knows."""
         ids = (i for layer in chain for i in (layer.name_id, layer.owner_id))
-        return next((self._known[i].size_bytes for i in ids if i in self._known), 0)
+        return next((self._known[i] for i in ids if i in self._known), None)
 
     def _unfinished_branch(self, chain: Sequence[SeenLayer]) -> Branch | None:
         """Of a clone that has reached only some copysets, so that no client has attached it."""

@@ -6,6 +6,7 @@ from dataclasses import asdict, dataclass, replace
 
 from curve_py.qos import QosLimits
 from curve_py.sizes import format_size
+from curve_py.types import SECTOR_BYTES
 from metaserver.domain import fates, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import changes, joined
@@ -18,7 +19,7 @@ from metaserver.domain.limits import (
     check_size,
     possible_size,
 )
-from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
 from metaserver.domain.reach import count_for_new_volume, remove_volume, resize_needs_fence
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
@@ -29,6 +30,7 @@ from metaserver.features.snapshots.records import Schedule
 from metaserver.features.volumes.records import Deleted, Trashed, Volume, VolumeContent, freeing
 
 
+@since(LOG_0_3, "sector_bytes")
 @since(LOG_0_2, "schedules")
 @dataclass(frozen=True, slots=True)
 class CreateVolume(Command[Volume]):
@@ -43,6 +45,7 @@ class CreateVolume(Command[Volume]):
     content: VolumeContent = VolumeContent.UNKNOWN  # of a log from before it was kept
     region_chunks: int = 1  # of a log from before there were any
     schedules: tuple[Schedule, ...] = ()
+    sector_bytes: int = SECTOR_BYTES
 
 
 def size_and_pool(command: CreateVolume) -> str:
@@ -90,6 +93,7 @@ def create_volume(state: MetaState, command: CreateVolume) -> Volume:
         region_chunks=command.region_chunks,
         copyset_count=count_for_new_volume(pool),
         schedules=own_schedules,
+        sector_bytes=command.sector_bytes,
     )
     state.put_volume(volume)
     return volume
@@ -117,6 +121,7 @@ def new_relative(state: MetaState, of: Volume, at_ms: int) -> Volume:
         content=of.content,
         region_chunks=of.region_chunks,
         copyset_count=of.copyset_count,
+        sector_bytes=of.sector_bytes,
     )
 
 
