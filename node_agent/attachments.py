@@ -36,6 +36,7 @@ class Attachments:
         *,
         steal: bool = False,
         published: bool = False,
+        migrate: bool = False,
     ) -> AsyncVolume:
         """A new attachment (R12); of a record that has one it continues that one."""
         mode = AttachMode.EXCLUSIVE
@@ -45,7 +46,7 @@ class Attachments:
             mode = AttachMode.SHARED
         if not steal and not published:
             await self._check_other_agents(record)
-        request = attach_request("", mode, self._identity.holder, refuse_when_attached=not steal)
+        request = attach_request("", mode, self._identity.holder, not steal, migrate)
         request.volume_id = record.volume_id
         request.node_id = self._identity.node_id
         # Who goes on with an attachment leaves the content as it was when that was made: a

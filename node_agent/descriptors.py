@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from node_agent import handover
+from node_agent.systemd_store import SystemdStore
 
 UNKNOWN = 0  # in place of attached_at_ms: the sender or the record did not say
 
@@ -25,10 +26,12 @@ class Copy(NamedTuple):
 
 
 class Descriptors:
-    """Owns every descriptor that it is given."""
+    """Owns every descriptor that it is given. A `store` has a copy of each."""
 
-    def __init__(self) -> None:
-        self._copies: dict[str, Copy] = {}
+    def __init__(self, store: SystemdStore | None = None) -> None:
+        self._store = store
+        inherited = store.inherited() if store else ()
+        self._copies = {uuid: Copy(descriptor, time) for uuid, time, descriptor in inherited}
 
     def __bool__(self) -> bool:
         return bool(self._copies)
@@ -39,10 +42,14 @@ class Descriptors:
     def put(self, uuid: str, copy: Copy) -> None:
         self.drop(uuid)
         self._copies[uuid] = copy
+        if self._store:
+            self._store.put(uuid, copy.attached_at_ms, copy.descriptor)
 
     def drop(self, uuid: str) -> None:
         if copy := self._copies.pop(uuid, None):
             os.close(copy.descriptor)
+            if self._store:
+                self._store.drop(uuid, copy.attached_at_ms)
 
     def apply(self, message: dict[str, Any], descriptor: int) -> None:
         """Follows a message `put`, `held` or `drop`."""

@@ -61,8 +61,10 @@ def _backing_device(loop: Path) -> int:
 
 
 def main(path: str) -> int:
-    device = os.stat(path).st_rdev
-    if _is_open(device) or _is_under_loop(device):
+    name = os.path.basename(path)
+    numbers = (file.read_text() for file in Path("/sys/block", name).glob(f"{name}p*/dev"))
+    devices = [os.stat(path).st_rdev, *(os.makedev(*map(int, n.split(":"))) for n in numbers)]
+    if any(_is_open(device) or _is_under_loop(device) for device in devices):
         return 1
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_EXCL)

@@ -41,11 +41,12 @@ from curve_py.errors import (
 from curve_py.host_errors import explain, host_error, host_error_in
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto import meta_pb2
+from node_agent import partitions
 from node_agent.attachments import Attachments
 from node_agent.fuse_kind import FuseKind
 from node_agent.handover import Holder
 from node_agent.identity import Identity
-from node_agent.kinds import Keep, Kind
+from node_agent.kinds import Keep, Kind, Shape
 from node_agent.nbd_kind import NbdKind
 from node_agent.records import Record, Records
 from node_agent.removal import remove_device
@@ -92,7 +93,7 @@ class Devices:
 
     async def attach(self, request: pb.AttachDeviceRequest) -> pb.Device:
         """The device, usable. Raises CurveError."""
-        volume = await self._look_up(request.volume_name, request.volume_id)
+        volume = await self.look_up(request.volume_name, request.volume_id)
         if request.volume_uuid not in ("", volume.uuid):
             raise ConflictError(
                 f"Volume '{volume.name}' is {volume.uuid} and not {request.volume_uuid}.",
@@ -109,8 +110,12 @@ class Devices:
             if known is not None and known.state == pb.DEVICE_STATE_LOST:
                 await self._end(known, force=False)
             elif known is not None:
-                return self._same(known, request)
-            return await self._make(volume, request)
+                self._check_same(known, request)
+            if known is None or known.state == pb.DEVICE_STATE_LOST:
+                known = await self._make(volume, request)
+            if request.partitions:
+                await asyncio.to_thread(partitions.show, known.device)
+            return self.message(known)
 
     async def detach(self, request: pb.DetachDeviceRequest) -> bool:
         """Whether there was a device. Raises ConflictError while it is open, unless forced."""
@@ -125,7 +130,7 @@ class Devices:
         elif self._locks or self._records.unread or may_be_abandoned:
             # Its first device may be being made, or its device has no usable record.
             try:
-                volume = await self._look_up(request.volume_name, request.volume_id)
+                volume = await self.look_up(request.volume_name, request.volume_id)
             except NotFoundError:
                 return False
             self._records.check(volume.uuid)
@@ -189,9 +194,11 @@ class Devices:
             attachment_id=record.attachment_id,
             epoch=record.epoch,
             attached_at_ms=record.attached_at_ms,
+            sector_bytes=served.volume.sector_bytes if served.volume else 0,
+            partitions=() if gone else partitions.listed(served.device).values(),
         )
 
-    def _same(self, known: Served, request: pb.AttachDeviceRequest) -> pb.Device:
+    def _check_same(self, known: Served, request: pb.AttachDeviceRequest) -> None:
         record = known.record
         if (record.read_only, record.shared) != (request.read_only, request.shared):
             has = "read-only" if record.read_only else "shared" if record.shared else "exclusive"
@@ -208,7 +215,6 @@ class Devices:
             raise UnavailableError(
                 f"{known.device} is not served yet: no metaserver answers.", "Try again."
             )
-        return self.message(known)
 
     async def _kind_for(self, asked: pb.DeviceType) -> Kind:
         """Raises UnsupportedError, HostExhaustedError."""
@@ -223,7 +229,7 @@ class Devices:
             raise found
         raise UnsupportedError(choice.reason, "See `curve node doctor`.")
 
-    async def _look_up(self, name: str, volume_id: int) -> meta_pb2.Volume:
+    async def look_up(self, name: str, volume_id: int) -> meta_pb2.Volume:
         if not name and not volume_id:
             raise InvalidError("A volume is named by its name or its id.")
         request = meta_pb2.GetVolumeRequest(name=name, volume_id=volume_id)
@@ -264,7 +270,7 @@ class Devices:
 
     # --- Made -----------------------------------------------------------------------------------
 
-    async def _make(self, volume: meta_pb2.Volume, request: pb.AttachDeviceRequest) -> pb.Device:
+    async def _make(self, volume: meta_pb2.Volume, request: pb.AttachDeviceRequest) -> Served:
         kind = await self._kind_for(request.device_type)
         record = Record(
             volume_id=volume.id,
@@ -283,13 +289,14 @@ class Devices:
             lambda: self._changed(volume.id),
             steal=request.steal,
             published=request.published,
+            migrate=request.migrate,
         )
         record = _continued(record, opened)
         self._making.add(record.volume_uuid)
-        export = 0
+        export, shape = 0, Shape(opened.size, opened.sector_bytes, request.partitions)
         try:
             export, record = await asyncio.to_thread(
-                kind.make, record, opened.handle, opened.size, self._keep_for(kind)
+                kind.make, record, opened.handle, shape, self._keep_for(kind)
             )
             served = await self._as_served(record, kind)
         except BaseException as error:
@@ -304,7 +311,7 @@ class Devices:
         self._making.discard(record.volume_uuid)
         self._changed(record.volume_id)  # what happened while it was not known yet
         _log.info("attached", extra={"volume": record.volume_name, "device": served.device})
-        return self.message(served)
+        return served
 
     async def _unmake(self, begun: Served) -> None:
         """Undoes a failed attach. The host may still lack what made it fail, so the search for a

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from curve_py.client import block_device
 from curve_py.proto import agent_pb2 as pb
-from node_agent.kinds import Keep, Kind
+from node_agent.kinds import Keep, Kind, Shape
 from node_agent.records import Record
 
 _BLOCK = Path("/sys/block")
@@ -39,12 +39,13 @@ class FuseKind(Kind):
         entries = os.listdir("/sys/block")
         return [int(e[4:]) for e in entries if e.startswith("loop") and e[4:].isdigit()]
 
-    def make(self, record: Record, volume: int, size_bytes: int, keep: Keep) -> tuple[int, Record]:
+    def make(self, record: Record, volume: int, shape: Shape, keep: Keep) -> tuple[int, Record]:
         uuid, read_only = record.volume_uuid, record.read_only
         export = self._node.fuse_start(volume, uuid, read_only)
         try:
             self._holder.put(uuid, self._node.fuse_fd(export), record.attached_at_ms)
-            made = replace(record, number=self._node.fuse_attach(export, uuid, read_only))
+            options = read_only, shape.sector_bytes, shape.partitions
+            made = replace(record, number=self._node.fuse_attach(export, uuid, *options))
             keep(made)
         except BaseException:
             self._node.fuse_stop(export)

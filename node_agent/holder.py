@@ -2,11 +2,12 @@
 
 Owns: the worker process, and a duplicate of each descriptor without which a device would die with
 the worker. A worker that exits unasked is started again at once and takes up the devices; SIGHUP
-replaces it, which is how a new version is put in place. SIGTERM and SIGINT stop it, and then this
-process. Invariants: a worker serves only while its holder has the directory's lock, and has exited
-before the lock is handed over (succession.py); a holder leaves devices behind only with a process
-that has all their descriptors. Nothing but the standard library is loaded here, so that there is
-little to go wrong. Thread: one; it waits in poll.
+replaces it. SIGTERM and SIGINT stop it, and then this process. Under systemd, SIGINT announces a
+restart of the unit, and the devices stay for the next holder. Invariants: a worker serves only
+while its holder has the directory's lock, and has exited before the lock is handed over
+(succession.py); a holder leaves devices behind only with a process that has all their descriptors.
+Nothing but the standard library is loaded here, so that there is little to go wrong. Thread: one;
+it waits in poll.
 """
 
 from __future__ import annotations
@@ -32,7 +33,9 @@ from node_agent.followers import Followers
 from node_agent.handover import WORKER_MODULE
 from node_agent.signals import Signals
 from node_agent.succession import Succession
+from node_agent.systemd_store import SystemdStore
 
+_RESTART_CODE = 75  # the unit's RestartForceExitStatus
 _PAUSE_SECONDS = 0.2
 _PAUSE_SECONDS_MAX = 5.0
 _START_REMEDY = (
@@ -80,7 +83,8 @@ class Supervisor:
 
     def __init__(self, arguments: Sequence[str]) -> None:
         self._arguments = list(arguments)
-        self._held = Descriptors()
+        self._store = SystemdStore.of_unit()
+        self._held = Descriptors(self._store)
         self._signals = Signals()
         self._worker: _Worker | None = None
         self._succession: Succession | None = None  # from a worker's first claim on
@@ -100,7 +104,8 @@ class Supervisor:
                 self._start_worker()
             self._wait()
             self._take_signals()
-            self._look_after_worker()
+            if self._code != _RESTART_CODE:
+                self._look_after_worker()
             if not self._is_done:
                 self._decide()
         self._kill_worker()
@@ -133,8 +138,16 @@ class Supervisor:
                     self._send_kill(self._worker)  # the way of replacement is always the same
             elif self._is_stopping:
                 self._is_done = True
+            elif number == signal.SIGINT and self._survives_restart:
+                _log.info("restarting: systemd keeps the devices")
+                self._is_done, self._code = True, _RESTART_CODE
             else:
                 self._stop_asked_at = time.monotonic()
+
+    @property
+    def _survives_restart(self) -> bool:
+        succession = self._succession
+        return self._store is not None and (succession is None or succession.can_hand_over)
 
     # --- The worker -----------------------------------------------------------------------------
 

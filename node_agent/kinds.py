@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 
 from curve_py.client.native import VolumeNode
 from curve_py.proto import agent_pb2 as pb
@@ -21,6 +21,14 @@ Keep = Callable[[Record], None]
 
 _TRIES_MAX = 50
 _PAUSE_SECONDS = 0.02
+
+
+class Shape(NamedTuple):
+    """What a new device shows."""
+
+    size_bytes: int
+    sector_bytes: int
+    partitions: bool  # the kernel may read the partition table by itself
 
 
 class Kind(ABC):
@@ -54,7 +62,7 @@ class Kind(ABC):
         """Of all devices of this type on the machine, whosever they are."""
 
     @abstractmethod
-    def make(self, record: Record, volume: int, size_bytes: int, keep: Keep) -> tuple[int, Record]:
+    def make(self, record: Record, volume: int, shape: Shape, keep: Keep) -> tuple[int, Record]:
         """The export, and the record with the device's number. Leaves nothing when it raises, but
         perhaps what a kernel call that was cut off still makes. Raises CurveError.
         """

@@ -16,7 +16,8 @@ from dataclasses import replace
 from curve_py.client import kernel_nbd
 from curve_py.errors import BusyError, CurveError, CurveIoError, NotFoundError, UnsupportedError
 from curve_py.proto import agent_pb2 as pb
-from node_agent.kinds import Keep, Kind
+from node_agent import partitions
+from node_agent.kinds import Keep, Kind, Shape
 from node_agent.records import Record
 
 _TRIES_MAX = 50
@@ -42,7 +43,7 @@ class NbdKind(Kind):
     def numbers(self) -> list[int]:
         return []  # a record names each: no strays
 
-    def make(self, record: Record, volume: int, size_bytes: int, keep: Keep) -> tuple[int, Record]:
+    def make(self, record: Record, volume: int, shape: Shape, keep: Keep) -> tuple[int, Record]:
         if missing := kernel_nbd.missing():
             raise UnsupportedError(
                 missing, "Try: modprobe nbd max_part=0; see `curve node doctor`."
@@ -51,8 +52,11 @@ class NbdKind(Kind):
         for number in kernel_nbd.free_numbers():
             made = replace(record, number=number)
             keep(made)
+            partitions.hide(self.path(number))  # of a device that was disconnected by force
             try:
-                descriptor = kernel_nbd.connect(number, uuid, size_bytes, flags)
+                descriptor = kernel_nbd.connect(
+                    number, uuid, shape.size_bytes, flags, shape.sector_bytes
+                )
                 return self._node.nbd_serve(volume, descriptor, record.read_only), made
             except BusyError:  # somebody was quicker
                 continue
@@ -89,6 +93,7 @@ class NbdKind(Kind):
             self._disconnect(number)
         elif not self._close_last(number, uuid):
             raise BusyError(f"{self.path(number)} is held open.")
+        partitions.hide(self.path(number))  # the kernel would show them for the next volume
 
     def _close_last(self, number: int, uuid: str) -> bool:
         """The kernel knows who has it open: it goes with the last one, and that is to be us."""

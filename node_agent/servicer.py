@@ -14,6 +14,7 @@ from curve_py.proto.agent_pb2_grpc import NodeAgentServicer
 from curve_py.version import VERSION
 from node_agent.devices import Devices
 from node_agent.handover import Holder
+from node_agent.persistence import Persistence
 from node_agent.settings import AgentSettings
 from node_agent.share_routes import ShareRoutes
 
@@ -24,24 +25,32 @@ class AgentServicer(NodeAgentServicer):
     """One per process."""
 
     def __init__(
-        self, devices: Devices, shares: ShareRoutes, settings: AgentSettings, holder: Holder
+        self,
+        devices: Devices,
+        persistence: Persistence,
+        shares: ShareRoutes,
+        settings: AgentSettings,
+        holder: Holder,
     ) -> None:
         self._devices, self._node_id = devices, settings.node_id
         self._device_type = settings.device_type
         self._holder = holder
-        self._shares = shares
+        self._shares, self._persistence = shares, persistence
 
     async def Attach(self, request: pb.AttachDeviceRequest, _: Any) -> pb.Device:
         # What was begun ends, also when the caller has gone: asked again, it has the device.
-        return await asyncio.shield(self._devices.attach(request))
+        return await asyncio.shield(self._persistence.attach(request))
 
     async def Detach(self, request: pb.DetachDeviceRequest, _: Any) -> pb.DetachDeviceResponse:
-        return pb.DetachDeviceResponse(found=await asyncio.shield(self._devices.detach(request)))
+        return pb.DetachDeviceResponse(
+            found=await asyncio.shield(self._persistence.detach(request))
+        )
 
     async def List(self, _request: pb.ListDevicesRequest, _: Any) -> pb.ListDevicesResponse:
         return pb.ListDevicesResponse(
             node_id=self._node_id,
-            devices=self._devices.messages(),
+            devices=map(self._persistence.described, self._devices.messages()),
+            missing=self._persistence.missing(),
             version=VERSION,
             shares=self._shares.messages(),
         )

@@ -13,6 +13,7 @@ from pydantic import Field, IPvAnyAddress, model_validator
 
 from curve_py.config import Addresses, ServiceSettings, UserPath
 from curve_py.types import NODE_CHARACTERS_MAX
+from node_agent.device_links import SYSTEM_FOLDER
 from node_agent.io_threads import THREADS_MAX
 
 _SOCKET_BYTES_MAX = 107
@@ -39,6 +40,11 @@ class AgentSettings(ServiceSettings):
     )
     device_type: Literal["auto", "fuse", "nbd", "ublk"] = Field(
         "auto", description="Device type for requests that name none: auto, fuse, nbd or ublk."
+    )
+    device_links: UserPath = Field(
+        SYSTEM_FOLDER,
+        description="Directory for the links of persistent volumes. systemd can wait for them only "
+        "in the default one.",
     )
     io_threads: int = Field(
         0,

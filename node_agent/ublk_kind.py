@@ -17,7 +17,6 @@ import logging
 import os
 import secrets
 import stat
-import subprocess
 import sys
 import threading
 import time
@@ -41,13 +40,13 @@ from curve_py.kernel_ublk import Feature, block_entry, character_entry
 from curve_py.proto import agent_pb2 as pb
 from node_agent import device_users
 from node_agent.handover import Holder
-from node_agent.kinds import Keep, Kind
+from node_agent.kinds import Keep, Kind, Shape
+from node_agent.programs import succeeds
 from node_agent.records import Record
 
 _NUMBERS = range(1 << 19, 1 << 20)  # chosen at random, so that a name is not reused soon
 _LOCKS = 64
 _RECOVERY_SECONDS = 120.0  # Linux 6.12 may need a request timeout of 30 s to notice a dead server
-_PROGRAM_SECONDS = 20.0
 _OPEN_SECONDS = 1.0  # udev opens a device for a moment
 _PAUSE_SECONDS = 0.02
 _log = logging.getLogger(__name__)
@@ -99,7 +98,7 @@ class UblkKind(Kind):
             )
         return bool(numbers)
 
-    def make(self, record: Record, volume: int, size_bytes: int, keep: Keep) -> tuple[int, Record]:
+    def make(self, record: Record, volume: int, shape: Shape, keep: Keep) -> tuple[int, Record]:
         finding, _ = probe_ublk()
         if not finding.ok:
             raise UnsupportedError(finding.detail, finding.remedy)
@@ -109,7 +108,9 @@ class UblkKind(Kind):
                 self._changing(record, "started"),
                 self._new_export(record, volume, kernel_ublk.QUEUE_DEPTH) as export,
             ):
-                kernel_ublk.start(record.number, size_bytes, record.read_only)
+                kernel_ublk.start(
+                    record.number, shape.size_bytes, record.read_only, shape.sector_bytes
+                )
                 _create_node(block_entry(record.number), stat.S_IFBLK)
         except BaseException:
             self.remove_remains(record)
@@ -190,7 +191,7 @@ class UblkKind(Kind):
             return True
         if Feature.SAFE_STOP_DEV in info.features:
             return kernel_ublk.stop_if_unused(number)
-        return _succeeds(sys.executable, "-IS", device_users.__file__, self.path(number))
+        return succeeds(sys.executable, "-IS", device_users.__file__, self.path(number))
 
     def remove_remains(self, record: Record) -> None:
         with contextlib.suppress(CurveError):
@@ -271,17 +272,7 @@ def _tune_queue(number: int) -> None:
     """
     script = 'echo none >"$0/queue/scheduler" && echo "$1" >"$0/queue/nr_requests"'
     with contextlib.suppress(OSError):
-        if _succeeds(
-            "sh", "-c", script, str(block_entry(number)), f"{kernel_ublk.QUEUE_DEPTH - 1}"
-        ):
+        if succeeds("sh", "-c", script, str(block_entry(number)), f"{kernel_ublk.QUEUE_DEPTH - 1}"):
             return
     extra = {"device": block_entry(number).name, "remedy": "Give the agent a writable /sys."}
     _log.warning("a device keeps the kernel's default I/O scheduler", extra=extra)
-
-
-def _succeeds(*command: str) -> bool:
-    """A program that waits for a device cannot be killed, so it is left to exit by itself."""
-    try:
-        return subprocess.Popen(command).wait(_PROGRAM_SECONDS) == 0
-    except subprocess.TimeoutExpired:
-        return False

@@ -38,8 +38,10 @@ from curve_py.service.structured_log import set_up_logging
 from node_agent import metrics
 from node_agent.devices import Devices
 from node_agent.handover import Claim, Holder
+from node_agent.host_orders import follow_orders
 from node_agent.identity import Identity, load_identity
 from node_agent.io_threads import automatic_threads
+from node_agent.persistence import Persistence
 from node_agent.records import Records
 from node_agent.servicer import AgentServicer
 from node_agent.settings import AgentSettings
@@ -139,12 +141,16 @@ async def serve(
         records.remove_all()  # they name the original's devices, which this kernel has
     holding = instance.attach_to(cluster.client)
     devices = Devices(cluster, identity, records, holder, settings.device_type)
+    persistence = Persistence(devices, settings, credential)
+    obeying = asyncio.create_task(follow_orders(cluster.client, settings.node_id))
     shares = ShareRoutes(cluster.client, settings)
     refreshing = asyncio.create_task(keep_refreshed(cluster.client, Role.NODE, settings.node_id))
     try:
         await asyncio.to_thread(records.make)
         shares.resume()
         await devices.resume()
+        if not instance.is_beside_original:
+            persistence.resume()
         metrics.register(registry, devices)
         http_address = ""
         if settings.http_listen:
@@ -153,7 +159,7 @@ async def serve(
 
             http = HttpPort(registry, lambda: Health(True, "serving"))
             http_address = await http.start(settings.http_listen)
-        servicer = AgentServicer(devices, shares, settings, holder)
+        servicer = AgentServicer(devices, persistence, shares, settings, holder)
         holder.watch(asyncio.get_running_loop(), _say_unattended)
         add_NodeAgentServicer_to_server(servicer, server)
         listen_unix(server, settings.control_socket)
@@ -179,12 +185,16 @@ async def serve(
         raise
     finally:
         refreshing.cancel()
+        obeying.cancel()
+        await persistence.stop_restoring()
         if ready is not None:
             ready.cancel()
         with contextlib.suppress(grpc.RpcError):
             await server.stop(GRACE_SECONDS)
         await shares.close()
         await devices.close()
+        with contextlib.suppress(OSError):
+            await persistence.close()
         holding.cancel()
         await cluster.close()
         if http is not None:

@@ -32,6 +32,11 @@ from curve_py.programs import find_program, run_program
 
 USER = "curve"
 _STOP_SECONDS = 30
+# The files of curve_py/host/system: where each is installed, and its mode.
+_SYSTEM_FILES = {
+    "needrestart.conf": ("etc/needrestart/conf.d/curve.conf", 0o644),
+    "curve-fstab": ("etc/systemd/system-generators/curve-fstab", 0o755),
+}
 
 
 def unit_name(service: str) -> str:
@@ -121,11 +126,16 @@ class Services:
         write_durably(self._layout.settings_file(service), "".join(lines) + tables)
 
     def write_units(self) -> None:
-        """Also those of the optional services, which stay disabled."""
+        """Also those of the optional services, which stay disabled, and _SYSTEM_FILES."""
         self._layout.units_dir.mkdir(parents=True, exist_ok=True)
         for unit in (resources.files("curve_py.host") / "units").iterdir():
             text = re.sub(r"/(opt|etc|var/lib)/curve/\S+", self._installed_path, unit.read_text())
             write_durably(self._layout.units_dir / unit.name, text)
+        for name, (place, mode) in _SYSTEM_FILES.items():
+            path = self._layout.root / place
+            path.parent.mkdir(parents=True, exist_ok=True)
+            write_durably(path, (resources.files("curve_py.host") / "system" / name).read_text())
+            path.chmod(mode)
 
     def write_drop_in(self, service: str, content: str) -> None:
         folder = self._layout.units_dir / f"{unit_name(service)}.d"
@@ -205,6 +215,8 @@ class Services:
             unit.unlink()
         for folder in self._layout.units_dir.glob("curve-*.service.d"):
             shutil.rmtree(folder)
+        for place, _ in _SYSTEM_FILES.values():
+            (self._layout.root / place).unlink(missing_ok=True)
         if self.uses_systemd:
             run_program("systemctl", "daemon-reload")
 

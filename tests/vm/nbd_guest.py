@@ -56,6 +56,26 @@ def load_module(name: str = "nbd") -> None:
             raise RuntimeError(os.strerror(ctypes.get_errno()))
 
 
+def small_sectors(cluster: Cluster, agent: AgentClient, kind: pb.DeviceType) -> None:
+    """A partition that is open holds its device, and goes with it."""
+    cluster.volumes().create("small", "16MiB", sector_size=512)
+    partition = bytes.fromhex("00000000 83000000 3f000000 00100000")
+    with cluster.volumes().open("small") as volume:
+        volume.write(0, bytes(446) + partition + bytes(48) + b"\x55\xaa")
+    device = agent.attach(
+        volume_name="small", device_type=kind, partitions=True, seconds=STEP_SECONDS
+    )
+    assert run("blockdev", "--getss", device.device).strip() == "512"
+    [path] = device.partitions
+    run("dd", "if=/bin/sh", f"of={path}", "bs=512", "count=3", "oflag=direct")
+    with open(path, "rb"):
+        refused(lambda: agent.detach(volume_name="small", seconds=STEP_SECONDS), ConflictError)
+    assert agent.detach(volume_name="small", seconds=STEP_SECONDS)
+    assert not Path("/sys/class/block", Path(path).name).exists()
+    with cluster.volumes().open("small") as volume:
+        assert volume.read(63 * 512, 1536) == Path("/bin/sh").read_bytes()[:1536]
+
+
 def is_chosen() -> None:
     found = examine()
     say(f"NOTE {found.chosen}: {found.reason}")
@@ -304,6 +324,7 @@ def main() -> None:
         step("detach", lambda: agent.detach(volume_name="v", seconds=STEP_SECONDS))
         step("nothing is left", nothing_left)
         step("read-only", lambda: read_only(agent))
+        step("512-byte sectors", lambda: small_sectors(cluster, agent, pb.DEVICE_TYPE_NBD))
         step("no error in the kernel's log", no_errors_before_theft)
         step("a volume that is taken over is lost", lambda: stolen(cluster, agent))
         step("nothing is left", nothing_left)

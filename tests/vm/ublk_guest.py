@@ -268,6 +268,7 @@ def main() -> None:
         step("no detach under a loop device", lambda: held_by_loop_device(agent, device))
         step("detach", lambda: detach(agent))
         step("read-only, fsck", lambda: common.read_only(agent))
+        step("512-byte sectors", lambda: common.small_sectors(cluster, agent, pb.DEVICE_TYPE_UBLK))
         step("no error in the kernel's log", common.no_errors_before_theft)
         step("forced detach while the cluster is down", lambda: force_without_cluster(agent))
         step("a volume that is taken over is lost", lambda: common.stolen(cluster, agent))

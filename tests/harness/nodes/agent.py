@@ -49,15 +49,16 @@ def fio() -> str:
 class Node:
     """An agent of its own, as if of another machine."""
 
-    def __init__(self, cluster_directory: Path, name: str) -> None:
+    def __init__(self, cluster_directory: Path, name: str, secret: Path | None = None) -> None:
         # Short: the path of a unix socket is.
         self.directory = Path(tempfile.mkdtemp(prefix="curve-agent-"))
         description = json.loads((cluster_directory / "cluster.json").read_text())
         addresses = [server["grpc_address"] for server in description["metaservers"]]
         config = self.directory / "agent.toml"
         config.write_text(
-            f"secret_file = {json.dumps(str(cluster_directory / 'secret'))}\n"
+            f"secret_file = {json.dumps(str(secret or cluster_directory / 'secret'))}\n"
             f"directory = {json.dumps(str(self.directory))}\n"
+            f"device_links = {json.dumps(str(self.directory / 'links'))}\n"
             f"metaservers = {json.dumps(addresses)}\nnode_id = {json.dumps(name)}\n"
         )
         self.log = open(self.directory / "log", "ab")  # noqa: SIM115
@@ -73,6 +74,15 @@ class Node:
         )
         self.agent = AgentClient(self.directory / "agent.sock")
         eventually(self.answers, "the agent does not start: " + self._said())
+
+    def stop(self) -> None:
+        self.holder.terminate()
+        self.holder.wait(WAIT_SECONDS)
+        self.agent.close()
+
+    def curve(self, cluster, *words: str) -> subprocess.CompletedProcess[str]:
+        """Runs the command on this node."""
+        return cluster.run(*words, prefix=["env", f"CURVE_AGENT={self.agent.socket}"])
 
     def answers(self) -> bool:
         try:

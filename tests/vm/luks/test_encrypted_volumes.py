@@ -14,6 +14,8 @@ from vm.common.guest_bed import PROGRAMS
 from vm.common.remote import eventually_in_guest
 from vm.nvme.nvme_claim import Claim
 
+from curve_py.errors import ConflictError
+
 # A signal, unlike the default method, lets the fixtures keep the logs.
 pytestmark = pytest.mark.timeout(1200, method="signal")
 
@@ -201,3 +203,12 @@ def test_volumes_outlive_the_driver_the_agent_and_a_fence(bed, node):
         volume.mount()  # the Pod's dead mount still holds the old mapping
         verify(node, f"{volume.path}/file")
         volume.delete()
+
+
+def test_the_decrypted_device_has_the_sectors_of_its_volume(bed, node):
+    curve(bed, node, "create small-sectors 32MiB --encrypted --sector-size 512")
+    path = curve(bed, node, f"attach small-sectors --key-file {KEY}").strip()
+    assert node.shell(f"blockdev --getss {path}").strip() == "512"
+    curve(bed, node, "detach small-sectors")
+    with pytest.raises(ConflictError, match="encrypted"):
+        bed.cluster.volumes().set_sector_size("small-sectors", 4096)

@@ -28,6 +28,14 @@ def test_a_discovered_subsystem_is_the_volume(bed, volume, host):
         assert opened.read(VOLUME_BYTES - MIB, MIB) == data
 
 
+def test_small_sectors_are_written_one_by_one(bed, volume, host):
+    bed.cluster.volumes().set_sector_size(volume, 512)
+    disk = host.connect(bed.export(volume))
+    assert host.shell(f"blockdev --getss {disk.path}").strip() == "512"
+    assert disk.size_bytes() == VOLUME_BYTES
+    Fio(host, disk.path, MIB, "--bs=512", "--iodepth=32").finish()
+
+
 def test_the_printed_command_connects(bed, volume, host):
     output = bed.curve(f"volume export {volume} --nvme tcp:{HOST}:0 --allow-any-host")
     ((command, nqn),) = re.findall(r"(nvme connect .* -n (\S+).*)", output)
