@@ -58,6 +58,7 @@ class _Root(_Group):
         "join": "cluster.join",
         "join-token": "cluster.join_token",
         "leave": "cluster.leave",
+        "upgrade": "cluster.upgrade",
         "status": "cluster.status",
         "health": "cluster.health",
         "events": "cluster.events",
@@ -108,6 +109,7 @@ _GROUPS = {
             "show": "volume.show",
             "resize": "volume.resize",
             "rename": "volume.rename",
+            "sector-size": "volume.sector_size",
             "qos": "volume.qos",
             "delete": "volume.delete",
             "attach": "volume.attach",
@@ -287,7 +289,11 @@ _GROUPS = {
     "node": _group("This machine as a user of volumes.", {"doctor": "node.doctor"}, local=True),
     "internal": _group(
         "For programs of this project.",
-        {"map-feed": "internal.map_feed", "exporter": "internal.exporter"},
+        {
+            "map-feed": "internal.map_feed",
+            "exporter": "internal.exporter",
+            "host-services": "internal.host_services",
+        },
         local=True,
         hidden=True,
     ),

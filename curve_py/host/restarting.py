@@ -1,0 +1,173 @@
+"""Finds the services of this host that run replaced code, and restarts one of them.
+
+A service is *outdated* if it has mapped a program or a library that was replaced since, or another
+installation of Curve than this one. A restart makes that false, so an upgrade keeps no state. The
+caller decides whether the cluster can spare the service. Needs root and systemd. Blocks.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import subprocess
+import time
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+import urllib3
+
+from curve_py import _native
+from curve_py.client.agent import AgentClient
+from curve_py.client.doctor import choose
+from curve_py.errors import CurveError, UnavailableError
+from curve_py.host.host import locked
+from curve_py.host.layout import Layout
+from curve_py.host.services import Services, unit_name
+from curve_py.local.processes import clean_environment, console_script
+from curve_py.programs import run_program
+from curve_py.proto import agent_pb2
+from curve_py.proto import host_pb2 as pb
+
+# By then the metaservers have heard of the restart, so the health that they report is current.
+_SETTLE_SECONDS = 10.0
+_ASK_SECONDS = 2.0
+_KEEPER_SECONDS = 120.0
+_PROBES = {"metaserver": "/healthz", "chunkserver": "/readyz"}
+_REPLACED = re.compile(r"(?m) /\S*(\.so[.\d]*|/python[.\d]*) \(deleted\)$")
+_NATIVE_FOLDER = re.compile(r"(?m) (/.*/curve_py/_native)/")
+
+
+def kind_of(service: str) -> str:
+    return re.sub(r"-\d+$", "", service)
+
+
+class HostServices:
+    def __init__(self, layout: Layout) -> None:
+        self._layout = layout
+
+    def report(self, restart: str = "") -> pb.HostReport:
+        """Begins to restart the service `restart` if it is outdated. Raises CurveError, OSError."""
+        names = self._layout.services()
+        if restart in names:
+            with locked(self._layout):
+                found = self._describe(restart)
+                if found.outdated and not found.obstacle:
+                    self._restart(restart)
+        return pb.HostReport(services=map(self._describe, names))
+
+    def _describe(self, name: str) -> pb.HostService:
+        unit = _properties(name)
+        is_changing = unit["Job"] not in ("", "0")
+        if is_changing or unit["ActiveState"] != "active":
+            is_stopped = not is_changing and unit["ActiveState"] in ("inactive", "failed")
+            return pb.HostService(name=name, stopped=is_stopped)
+        age_seconds = time.monotonic() - int(unit["ActiveEnterTimestampMonotonic"]) / 1e6
+        outdated = _is_outdated(unit["MainPID"])
+        if name != "agent":
+            ready = age_seconds >= _SETTLE_SECONDS and self._answers_probe(name)
+            return pb.HostService(name=name, outdated=outdated, ready=ready)
+        devices = self._devices()
+        outdated |= not _uses_systemd_store(unit["MainPID"])
+        is_starting = any(each.state == agent_pb2.DEVICE_STATE_STARTING for each in devices or ())
+        return pb.HostService(
+            name=name,
+            outdated=outdated,
+            ready=devices is not None and not is_starting,
+            obstacle=self._obstacle(devices) if outdated else "",
+        )
+
+    def _answers_probe(self, name: str) -> bool:
+        settings = tomllib.loads(self._layout.settings_file(name).read_text())
+        address, path = settings.get("http_listen"), _PROBES.get(kind_of(name))
+        if not (address and path):
+            return True
+        try:
+            url = f"http://{address}{path}"
+            return urllib3.request("GET", url, timeout=_ASK_SECONDS, retries=False).status == 200
+        except urllib3.exceptions.HTTPError:
+            return False
+
+    def _devices(self) -> list[agent_pb2.Device] | None:
+        with contextlib.suppress(CurveError), AgentClient(self._agent_file("agent.sock")) as agent:
+            return list(agent.list(seconds=_ASK_SECONDS).devices)
+        return None
+
+    def _obstacle(self, devices: list[agent_pb2.Device] | None) -> str:
+        """Only FUSE devices depend on the agent's processes."""
+        names = [
+            d.volume_name for d in devices or () if d.device_type == agent_pb2.DEVICE_TYPE_FUSE
+        ]
+        if devices is not None and not names:
+            return ""
+        if not choose("fuse").replaceable:
+            cause = "Linux before 6.9"
+        elif not self._agent_file("holder.sock").exists():
+            cause = "An agent of version 0.1.0"
+        else:
+            return ""
+        return f"{cause} cannot keep FUSE devices. Detach {', '.join(names) or 'them'}, or reboot."
+
+    def _restart(self, name: str) -> None:
+        if self._layout.record_file.exists():  # otherwise the units are the operator's own
+            Services(self._layout, start=True).write_units()
+        run_program("systemctl", "daemon-reload")
+        holder = _properties(name)["MainPID"]
+        if name != "agent" or _uses_systemd_store(holder) or not self._devices():
+            run_program("systemctl", "restart", "--no-block", unit_name(name))
+            return
+        with self._keeper():  # this holder would take its devices away on any other signal
+            run_program("systemctl", "kill", "--signal=KILL", unit_name(name))
+            deadline = time.monotonic() + _KEEPER_SECONDS
+            while time.monotonic() < deadline and (
+                _properties(name)["MainPID"] in (holder, "0") or self._devices() is None
+            ):
+                time.sleep(0.2)
+
+    @contextlib.contextmanager
+    def _keeper(self) -> Iterator[None]:
+        """Inside the block, another process has the descriptors of all devices. If the block is
+        interrupted, that process still waits for the next agent.
+        """
+        command = [console_script("curve-agent"), f"--keep={self._layout.agent_dir}"]
+        command.append(f"--stop-seconds={10 * _KEEPER_SECONDS}")
+        keeper = subprocess.Popen(
+            ["timeout", str(_KEEPER_SECONDS), *command],
+            env=clean_environment(),
+            stderr=subprocess.PIPE,
+            start_new_session=True,
+        )
+        try:
+            if not any(b"following the agent" in line for line in keeper.stderr or ()):
+                raise UnavailableError(
+                    "The running agent does not hand its devices over.", "Detach them, or reboot."
+                )
+            yield
+        finally:
+            keeper.terminate()
+
+    def _agent_file(self, name: str) -> Path:
+        return self._layout.agent_dir / name
+
+
+def _properties(name: str) -> dict[str, str]:
+    wanted = "--property=ActiveState,Job,MainPID,ActiveEnterTimestampMonotonic"
+    lines = run_program("systemctl", "show", wanted, unit_name(name)).stdout.splitlines()
+    return {"Job": ""} | dict(line.split("=", 1) for line in lines)
+
+
+def _is_outdated(pid: str) -> bool:
+    """Looks at the process and its children."""
+    maps = ""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        for each in (pid, *Path(f"/proc/{pid}/task/{pid}/children").read_text().split()):
+            maps += Path(f"/proc/{each}/maps").read_text(errors="replace")
+    installed = os.path.realpath(_native.__path__[0])
+    return bool(_REPLACED.search(maps) or set(_NATIVE_FOLDER.findall(maps)) - {installed})
+
+
+def _uses_systemd_store(pid: str) -> bool:
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        return b"\0NOTIFY_SOCKET=" in b"\0" + Path(f"/proc/{pid}/environ").read_bytes()
+    return True
