@@ -59,6 +59,7 @@ def three(hosts):
         host.run("mkdir -p /var/lib/dpkg/info /var/lib/dpkg/updates")
         (host.root / "var/lib/dpkg/status").touch()
         host.run("mknod /dev/fuse c 10 229 && mknod /dev/loop-control c 10 237")
+        host.run("mount --make-rshared /")  # as systemd does outside containers
     yield hosts[:3]
     hosts[0].spawn("umount -l /srv; systemctl stop curve-agent").communicate()
 
@@ -179,8 +180,8 @@ def test_the_wheel_works_with_the_oldest_dependencies_and_no_compiler(dist, tmp_
         trap 'curve down --delete' EXIT
         curve up --strict --metaservers 1 --chunkservers 1 --store-size 128MiB
         head -c 1M /dev/urandom >image && curve volume import v image && curve snapshot create v@a
-        curve backup keygen key && curve backup create v@a --to repository --key-file key
-        curve backup verify v@a --from repository --key-file key && curve status
+        curve backup keygen key && curve backup create v@a --to ./repository --key-file key
+        curve backup verify v@a --from ./repository --key-file key && curve status
     """
     environment = os.environ | {"CURVE_DIR": str(tmp_path / "cluster"), "CC": "false"}
     subprocess.run(["sh", "-ec", script], cwd=tmp_path, env=environment, check=True)
