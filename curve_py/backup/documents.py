@@ -73,6 +73,12 @@ def blocks_of(mask: int) -> list[int]:
     return [block for block in range(WINDOW_BLOCKS) if mask >> block & 1]
 
 
+def block_ranges(mask: int) -> list[tuple[int, int]]:
+    """The first block and the end of each run."""
+    firsts, lasts = blocks_of(mask & ~(mask << 1)), blocks_of(mask & ~(mask >> 1))
+    return [(first, last + 1) for first, last in zip(firsts, lasts, strict=True)]
+
+
 class Document(BaseModel):
     model_config = ConfigDict(
         defer_build=True, ser_json_bytes="hex", val_json_bytes="hex", str_max_length=4096

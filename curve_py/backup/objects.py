@@ -6,13 +6,11 @@ begins after that. Calls block and raise CurveError. Several threads may share a
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import errno
-import hashlib
 import os
 import secrets as random
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -22,6 +20,7 @@ from curve_py.errors import (
     CorruptError,
     InvalidError,
     NotFoundError,
+    UnauthenticatedError,
     UnavailableError,
     UnsupportedError,
 )
@@ -33,6 +32,7 @@ if TYPE_CHECKING:
     from types_boto3_s3.type_defs import GetObjectOutputTypeDef
 
 OBJECT_BYTES_MAX = 1024**3
+BATCH_KEYS_MAX = 1000
 # What a network or FUSE file system answers while its server is away.
 _AWAY = (errno.EIO, errno.ESTALE, errno.ENOTCONN, errno.ETIMEDOUT, errno.EHOSTDOWN)
 
@@ -55,6 +55,10 @@ class Objects(Protocol):
 
     def delete(self, key: str) -> None:
         """A missing object is no error."""
+        ...
+
+    def delete_batch(self, keys: Sequence[str]) -> list[str]:
+        """Tries to delete up to BATCH_KEYS_MAX objects with one request. Returns those left."""
         ...
 
     def keys(self, prefix: str) -> Iterator[str]:
@@ -147,8 +151,9 @@ class _InBucket:
         self._put(key, data)
 
     def _put(self, key: str, data: bytes, **options: Any) -> None:
-        # A bucket with Object Lock takes no upload without a checksum.
-        digest = base64.b64encode(hashlib.md5(data, usedforsecurity=False).digest()).decode()
+        from curve_py.backup.s3 import content_md5
+
+        digest = content_md5(data)  # A bucket with Object Lock takes no upload without one.
         with self._about(key) as arguments:
             self._check(
                 self._client.put_object(**arguments, **options, Body=data, ContentMD5=digest)
@@ -157,6 +162,18 @@ class _InBucket:
     def delete(self, key: str) -> None:
         with contextlib.suppress(NotFoundError), self._about(key) as arguments:
             self._client.delete_object(**arguments)
+
+    def delete_batch(self, keys: Sequence[str]) -> list[str]:
+        deleted: set[str] = set()
+        # Servers that lack this request, or its checksum, refuse it in many ways.
+        refusals = UnsupportedError, InvalidError, UnauthenticatedError
+        with contextlib.suppress(*refusals), self._errors():
+            answer = self._client.delete_objects(
+                Bucket=self.location.bucket,
+                Delete={"Objects": [{"Key": self._root + key} for key in keys]},
+            )
+            deleted = {each.get("Key", "") for each in answer.get("Deleted", ())}
+        return [key for key in keys if self._root + key not in deleted]
 
     def keys(self, prefix: str) -> Iterator[str]:
         return (key for key, _ in self.sizes(prefix))
@@ -222,6 +239,9 @@ class _InDirectory:
             sync_folder(path.parent)
             with contextlib.suppress(OSError):  # it is not empty
                 path.parent.rmdir()
+
+    def delete_batch(self, keys: Sequence[str]) -> list[str]:
+        return list(keys)
 
     def keys(self, prefix: str) -> Iterator[str]:
         entries: list[tuple[str, bool]] = []

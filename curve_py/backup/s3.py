@@ -9,7 +9,9 @@ several threads may share a client.
 
 from __future__ import annotations
 
+import base64
 import contextlib
+import hashlib
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -85,6 +87,15 @@ def preload() -> None:
         _LOADER.load_service_model("s3", kind, api_version=None)
 
 
+def content_md5(data: bytes) -> str:
+    return base64.b64encode(hashlib.md5(data, usedforsecurity=False).digest()).decode()
+
+
+def _add_md5(request: Any, **_: object) -> None:
+    if "Content-MD5" not in request.headers:
+        request.headers["Content-MD5"] = content_md5(request.body)
+
+
 class Bucket:
     """A connection to a bucket. What the arguments leave open comes from the usual AWS settings.
 
@@ -110,6 +121,7 @@ class Bucket:
                 "s3", endpoint_url=location.endpoint or None, config=_CONFIG.merge(Config(s3=style))
             )
             self.client.meta.events.register("before-parse.s3.ListObjectsV2", self._check_listing)
+            self.client.meta.events.register("before-sign.s3.DeleteObjects", _add_md5)
             found = session.get_credentials()
             if found is not None and found.method not in _MACHINE_ROLES:
                 frozen = found.get_frozen_credentials()
@@ -183,7 +195,7 @@ class Bucket:
         code, text = str(said.get("Code") or ""), str(said.get("Message") or "").rstrip(".")
         status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
         said_in_full = ": ".join(filter(None, (code or str(status), text[:300])))
-        if not error.operation_name.endswith(("Object", "ObjectsV2", "Bucket")):  # STS's
+        if not error.operation_name.endswith(("Object", "Objects", "ObjectsV2", "Bucket")):  # STS's
             return self._no_role(said_in_full)
         name = f"s3://{self.location.bucket}/{key}"
         answer = f"The S3 server of {self.location} answers {said_in_full}."

@@ -13,13 +13,12 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
-from typing import Protocol
 
 from curve_py.backup import chains, documents
+from curve_py.backup.changes import Changes, Snapshot
 from curve_py.backup.documents import (
     SEGMENT_BYTES,
     SEGMENT_WINDOWS,
-    WINDOW_BLOCKS,
     Frame,
     Index,
     Manifest,
@@ -30,20 +29,12 @@ from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.repository import Backup, Repository
 from curve_py.sources.source import WINDOW_BYTES
 from curve_py.sources.zeros import ZERO_BLOCK
-from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
+from curve_py.types import BLOCK_BYTES
 
 _THREADS = 6
-_STRETCH_SEGMENTS = 16
 _SAVE_SECONDS = 1.0  # and as much again for each thousand segments in the manifest
 _VERSIONED_FACTOR = 30  # where the bucket keeps each save
 _SPARSE_SHARE = 1 / 3  # a pack with fewer live blocks is worth replacing
-
-
-class Snapshot(Protocol):
-    """The calls of an open `Volume` that a backup needs."""
-
-    def block_status(self, offset: int, size: int, *, changed_since: int = 0) -> bytes: ...
-    def readinto(self, offset: int, buffer: memoryview) -> int: ...
 
 
 @dataclass(slots=True)
@@ -59,6 +50,9 @@ class _Pack:
 
 
 class BackupWriter:
+    sparse_share = _SPARSE_SHARE
+    keeps_empty_indexes = False
+
     def __init__(
         self,
         repository: Repository,
@@ -73,16 +67,22 @@ class BackupWriter:
         self._backup = backup
         self._manifest = manifest
         self._snapshot = snapshot
-        self._base_id, self._base_bytes = base
+        self._changes = Changes(snapshot, manifest.snapshot.size_bytes, throttle, *base)
         self._throttle = throttle
         self._first_window = manifest.next_window or 0
         self._key = Key(manifest.encryption.recipient) if manifest.encryption else None
 
     def run(self, progress: Callable[[int], None]) -> None:
         """Completes the backup. `progress` gets the value that `manifest.read_bytes` will reach."""
+        place = self._repository, self._backup, self._manifest
+        self.copy(progress, lambda: chains.save(*place))
+        chains.complete(*place)
+
+    def copy(self, progress: Callable[[int], None], save: Callable[[], None]) -> None:
+        """Stores all that the manifest lacks. `save` is to keep the manifest as it is then."""
         manifest = self._manifest
         total_bytes, numbers = manifest.read_bytes, []
-        for number in self._candidates():
+        for number in self._changes.candidates(self._first_window // SEGMENT_WINDOWS):
             if changed := self._changed(number):
                 total_bytes += _bytes_of(changed)
                 numbers.append(number)
@@ -98,49 +98,17 @@ class BackupWriter:
             for pack in stored:
                 self._record(pack)
                 if time.monotonic() > saved_at + pause * (1 + len(manifest.segments) / 1000):
-                    chains.save(self._repository, self._backup, manifest)
+                    save()
                     saved_at = time.monotonic()
                 progress(total_bytes)
         self._throttle.admit()
-        chains.complete(self._repository, self._backup, manifest)
 
     # --- Planning -------------------------------------------------------------------------------
 
-    def _candidates(self) -> Iterator[int]:
-        """Yields the numbers of the segments that are left, without long unchanged stretches."""
-        size_bytes = self._manifest.snapshot.size_bytes
-        numbers = range(self._first_window // SEGMENT_WINDOWS, -(-size_bytes // SEGMENT_BYTES))
-        for at in range(0, len(numbers), _STRETCH_SEGMENTS):
-            self._throttle.admit()
-            stretch = numbers[at : at + _STRETCH_SEGMENTS]
-            start, end = stretch.start * SEGMENT_BYTES, stretch.stop * SEGMENT_BYTES
-            bitmap = self._changed_sectors(start, min(end, size_bytes) - start)
-            if bitmap != bytes(len(bitmap)):
-                yield from stretch
-
     def _changed(self, number: int) -> dict[int, int]:
         """By window, the blocks of a segment that are yet to be copied."""
-        self._throttle.admit()
-        offset = number * SEGMENT_BYTES
-        size = min(SEGMENT_BYTES, self._manifest.snapshot.size_bytes - offset)
-        bitmap = self._changed_sectors(offset, size).rstrip(b"\0")
-        masks: dict[int, int] = {}
-        # The 16 sectors of a block are two bytes of the bitmap.
-        for block, sectors in enumerate(memoryview(bitmap + bytes(len(bitmap) % 2)).cast("H")):
-            window = block // WINDOW_BLOCKS
-            if sectors and number * SEGMENT_WINDOWS + window >= self._first_window:
-                masks[window] = masks.get(window, 0) | 1 << block % WINDOW_BLOCKS
-        return masks
-
-    def _changed_sectors(self, offset: int, size: int) -> bytes:
-        """The base's backup has nothing beyond the base's end, even where its layers have data."""
-        status, common = self._snapshot.block_status, self._base_bytes - offset
-        if not 0 < common < size:
-            return status(offset, size, changed_since=self._base_id if common > 0 else 0)
-        changed = int.from_bytes(status(offset, size, changed_since=self._base_id), "little")
-        allocated, shift = status(offset, size), common // SECTOR_BYTES
-        beyond = int.from_bytes(allocated, "little") >> shift << shift
-        return (changed | beyond).to_bytes(len(allocated), "little")
+        first = self._first_window - number * SEGMENT_WINDOWS
+        return {w: mask for w, mask in self._changes.masks(number).items() if w >= first}
 
     def _plan(self, numbers: list[int], open_index: Index | None) -> Iterator[_Pack]:
         for number in numbers:
@@ -149,7 +117,7 @@ class BackupWriter:
                 index, masks, open_index = open_index, changed, None
             elif segment := self._manifest.segments.get(number):
                 index = self._repository.index(self._backup, segment)
-                masks = with_sparse_packs(changed, index)
+                masks = with_sparse_packs(changed, index, self.sparse_share)
             else:
                 index, masks = Index(), changed
             pack = _Pack(number, index)
@@ -192,9 +160,7 @@ class BackupWriter:
         view, blocks = memoryview(buffer), documents.blocks_of(mask)
         size = min(WINDOW_BYTES, self._manifest.snapshot.size_bytes - start)
         view[size:] = bytes(WINDOW_BYTES - size)
-        firsts = [block for block in blocks if block - 1 not in blocks]
-        ends = [block + 1 for block in blocks if block + 1 not in blocks]
-        for first, end in zip(firsts, ends, strict=True):
+        for first, end in documents.block_ranges(mask):
             run = view[first * BLOCK_BYTES : min(size, end * BLOCK_BYTES)]
             self._snapshot.readinto(start + first * BLOCK_BYTES, run)
         kept = [block for block in blocks if not buffer.startswith(ZERO_BLOCK, block * BLOCK_BYTES)]
@@ -225,7 +191,7 @@ class BackupWriter:
             self._store_index(pack.segment, index)
 
     def _store_index(self, number: int, index: Index) -> None:
-        if not index.frames:
+        if not (index.frames or self.keeps_empty_indexes):
             self._manifest.segments.pop(number, None)
             return
         index.pack_blocks = {frame.pack: index.pack_blocks[frame.pack] for frame in index.frames}
@@ -247,7 +213,9 @@ def _without(frames: list[Frame], masks: dict[int, int]) -> Iterator[Frame]:
             yield frame if live == frame.live else frame._replace(live=live)
 
 
-def with_sparse_packs(changed: dict[int, int], index: Index) -> dict[int, int]:
+def with_sparse_packs(
+    changed: dict[int, int], index: Index, share: float = _SPARSE_SHARE
+) -> dict[int, int]:
     """Adds the last live blocks of mostly outdated packs, at most half as many as have changed.
 
     Otherwise a single block would keep a whole pack in the repository for ever.
@@ -258,7 +226,7 @@ def with_sparse_packs(changed: dict[int, int], index: Index) -> dict[int, int]:
         live[frame.pack] += frame.live.bit_count()
     budget, chosen = _bytes_of(changed) // BLOCK_BYTES // 2, set()
     for pack, count in reversed(live.most_common()):
-        if count <= min(budget, _SPARSE_SHARE * index.pack_blocks[pack]):
+        if count <= min(budget, share * index.pack_blocks[pack]):
             chosen.add(pack)
             budget -= count
     masks = dict(changed)

@@ -31,7 +31,7 @@ from curve_py.worker.stalls import Turns, Watch
 
 @dataclass(frozen=True, slots=True)
 class _WatchedSnapshot:
-    """Implements writer.Snapshot."""
+    """Implements changes.Snapshot."""
 
     volume: Volume
     watch: Watch
