@@ -50,6 +50,12 @@ URL_CHARACTERS_MAX = 4096
 BACKUPS_KEPT_MAX = 10_000  # by one schedule
 TRANSFER_RATE_MIN = 64 * 1024  # bytes per second, of a rate limit
 
+MIRRORS_MAX = 500
+MIRROR_VOLUMES_MAX = 100
+MIRROR_EVERY_SECONDS_DEFAULT = 60
+MIRROR_ROUNDS_MAX = 16  # that a primary keeps
+MIRROR_ROUND_PATTERN = r"[0-9]{6,12}-[0-9a-f]{8}"
+
 
 class EventKind(StrEnum):
     CHANGE = "change"  # a caller asked for it

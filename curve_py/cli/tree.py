@@ -159,6 +159,21 @@ _GROUPS = {
             "keygen": "backup.keygen",
         },
     ),
+    "mirror": _group(
+        "Mirrors: standby copies of volumes in a second cluster.",
+        {
+            "enable": "mirror.enable",
+            "follow": "mirror.follow",
+            "list": "mirror.list_mirrors",
+            "show": "mirror.show",
+            "sync": "mirror.sync",
+            "drill": "mirror.drill",
+            "demote": "mirror.demote",
+            "promote": "mirror.promote",
+            "resync": "mirror.resync",
+            "disable": "mirror.disable",
+        },
+    ),
     "metaserver": _group(
         "The servers that keep the metadata.",
         {
@@ -281,6 +296,7 @@ _GROUPS = {
             "snapshots": "bench.snapshots",
             "terabytes": "bench.terabytes",
             "backups": "bench.backups",
+            "mirror": "bench.mirror",
             "qos": "bench.qos",
             "tls": "bench.tls",
         },

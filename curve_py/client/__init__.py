@@ -34,6 +34,8 @@ from curve_py.client.metaservers import (
     MetaserverList,
     Metaservers,
 )
+from curve_py.client.mirror_records import MirrorClones, MirrorInfo, MirrorVolumeInfo
+from curve_py.client.mirrors import AsyncMirrors, Mirrors
 from curve_py.client.records import (
     AttachmentInfo,
     AttachMode,
@@ -77,6 +79,7 @@ __all__ = [
     "AsyncGateways",
     "AsyncKeys",
     "AsyncMetaservers",
+    "AsyncMirrors",
     "AsyncSecurity",
     "AsyncShares",
     "AsyncSnapshots",
@@ -113,6 +116,10 @@ __all__ = [
     "LostMajority",
     "MetaserverList",
     "Metaservers",
+    "MirrorClones",
+    "MirrorInfo",
+    "MirrorVolumeInfo",
+    "Mirrors",
     "NvmeHost",
     "PassInfo",
     "PoolInfo",

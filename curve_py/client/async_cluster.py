@@ -39,6 +39,7 @@ from curve_py.client.headroom import VolumeHeadroom
 from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.keys import AsyncKeys
 from curve_py.client.metaservers import AsyncMetaservers
+from curve_py.client.mirrors import AsyncMirrors
 from curve_py.client.native import Buffer, VolumeNode, start_node
 from curve_py.client.records import (
     AttachMode,
@@ -101,6 +102,10 @@ class AsyncCluster:
     def snapshots(self) -> AsyncSnapshots:
         """Returns the calls that take, compare, schedule and delete snapshots."""
         return AsyncSnapshots(self)
+
+    def mirrors(self) -> AsyncMirrors:
+        """Returns the calls that set up mirrors and switch them over."""
+        return AsyncMirrors(self.client)
 
     def backups(self) -> AsyncBackups:
         """Returns the calls that back up snapshots and restore them."""

@@ -41,6 +41,7 @@ from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.keys import Keys
 from curve_py.client.map_watch import MapWatcher
 from curve_py.client.metaservers import Metaservers
+from curve_py.client.mirrors import Mirrors
 from curve_py.client.native import VolumeNode, start_node
 from curve_py.client.records import (
     AttachMode,
@@ -107,6 +108,10 @@ class Cluster:
     def snapshots(self) -> Snapshots:
         """Returns the calls that take, compare, schedule and delete snapshots."""
         return Snapshots(self)
+
+    def mirrors(self) -> Mirrors:
+        """Returns the calls that set up mirrors and switch them over."""
+        return Mirrors(self._client)
 
     def backups(self) -> Backups:
         """Returns the calls that back up snapshots and restore them."""

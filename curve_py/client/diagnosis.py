@@ -23,6 +23,7 @@ from curve_py.client.findings import (
 )
 from curve_py.client.gateway_diagnosis import gateway_findings
 from curve_py.client.gateway_records import GatewayList
+from curve_py.client.mirror_diagnosis import mirror_findings
 from curve_py.client.placement_warning import placement_cause, placement_remedy
 from curve_py.client.records import metaserver_info
 from curve_py.client.security_diagnosis import security_findings
@@ -97,6 +98,7 @@ def diagnose(survey: Survey) -> HealthReport:
     found += stall_findings(status)
     found += snapshot_findings(status.snapshots)
     found += transfer_findings(status.transfers)
+    found += mirror_findings(status.troubled_mirrors)
     if survey.security:
         found += security_findings(survey.security, time.time_ns() // 1_000_000)
     found += feature_findings(survey)

@@ -15,6 +15,7 @@ REVERT_NOTICE_HOURS = 24
 SLOW_REQUEST_SECONDS = 3
 LONG_MIGRATION_SECONDS = 3600
 HUNG_REQUEST_SECONDS = 30
+MIRROR_LAG_INTERVALS, MIRROR_GRACE_SECONDS = 3, 15
 
 
 class Severity(StrEnum):
@@ -143,6 +144,13 @@ CODES: dict[str, tuple[Severity, str]] = {
     ),
     "backup_damaged": (_WARN, "A backup needs an object that is missing or corrupt."),
     "backup_overdue": (_WARN, "A schedule has finished no backup for two intervals."),
+    "mirror_split": (_WARN, "Both sides of a mirror are primaries, so it has stopped."),
+    "mirror_stopped": (_WARN, "A mirror has stopped, and waits for an operator."),
+    "mirror_lagging": (
+        _WARN,
+        f"A standby's data is older than {MIRROR_LAG_INTERVALS} intervals and "
+        f"{MIRROR_GRACE_SECONDS} s.",
+    ),
     "pool_forming": (_WARN, "A chunkserver has not created its replicas of a new or growing pool."),
     "no_pool": (_WARN, "The cluster has no pool, so no volume can be created."),
     "mixed_versions": (_WARN, "The servers run different versions."),

@@ -123,6 +123,8 @@ class VolumeInfo:
     load_id: int = 0  # not 0: this task has yet to load a part of its content
     qos: QosLimits = NO_LIMITS
     sector_bytes: int = SECTOR_BYTES  # of its devices
+    mirror: str = ""  # that it is in
+    is_standby: bool = False  # only that mirror may use it
 
 
 @dataclass(frozen=True, slots=True)
@@ -398,6 +400,8 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
         message.load_id,
         qos=qos_limits(message.qos),
         sector_bytes=message.sector_bytes or SECTOR_BYTES,
+        mirror=message.mirror,
+        is_standby=message.is_standby,
     )
 
 

@@ -9,6 +9,7 @@ from curve_py.proto import event_pb2 as curve__py_dot_proto_dot_event__pb2
 from curve_py.proto import gateway_pb2 as curve__py_dot_proto_dot_gateway__pb2
 from curve_py.proto import host_pb2 as curve__py_dot_proto_dot_host__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
+from curve_py.proto import mirror_pb2 as curve__py_dot_proto_dot_mirror__pb2
 from curve_py.proto import qos_pb2 as curve__py_dot_proto_dot_qos__pb2
 from curve_py.proto import restore_pb2 as curve__py_dot_proto_dot_restore__pb2
 from curve_py.proto import share_pb2 as curve__py_dot_proto_dot_share__pb2
@@ -413,6 +414,56 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/ReportMisses',
                 request_serializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.FromString,
+                _registered_method=True)
+        self.CreateMirror = channel.unary_unary(
+                '/curve.v1.MetaService/CreateMirror',
+                request_serializer=curve__py_dot_proto_dot_mirror__pb2.CreateMirrorRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+                _registered_method=True)
+        self.GetMirror = channel.unary_unary(
+                '/curve.v1.MetaService/GetMirror',
+                request_serializer=curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+                _registered_method=True)
+        self.ListMirrors = channel.unary_unary(
+                '/curve.v1.MetaService/ListMirrors',
+                request_serializer=curve__py_dot_proto_dot_mirror__pb2.ListMirrorsRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_mirror__pb2.MirrorList.FromString,
+                _registered_method=True)
+        self.SyncMirror = channel.unary_unary(
+                '/curve.v1.MetaService/SyncMirror',
+                request_serializer=curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+                _registered_method=True)
+        self.DemoteMirror = channel.unary_unary(
+                '/curve.v1.MetaService/DemoteMirror',
+                request_serializer=curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+                _registered_method=True)
+        self.PromoteMirror = channel.unary_unary(
+                '/curve.v1.MetaService/PromoteMirror',
+                request_serializer=curve__py_dot_proto_dot_mirror__pb2.PromoteMirrorRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+                _registered_method=True)
+        self.ResyncMirror = channel.unary_unary(
+                '/curve.v1.MetaService/ResyncMirror',
+                request_serializer=curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+                _registered_method=True)
+        self.DisableMirror = channel.unary_unary(
+                '/curve.v1.MetaService/DisableMirror',
+                request_serializer=curve__py_dot_proto_dot_mirror__pb2.DisableMirrorRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
+        self.DrillMirror = channel.unary_unary(
+                '/curve.v1.MetaService/DrillMirror',
+                request_serializer=curve__py_dot_proto_dot_mirror__pb2.DrillMirrorRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_mirror__pb2.MirrorClones.FromString,
+                _registered_method=True)
+        self.StepMirror = channel.unary_unary(
+                '/curve.v1.MetaService/StepMirror',
+                request_serializer=curve__py_dot_proto_dot_mirror__pb2.StepMirrorRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_mirror__pb2.MirrorWork.FromString,
                 _registered_method=True)
         self.CreateShare = channel.unary_unary(
                 '/curve.v1.MetaService/CreateShare',
@@ -1011,6 +1062,72 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def CreateMirror(self, request, context):
+        """Mirrors (mirror.proto). They need the feature `guards`.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetMirror(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListMirrors(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SyncMirror(self, request, context):
+        """The next round is due at once.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DemoteMirror(self, request, context):
+        """Answered once the volumes are barred. The final round follows.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def PromoteMirror(self, request, context):
+        """Without `force`, the role stays "standby" until the final round is applied. The caller then asks again.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ResyncMirror(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DisableMirror(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DrillMirror(self, request, context):
+        """Clones all volumes as of the newest complete round.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def StepMirror(self, request, context):
+        """From a mirror's worker.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def CreateShare(self, request, context):
         """Shares (share.proto). ResizeVolume and DeleteVolume apply to them too; without `force`, a share is not deleted while
         it is published or mounted, or has directories. Answers do not wait for the share server unless that is stated.
@@ -1516,6 +1633,56 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.ReportMisses,
                     request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.SerializeToString,
+            ),
+            'CreateMirror': grpc.unary_unary_rpc_method_handler(
+                    servicer.CreateMirror,
+                    request_deserializer=curve__py_dot_proto_dot_mirror__pb2.CreateMirrorRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.SerializeToString,
+            ),
+            'GetMirror': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetMirror,
+                    request_deserializer=curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.SerializeToString,
+            ),
+            'ListMirrors': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListMirrors,
+                    request_deserializer=curve__py_dot_proto_dot_mirror__pb2.ListMirrorsRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_mirror__pb2.MirrorList.SerializeToString,
+            ),
+            'SyncMirror': grpc.unary_unary_rpc_method_handler(
+                    servicer.SyncMirror,
+                    request_deserializer=curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.SerializeToString,
+            ),
+            'DemoteMirror': grpc.unary_unary_rpc_method_handler(
+                    servicer.DemoteMirror,
+                    request_deserializer=curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.SerializeToString,
+            ),
+            'PromoteMirror': grpc.unary_unary_rpc_method_handler(
+                    servicer.PromoteMirror,
+                    request_deserializer=curve__py_dot_proto_dot_mirror__pb2.PromoteMirrorRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.SerializeToString,
+            ),
+            'ResyncMirror': grpc.unary_unary_rpc_method_handler(
+                    servicer.ResyncMirror,
+                    request_deserializer=curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_mirror__pb2.Mirror.SerializeToString,
+            ),
+            'DisableMirror': grpc.unary_unary_rpc_method_handler(
+                    servicer.DisableMirror,
+                    request_deserializer=curve__py_dot_proto_dot_mirror__pb2.DisableMirrorRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
+            'DrillMirror': grpc.unary_unary_rpc_method_handler(
+                    servicer.DrillMirror,
+                    request_deserializer=curve__py_dot_proto_dot_mirror__pb2.DrillMirrorRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_mirror__pb2.MirrorClones.SerializeToString,
+            ),
+            'StepMirror': grpc.unary_unary_rpc_method_handler(
+                    servicer.StepMirror,
+                    request_deserializer=curve__py_dot_proto_dot_mirror__pb2.StepMirrorRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_mirror__pb2.MirrorWork.SerializeToString,
             ),
             'CreateShare': grpc.unary_unary_rpc_method_handler(
                     servicer.CreateShare,
@@ -3611,6 +3778,276 @@ class MetaService:
             '/curve.v1.MetaService/ReportMisses',
             curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.SerializeToString,
             curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CreateMirror(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/CreateMirror',
+            curve__py_dot_proto_dot_mirror__pb2.CreateMirrorRequest.SerializeToString,
+            curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetMirror(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetMirror',
+            curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.SerializeToString,
+            curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListMirrors(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListMirrors',
+            curve__py_dot_proto_dot_mirror__pb2.ListMirrorsRequest.SerializeToString,
+            curve__py_dot_proto_dot_mirror__pb2.MirrorList.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SyncMirror(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/SyncMirror',
+            curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.SerializeToString,
+            curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DemoteMirror(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/DemoteMirror',
+            curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.SerializeToString,
+            curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def PromoteMirror(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/PromoteMirror',
+            curve__py_dot_proto_dot_mirror__pb2.PromoteMirrorRequest.SerializeToString,
+            curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ResyncMirror(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ResyncMirror',
+            curve__py_dot_proto_dot_mirror__pb2.MirrorRequest.SerializeToString,
+            curve__py_dot_proto_dot_mirror__pb2.Mirror.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DisableMirror(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/DisableMirror',
+            curve__py_dot_proto_dot_mirror__pb2.DisableMirrorRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DrillMirror(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/DrillMirror',
+            curve__py_dot_proto_dot_mirror__pb2.DrillMirrorRequest.SerializeToString,
+            curve__py_dot_proto_dot_mirror__pb2.MirrorClones.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def StepMirror(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/StepMirror',
+            curve__py_dot_proto_dot_mirror__pb2.StepMirrorRequest.SerializeToString,
+            curve__py_dot_proto_dot_mirror__pb2.MirrorWork.FromString,
             options,
             channel_credentials,
             insecure,

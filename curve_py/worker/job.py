@@ -14,6 +14,7 @@ from curve_py.client import Cluster
 from curve_py.errors import CurveError, ErrorKind, InternalError
 from curve_py.host_errors import explain
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.worker.room import Room
 from curve_py.worker.stalls import STALL_REMEDY, Watch, stall_message
 
 _log = logging.getLogger(__name__)
@@ -37,6 +38,7 @@ class Job(ABC):
         self._throttle = Throttle(
             assignment.target.bytes_per_second or assignment.source.bytes_per_second
         )
+        self.room = Room(self._throttle)  # for what it writes into the cluster
         self._watch = Watch()
         self._is_cancelled = False
         self._dismissed = threading.Event()

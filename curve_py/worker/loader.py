@@ -28,7 +28,6 @@ from curve_py.sources.source import WINDOW_BYTES, Range, Source
 from curve_py.sources.zeros import block_runs
 from curve_py.types import BLOCK_BYTES
 from curve_py.worker.job import Job
-from curve_py.worker.room import Room
 from curve_py.worker.stalls import Turns
 
 _BACKGROUND_THREADS = 3
@@ -53,7 +52,6 @@ class LoadJob(Job):
         self.passing |= {ErrorKind.CLOSED}  # a fetch may still use what `_detach` has closed
         if not assignment.source.local:
             self.passing = frozenset(ErrorKind) - PROOFS
-        self.room = Room(self._throttle)
         self._turns, self._open_local = turns, open_local
         self._source_need, self._pool_need = assignment.source.url, ""
         self._update(loaded_bytes=assignment.loaded_bytes, done_bytes=assignment.loaded_bytes)

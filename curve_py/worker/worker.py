@@ -27,6 +27,7 @@ from curve_py.worker.stalls import Turns
 _log = logging.getLogger(__name__)
 
 BACKUPS_MAX = 2
+_MIRROR_STEPS_MAX = 12  # of all mirrors of a process, which bounds its memory
 _CALL_SECONDS = 3.0
 _RETRY_SECONDS = 0.2
 _LEAVE_SECONDS = 1.0
@@ -49,6 +50,7 @@ class Worker:
         # The leader does not count backups that wait, and many of those can resume together.
         self._backup_turns = Turns(backups_max)
         self._load_turns = Turns(STEPS_MAX)
+        self._mirror_turns = Turns(_MIRROR_STEPS_MAX)
         self._local = local
         self._jobs: dict[int, Job] = {}
         self._stopping: list[Job] = []
@@ -94,8 +96,7 @@ class Worker:
             _log.info("transfer started", extra={"task": transfer.id, "of": transfer.name})
             self._jobs[transfer.id] = self._new_job(assignment)
         for transfer_id, each in self._jobs.items():
-            if isinstance(each, LoadJob):
-                each.room.set(orders.room_bytes.get(transfer_id))
+            each.room.set(orders.room_bytes.get(transfer_id))
         for assignment in orders.start:
             self._jobs[assignment.transfer.id].thread.start()
         for wanted in orders.wanted:
@@ -116,6 +117,10 @@ class Worker:
         if assignment.transfer.kind == "load":
             opener = self._local.open_source if self._local else None
             return LoadJob(self._cluster, assignment, self._load_turns, opener)
+        if assignment.transfer.kind == "mirror":
+            from curve_py.worker.mirrors import MirrorJob
+
+            return MirrorJob(self._cluster, assignment, self._mirror_turns)
         from curve_py.worker.backups import BackupJob, MetadataJob
 
         if assignment.transfer.kind == "metadata":

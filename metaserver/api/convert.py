@@ -120,6 +120,8 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         qos=None if volume.qos == NO_LIMITS else asdict(volume.qos),
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),
         sector_bytes=volume.sector_bytes,
+        mirror=volume.mirror.name if volume.mirror else "",
+        is_standby=volume.is_standby,
     )
 
 

@@ -79,6 +79,12 @@ SCHEDULES = Undone(
     "have their earlier retention, repository, credentials, encryption and owning key.",
     "Check `curve snapshot schedules` and `curve metadata schedule`.",
 )
+MIRRORS = Undone(
+    "mirrors",
+    "Later mirrors are gone, and their volumes are plain ones. The others have their earlier roles "
+    "and volumes, and have stopped.",
+    "Check `curve mirror list` in both clusters before you use those volumes.",
+)
 TASKS = Undone(
     "tasks",
     "Later backups, flattenings and rollbacks that had not finished have stopped. Tasks that "

@@ -12,6 +12,7 @@ from typing import Any, NoReturn
 
 from curve_py.access.key import Role
 from metaserver.domain.results import Reason, RefusedError
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import TOUCHES, named_volumes, values
 from metaserver.features.access.records import KeyRecord
@@ -46,6 +47,13 @@ def transfer_in_pool(state: MetaState, key: KeyRecord, transfer_id: int) -> bool
     return not found or in_pool(state, key, found.volume_id, found.base_id or found.snapshot_id)
 
 
+def mirror_in_pool(state: MetaState, key: KeyRecord, name: str) -> bool:
+    found, member_ids = state.mirrors.get(name), state.snapshots.find(By.MIRROR, name)
+    if not found or not key.pool:
+        return True
+    return found.pool_name == key.pool and all(in_pool(state, key, i) for i in member_ids)
+
+
 def check_pool(state: MetaState, key: KeyRecord, order: Any) -> None:
     if not key.pool:
         return
@@ -54,6 +62,8 @@ def check_pool(state: MetaState, key: KeyRecord, order: Any) -> None:
     touches = TOUCHES[type(order)]
     if not all(transfer_in_pool(state, key, each) for each in values(order, touches.task)):
         forbid(key, "use a task of another pool")
+    if not all(mirror_in_pool(state, key, each) for each in values(order, touches.mirror)):
+        forbid(key, "use a mirror of another pool, or its name")
     # A command that creates a volume always names the pool, unless it is that of a clone's source.
     if any(name != key.pool for name in values(order, touches.pool)):
         forbid(key, "use another pool", f"Give --pool {key.pool}.")
@@ -94,7 +104,8 @@ def holds(state: MetaState, key: KeyRecord, attachment: Attachment) -> bool:
         export = state.exports.get(attachment.volume_id)
         return export is not None and export.active == key.subject
     if key.role is Role.WORKER and not creator:  # any other key may be another worker's
-        return any(each.holder == attachment.holder for each in state.transfers.open.values())
+        holder = attachment.holder.partition(" pass ")[0]
+        return any(each.holder == holder for each in state.transfers.open.values())
     pool = state.pools[state.volumes[attachment.volume_id].pool_id]
     return (
         key.role is Role.NODE and attachment.node_id == key.subject and key.pool in ("", pool.name)

@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Iterator, Set
 from enum import Enum, auto
 
+from metaserver.features.mirrors.records import SNAPSHOT_MARK
 from metaserver.features.volumes.records import Volume
 
 
@@ -27,6 +28,8 @@ class By(Enum):
     BRANCHING_FROM = auto()  # volumes with an unconfirmed branch, by its snapshot
     COPY_OF = auto()  # image copies, finished or not, by their original
     TRASH_NAME = auto()  # volumes in the trash
+    MIRROR = auto()  # members, by the name of their mirror
+    MIRROR_SNAPSHOT = auto()  # finished snapshots, by the name of the mirror that deletes them
 
 
 class SnapshotIndex:
@@ -81,7 +84,7 @@ class SnapshotIndex:
             yield self.branching
         if volume.flattening:
             yield self.flattening
-        if volume.schedules and not volume.trashed:
+        if volume.schedules and not (volume.trashed or volume.is_standby):
             yield self.scheduled
             if any(schedule.failure for schedule in volume.schedules):
                 yield self.failing
@@ -94,6 +97,8 @@ def _keys_of(volume: Volume) -> Iterator[tuple[By, int | str]]:
         yield By.COPY_OF, volume.copy_of
     if volume.trashed:
         yield By.TRASH_NAME, volume.name
+    if volume.mirror:
+        yield By.MIRROR, volume.mirror.name
     if volume.snapshot is None:
         return
     if volume.is_pending:
@@ -106,3 +111,5 @@ def _keys_of(volume: Volume) -> Iterator[tuple[By, int | str]]:
         yield By.SHORT_NAME, short_name
         if volume.snapshot.group:
             yield By.GROUP, volume.snapshot.group
+        if volume.snapshot.schedule.startswith(SNAPSHOT_MARK):
+            yield By.MIRROR_SNAPSHOT, volume.snapshot.schedule.removeprefix(SNAPSHOT_MARK)

@@ -30,6 +30,7 @@ from metaserver.features.chunkservers.records import (
 from metaserver.features.events.records import EventTable
 from metaserver.features.gateways.records import Export, Gateway
 from metaserver.features.members.records import Agreement, Cluster, Roster
+from metaserver.features.mirrors.records import Mirror
 from metaserver.features.pools.records import Copyset, DeletedPool, Pool, VolumeIds
 from metaserver.features.replicas.records import FinishedMove, Move, WriteOff
 from metaserver.features.restore.records import Restoration
@@ -133,6 +134,7 @@ class MetaState:
         self.transfers = TransferTable()
         self.damaged_backups: dict[str, DamagedBackup] = {}  # by VOLUME@ID
         self.claim_tokens: dict[int, ClaimTokens] = {}  # by volume
+        self.mirrors: dict[str, Mirror] = {}
         self.incarnation = Incarnation()
         self.metadata_schedule: Schedule | None = None
         self.roster: Roster | None = None

@@ -25,6 +25,7 @@ from metaserver.features.chunkservers.records import Chunkserver, Silence, Store
 from metaserver.features.events.records import Event
 from metaserver.features.gateways.records import Export, Gateway
 from metaserver.features.members.records import Agreement, Cluster, Roster
+from metaserver.features.mirrors.records import Mirror
 from metaserver.features.pools.records import (
     NO_SETTINGS,
     Copyset,
@@ -78,6 +79,7 @@ _TABLES: dict[type, tuple[str, str]] = {
     DamagedBackup: ("damaged_backups", "backup"),
     ClaimTokens: ("claim_tokens", "volume_id"),
     KeyRecord: ("keys", "name"),
+    Mirror: ("mirrors", "name"),
 }
 
 

@@ -1,4 +1,4 @@
-"""Which fields of a command or a request name volumes, a pool or a task.
+"""Which fields of a command or a request name volumes, a pool, a task or a mirror.
 
 A key that is limited to one pool is checked against these declarations (key_scope.py). Those of
 commands are therefore a part of the log's format (R16). Pure, any thread.
@@ -24,6 +24,7 @@ class Touches:
     trash_name: str = ""
     pool: str = ""  # the name of a pool
     task: str = ""  # the id of a backup or a load
+    mirror: str = ""  # the name of a mirror
 
 
 NOTHING = Touches()
@@ -35,6 +36,11 @@ NEW_VOLUME = Touches(names=("name",), pool="pool_name")
 NEW_VOLUME_INSIDE = Touches(names=("volume.name",), pool="volume.pool_name")
 TRASHED = Touches(ids=("volume_id",), trash_name="name")
 TASK = Touches(task="transfer_id")
+MIRROR = Touches(mirror="name")
+MIRROR_AND_VOLUMES = Touches(
+    names=("volumes.name",), ids=("volumes.volume_id",), pool="pool_name", mirror="name"
+)
+MIRROR_MEMBERS = Touches(names=("volumes.name",), ids=("volumes.volume_id",), mirror="name")
 
 # By the class of a command or a request. `handles` and `rpc` fill it.
 TOUCHES: dict[type, Touches] = {}

@@ -54,6 +54,10 @@ from metaserver.features.members.host_orders import HostCalls
 from metaserver.features.members.member_list import MemberList
 from metaserver.features.members.records import Member
 from metaserver.features.members.rpc import MemberCalls
+from metaserver.features.mirrors.metrics import MirrorMetrics
+from metaserver.features.mirrors.rpc import MirrorCalls
+from metaserver.features.mirrors.sightings import Sightings
+from metaserver.features.mirrors.steps import MirrorStepCalls
 from metaserver.features.pools.duties import Forming, Pools
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.rpc import PoolCalls
@@ -173,6 +177,7 @@ def assemble(
     child_worker = ChildWorker(staying, credential)
     workers = Workers(replicator, health, child_worker.start if settings.start_worker else None)
     notes = BackupNotes(replicator, read_incarnation(settings.secret_file))
+    sightings = Sightings(replicator, workers, lambda: notes.incarnation().copied_at_ms)
     security = Security(replicator, health, credential, staying, deliver)
     restore = MetadataRestore(replicator, Surveyor(gateway), security)
     activity = ActivityMeter(replicator, health, gateway.take_io_counters)
@@ -209,7 +214,7 @@ def assemble(
     )
     journal, address = recovery.journal, settings.advertised
     status = StatusCalls(
-        *base, node, listed, foreign_stores, journal, workers, notes, activity, address
+        *base, node, listed, foreign_stores, journal, workers, notes, sightings, activity, address
     )
     calls = [
         VolumeCalls(*base, shares.check_unmounted),
@@ -219,6 +224,8 @@ def assemble(
         SnapshotCalls(*base, taker, orders),
         BackupCalls(*base, tasks, notes),
         CloneCalls(*base, clones, shares, notes),
+        MirrorCalls(*base, sightings, taker, shares),
+        MirrorStepCalls(*base, sightings, taker),
         ChunkserverCalls(*base, marks, foreign_stores, Maintenance(meta), inspections, hear),
         PoolCalls(*base, pools, Headroom(replicator, gateway, health)),
         ReplicaCalls(*base, journal, write_offs, workers),
@@ -233,6 +240,7 @@ def assemble(
     collectors = [
         ShareMetrics(replicator, shares.heartbeats),
         GatewayMetrics(replicator, gateways.heartbeats),
+        MirrorMetrics(replicator, sightings),
         TransferMetrics(replicator, workers, notes, cluster_metrics),
     ]
     servicer = Servicer(replicator, [*calls, exports, tasks, keys, status])

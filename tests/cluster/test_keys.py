@@ -38,7 +38,8 @@ RPCS = {
     "AaPpVvNSGW": """GetNodeStatus GetMemberView GetClusterInfo GetTrust GetOwnKey ListChunkservers
         ListPools ListCopysets GetVolume HoldName""",
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
-        ListTransfers ListTrash ListNodes ListShares ListExports ScrubStores""",
+        ListTransfers ListTrash ListNodes ListShares ListExports ScrubStores GetMirror
+        ListMirrors""",
     "APV": "ListEvents ListKeys",
     "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes",
     "AaPpVvN": "GetShare GetExport ListVolumes",
@@ -47,7 +48,8 @@ RPCS = {
         CreateExport UpdateExport DeleteExport CreateSnapshots DeleteSnapshot RollbackVolume
         FlattenVolume CancelTransfer RetryTransfer PrepareWorker CreateShare UpdateShare
         PublishShare UnpublishShare CreateShareDirectory ResizeShareDirectory
-        DeleteShareDirectory SetSectorSize""",
+        DeleteShareDirectory SetSectorSize CreateMirror SyncMirror DemoteMirror PromoteMirror
+        ResyncMirror DisableMirror DrillMirror""",
     "AaPpNS": "ResizeVolume SetVolumeContent",
     "AaNS": "OpenHeadroom",
     "Aa": "CheckCopyset TraceVolume",
@@ -56,7 +58,7 @@ RPCS = {
     "AS": "ShareHeartbeat TakeShare",
     "AG": "GatewayHeartbeat",
     "AaPpW": "UpdateBackupNotes",
-    "AW": "WorkerHeartbeat RenewBackupClaim",
+    "AW": "WorkerHeartbeat RenewBackupClaim StepMirror",
     "A": """CreatePool GrowPool UpdatePool DeletePool RecoverCopysets StartEvents DrainChunkserver
         RemoveChunkserver SetMaintenance RemoveGateway ChangeMetaservers ScheduleMetadata
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken

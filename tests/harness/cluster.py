@@ -201,6 +201,17 @@ class RunningCluster:
     def signal(self, name: str, number: int) -> None:
         os.kill(self.pid(name), number)
 
+    def signal_workers(self, number: int) -> list[int]:
+        """The workers are the children of this cluster's metaservers. Returns their pids."""
+        parents = {self.local.processes.pid(each.name) for each in self.description.metaservers}
+        found = []
+        for stat in Path("/proc").glob("[0-9]*/stat"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if int(stat.read_bytes().rpartition(b")")[2].split()[1]) in parents:
+                    os.kill(int(stat.parent.name), number)
+                    found.append(int(stat.parent.name))
+        return found
+
     def lose_metaservers(self) -> None:
         """Kills all metaservers and deletes their data."""
         names = [each.name for each in self.description.metaservers]

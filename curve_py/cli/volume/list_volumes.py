@@ -30,7 +30,7 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
         ("name", "#size", "pool", "attached", "exported"),
         [
             (
-                volume.name + " (share)" * volume.is_share,
+                volume.name + " (share)" * volume.is_share + " (standby)" * volume.is_standby,
                 format_size(volume.size_bytes),
                 volume.pool,
                 ", ".join(str(a.mode) for a in volume.attachments) or "-",

@@ -35,6 +35,8 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
             *[("share", f"see: curve share show {name}")] * volume.is_share,
             *[("gateways", f"see: curve gateway show {name}")] * volume.is_exported,
             *[("snapshot", f"see: curve snapshot show {name}")] * volume.is_snapshot,
+            *[("standby of" if volume.is_standby else "mirror", volume.mirror)]
+            * bool(volume.mirror),
             ("id", volume.volume_id),
             ("pool", volume.pool),
             ("size", format_size(volume.size_bytes)),

@@ -24,8 +24,18 @@ from metaserver.api.convert import (
     request_id_of,
     seconds_left,
 )
-from metaserver.api.rpc import ADMINS, CLIENTS, MOUNTERS, PROVISIONERS, VIEWERS, Calls, rpc, to
-from metaserver.domain import key_scope
+from metaserver.api.rpc import (
+    ADMINS,
+    CLIENTS,
+    MOUNTERS,
+    PROVISIONERS,
+    VIEWERS,
+    Calls,
+    check_role,
+    rpc,
+    to,
+)
+from metaserver.domain import key_scope, mirrors
 from metaserver.domain.key_scope import check_writer, forbid, holds
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME, VOLUME_ID
@@ -49,7 +59,7 @@ from metaserver.features.attachments.maps import EncodedMap
 from metaserver.features.attachments.records import Attachment, AttachMode, Node
 from metaserver.features.transfers.records import TransferKind
 from metaserver.features.volumes.records import VolumeContent
-from metaserver.service.acting_key import own_request_id
+from metaserver.service.acting_key import acting_key, own_request_id
 from metaserver.service.metaserver import now_ms
 
 _HOLDER_CHARACTERS_MAX = 256
@@ -151,6 +161,9 @@ class AttachmentCalls(Calls):
             raise InvalidError(
                 f"An attach names its holder in 1 to {_HOLDER_CHARACTERS_MAX} characters."
             )
+        key = acting_key.get()
+        if key and mirrors.is_worker(request.holder):  # whose attachments make no events
+            check_role(key, "StepMirror")
         command = AttachVolume(
             request_id=request_id_of(request.header),
             at_ms=now_ms(),

@@ -14,6 +14,7 @@ from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, store_names
 from metaserver.domain.log_version import LOG_0_3, since
+from metaserver.domain.mirrors import halt_in_pool
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
@@ -63,6 +64,7 @@ def write_off_members(state: MetaState, command: WriteOffMembers) -> Done:
         )
     state.write_offs[copyset.copyset_id] = WriteOff(copyset.copyset_id)
     reload_pool(state, copyset.copyset_id >> 32)
+    halt_in_pool(state, copyset.copyset_id >> 32)
     move = state.moves.get(copyset.copyset_id)
     if move is not None and move.step in (MoveStep.JOIN, MoveStep.FILL):
         # What is there of it may be newer than what the survivors have.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 
@@ -62,6 +62,18 @@ class Share:
 
     def directory(self, directory_id: int) -> ShareDirectory | None:
         return next((d for d in self.directories if d.directory_id == directory_id), None)
+
+    def without_users(self) -> Share:
+        """As it is kept in the trash, or with a standby."""
+        return replace(
+            self,
+            version=self.version + 1,
+            generation=self.generation + 1,
+            clients=(),
+            step=ShareStep.UNASSIGNED,
+            server="",
+            server_address="",
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ class Snapshot:
     share: Share | None = None  # the directories, if the volume is a share
     idle_epoch: int = 0  # of a hidden one: the volume's next epoch, if no client could write then
     nonce: int = 0  # random if a schedule backs it up; it differs in a clone of the cluster
+    token: int = 0  # of the mirror that takes it, while it is pending
 
 
 @dataclass(frozen=True, slots=True)

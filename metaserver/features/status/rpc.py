@@ -33,13 +33,16 @@ from metaserver.features.chunkservers.foreign_stores import ForeignStores
 from metaserver.features.members.member_list import MemberList
 from metaserver.features.members.records import Member
 from metaserver.features.members.rpc import standing
+from metaserver.features.mirrors.convert import mirror_message
+from metaserver.features.mirrors.rpc import visible_mirrors
+from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.pools.rpc import pool_message
 from metaserver.features.replicas.convert import progress_message
 from metaserver.features.replicas.journal import Journal
 from metaserver.features.status.activity import ActivityMeter
 from metaserver.features.status.copyset_condition import CopysetCounts, count_by_pool
 from metaserver.features.transfers.convert import transfer_message
-from metaserver.features.transfers.records import DamagedBackup, Transfer
+from metaserver.features.transfers.records import DamagedBackup, Transfer, TransferKind
 from metaserver.features.transfers.workers import Workers
 from metaserver.service.acting_key import is_task_visible, is_visible, narrow, own_pool
 from metaserver.service.metaserver import now_ms
@@ -70,6 +73,7 @@ class StatusCalls(Calls):
     _journal: Journal
     _workers: Workers
     _backup_notes: BackupNotes
+    _sightings: Sightings
     _activity: ActivityMeter
     _grpc_address: str
     http_address: str = ""  # known once the port is bound
@@ -95,6 +99,7 @@ class StatusCalls(Calls):
         )
         counts = sum(by_pool.values(), CopysetCounts())
         stalls = (each for i, each in self._meta.health.stalls.current() if is_visible(state, i))
+        troubled = (m for m in visible_mirrors(state) if self._sightings.verdict(m).state != "ok")
         answer = pb.ClusterStatus(
             cluster=self._cluster_info(),
             leader=self._node_status(),
@@ -125,6 +130,9 @@ class StatusCalls(Calls):
             copies=list(islice(self._meta.instances.copies(), _COPIES_MAX)),
             stalls=islice(stalls, _TROUBLES_MAX),
             long_migrations=islice(_long_migrations(state), _TROUBLES_MAX),
+            troubled_mirrors=[
+                mirror_message(state, self._sightings, m) for m in islice(troubled, _TROUBLES_MAX)
+            ],
         )
         _narrow_status(state, answer)
         return answer
@@ -227,12 +235,17 @@ def _long_migrations(state: MetaState) -> Iterator[str]:
 def _transfer_summary(
     state: MetaState, workers: Workers, damaged: Sequence[DamagedBackup] = ()
 ) -> transfer_pb2.TransferSummary:
-    unfinished = sorted(state.transfers.open.values(), key=lambda t: not t.base_id)  # loads first
+    tasks = [t for t in state.transfers.open.values() if t.kind is not TransferKind.MIRROR]
+    unfinished = sorted(tasks, key=lambda t: not t.base_id)  # loads first
     unpaused = (t for t in unfinished if not is_paused(state, t.remote))
     orphaned = (
         (order, key)
         for order, key in orphans(state, state.keys.values())
-        if isinstance(order.record, Transfer) or order.volume_id not in state.trash
+        if (
+            order.record.kind is not TransferKind.MIRROR
+            if isinstance(order.record, Transfer)
+            else order.volume_id not in state.trash
+        )
     )
     troubled = (t for t in unpaused if workers.view(t)[0] in ("failed", "waiting"))
     return transfer_pb2.TransferSummary(

@@ -19,6 +19,7 @@ from metaserver.service.metaserver import now_ms
 from metaserver.service.replicator import Replicator
 
 _STATES = ("queued", "running", "waiting", "failed")
+_KINDS = (TransferKind.BACKUP, TransferKind.LOAD, TransferKind.METADATA)
 _TRANSFERS = MetricSpec(
     "curve_cluster_transfers",
     "gauge",
@@ -51,6 +52,6 @@ class TransferMetrics(Collector):
             return
         state = self._replicator.state
         counts = Counter((t.kind, self._workers.view(t)[0]) for t in state.transfers.open.values())
-        yield _TRANSFERS.family((list(key), counts[key]) for key in product(TransferKind, _STATES))
+        yield _TRANSFERS.family((list(key), counts[key]) for key in product(_KINDS, _STATES))
         yield _DAMAGED.family([([], len(self._notes.shown()))])
         yield _OVERDUE.family([([], sum(1 for _ in overdue(state, now_ms())))])

@@ -83,6 +83,12 @@ class CancelTransfer(Command[TransferChanged]):
 @handles(CancelTransfer, TASK, fates.TASKS, lambda s, c: _task("task.cancel", s, c.transfer_id))
 def cancel_transfer(state: MetaState, command: CancelTransfer) -> TransferChanged:
     transfer = need_open(state, command.transfer_id)
+    if transfer.kind is TransferKind.MIRROR:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Task {transfer.transfer_id} runs mirror '{transfer.name}'.",
+            f"End it with `curve mirror disable {transfer.name}`.",
+        )
     is_unread = command.readers_fenced and not state.lineage.child_count(transfer.base_id)
     if transfer.base_id and not is_unread:
         raise RefusedError(

@@ -52,6 +52,7 @@ def transfer_message(workers: Workers, transfer: Transfer) -> pb.Transfer:
 def transfer_messages(state: MetaState, workers: Workers, volume_id: int = 0) -> list[pb.Transfer]:
     table = state.transfers
     unfinished: Iterable[Transfer] = table.of(volume_id) if volume_id else table.open.values()
+    unfinished = (each for each in unfinished if each.kind is not TransferKind.MIRROR)
     ended = (t for t in table.ended.values() if volume_id in (0, t.volume_id, t.snapshot_id))
     listed = sorted([*islice(unfinished, LISTED_MAX), *ended], key=lambda t: t.transfer_id)
     return [transfer_message(workers, transfer) for transfer in listed]

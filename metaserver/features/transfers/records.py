@@ -14,6 +14,7 @@ class TransferKind(StrEnum):
     BACKUP = "backup"
     LOAD = "load"
     METADATA = "metadata"
+    MIRROR = "mirror"  # users see its mirror instead
 
 
 class TransferState(StrEnum):
@@ -150,6 +151,8 @@ class TransferTable:
     def put(self, transfer: Transfer) -> None:
         number = transfer.transfer_id
         volume_ids = {transfer.volume_id, transfer.snapshot_id or transfer.volume_id}
+        if transfer.kind is TransferKind.MIRROR:
+            volume_ids.clear()
         if transfer.state in (TransferState.ACTIVE, TransferState.FAILED):
             self.open[number] = transfer
             if transfer.base_id:
@@ -163,6 +166,7 @@ class TransferTable:
                 self._of_volume[volume_id].remove(number)
                 if not self._of_volume[volume_id]:
                     del self._of_volume[volume_id]
-        self.ended[number] = transfer
+        if transfer.kind is not TransferKind.MIRROR:
+            self.ended[number] = transfer
         if len(self.ended) > ENDED_MAX:
             del self.ended[next(iter(self.ended))]

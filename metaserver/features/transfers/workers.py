@@ -2,7 +2,7 @@
 
 Which worker has a transfer is known only in the leader's memory, and a new leader learns it from
 the workers' reports. That is enough because two workers on one transfer do no harm: both write the
-same content. Thread: the asyncio loop.
+same content, or a mirror's token shuts one out. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -12,12 +12,14 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import islice
 from typing import NamedTuple
 
 from curve_py.errors import CurveError, ErrorKind
 from curve_py.placement import volume_ranges
 from curve_py.sources.pin import Pin
 from curve_py.sources.source import WINDOW_BYTES
+from metaserver.domain import mirrors
 from metaserver.domain.state import MetaState
 from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer
 from metaserver.features.transfers.records import Progress, Transfer, TransferKind
@@ -151,20 +153,25 @@ class Workers:
         self._add_work(worker, reported, orders)
         if orders == Orders():
             self._polls.add(news := asyncio.Event())
+            is_busy = reported - {each.transfer_id for each in self._state.mirrors.values()}
             try:
-                await wait_for(news, _BUSY_POLL_SECONDS if reports else _IDLE_POLL_SECONDS)
+                await wait_for(news, _BUSY_POLL_SECONDS if is_busy else _IDLE_POLL_SECONDS)
             finally:
                 self._polls.remove(news)
             self._add_work(worker, reported, orders)
         return orders
 
     def rooms(self, transfer_ids: Iterable[int]) -> dict[int, int]:
-        """For those that are loads, their equal shares of the room in their pools."""
+        """For those that are loads or standbys, their equal shares of the room in their pools."""
         state, ids = self._state, set(transfer_ids)
         if time.monotonic() >= self._rooms_due:
             loads: dict[int, list[int]] = {}
             for load in (each for each in state.transfers.loads.values() if each.is_active):
                 loads.setdefault(state.volumes[load.base_id].pool_id, []).append(load.transfer_id)
+            standbys = (m for m in state.mirrors.values() if m.current and not m.is_sending)
+            for mirror in standbys:
+                for volume in islice(mirrors.members(state, mirror.name).values(), 1):
+                    loads.setdefault(volume.pool_id, []).append(mirror.transfer_id)
             self._rooms_due, self._rooms = time.monotonic() + _ROOM_SECONDS, {}
             for pool_id, own in loads.items():
                 if (room := room_bytes(state, self._health, state.pools[pool_id])) is not None:
@@ -202,15 +209,17 @@ class Workers:
         held = Counter((run.worker, transfer.kind) for transfer, run in active)
         busy = Counter((run.worker, t.kind) for t, run in active if not run.progress.error)
 
+        def has_place(each: Worker, kind: TransferKind) -> bool:
+            if kind is TransferKind.BACKUP:
+                is_idle = busy[each.name, kind] < each.backups_max
+                return is_idle and held[each.name, kind] < _BACKUPS_HELD_MAX
+            return kind is not TransferKind.MIRROR or each.reads_all_images
+
         def has_turn(kind: TransferKind) -> bool:
             able = {
                 each.name: busy[each.name, kind]
                 for each in self._general_workers()
-                if kind is not TransferKind.BACKUP
-                or (
-                    busy[each.name, kind] < each.backups_max
-                    and held[each.name, kind] < _BACKUPS_HELD_MAX
-                )
+                if has_place(each, kind)
             }
             return able.get(worker.name) == min(able.values(), default=0)
 

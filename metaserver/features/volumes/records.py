@@ -9,6 +9,7 @@ from curve_py.qos import NO_LIMITS, QosLimits
 from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, SECTOR_BYTES
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.features.attachments.records import Attachment, AttachMode, Fence, Publication
+from metaserver.features.mirrors.records import MirrorPlace
 from metaserver.features.shares.records import Share
 from metaserver.features.snapshots.records import Schedule, Snapshot
 
@@ -77,6 +78,7 @@ class Volume:
     qos: QosLimits = NO_LIMITS
     trashed: Trashed | None = None
     sector_bytes: int = SECTOR_BYTES  # of its devices
+    mirror: MirrorPlace | None = None
 
     @property
     def is_plain(self) -> bool:
@@ -95,6 +97,10 @@ class Volume:
     @property
     def is_listed_snapshot(self) -> bool:
         return self.snapshot is not None and not (self.hidden or self.is_pending)
+
+    @property
+    def is_standby(self) -> bool:
+        return self.mirror is not None and self.mirror.barred
 
     @property
     def is_branching(self) -> bool:
@@ -189,8 +195,20 @@ def check_intact(volume: Volume) -> None:
         )
 
 
+def check_not_standby(volume: Volume, participle: str) -> None:
+    if volume.mirror is not None and volume.mirror.barred:
+        name = volume.mirror.name
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{volume.name}' is a standby of mirror '{name}', so it cannot be "
+            f"{participle}.",
+            f"Use a clone (`curve mirror drill {name}`), or promote or disable the mirror.",
+        )
+
+
 def check_mode(volume: Volume, mode: AttachMode) -> None:
-    """Raises RefusedError if it is a snapshot that cannot be used in this mode."""
+    """Raises RefusedError if it is a standby, or a snapshot that cannot be used in this mode."""
+    check_not_standby(volume, "attached")
     check_intact(volume)
     if volume.snapshot is not None and mode is not AttachMode.READ_ONLY:
         raise RefusedError(

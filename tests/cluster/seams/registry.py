@@ -7,7 +7,7 @@ STEP_SECONDS_MAX = 240
 
 DECK = []  # the steps of one round
 COMMANDS = set()
-SET_UPS, CHECKS, REPAIRS, CLEAN_UPS = [], [], [], []
+SET_UPS, CHECKS, REPAIRS, RELEASES, CLEAN_UPS = [], [], [], [], []
 
 
 def verb(*commands, weight=1):
@@ -36,6 +36,12 @@ def check(function):
 def after_restore(function):
     """Repeats the changes that a restore of the metadata may undo, as the operator would."""
     REPAIRS.append(function)
+    return function
+
+
+def before_emptying(function):
+    """Ends whatever would keep the volumes or the snapshots of a pool from being deleted."""
+    RELEASES.append(function)
     return function
 
 

@@ -45,6 +45,7 @@ def run(seed, rounds, metaserver_count):
         stack.callback(servers.stop)
         servers.heal()
         world = World(servers, stack.enter_context(servers.connect()), directory, web, note)
+        stack.callback(world.resources.close)
         print(f"seed {seed}")
         try:
             for number, step in enumerate(_steps(seed, rounds), 1):

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
-import os
 import signal
-from pathlib import Path
 
 from harness.cluster import RunningCluster
 
@@ -39,9 +36,4 @@ class CrashingCluster(RunningCluster):
         super().lose_metaservers()
 
     def crash_workers(self):
-        """The workers are the children of this cluster's metaservers."""
-        parents = set(map(self.local.processes.pid, self.metaservers))
-        for stat in Path("/proc").glob("[0-9]*/stat"):
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                if int(stat.read_bytes().rpartition(b")")[2].split()[1]) in parents:
-                    os.kill(int(stat.parent.name), signal.SIGKILL)
+        self.signal_workers(signal.SIGKILL)

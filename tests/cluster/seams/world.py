@@ -14,7 +14,7 @@ import random
 import pytest
 from cluster.seams.content import BLOCK, SIZES, Content, areas
 from cluster.seams.model import Pool, Snapshot, Volume
-from cluster.seams.registry import STEP_SECONDS_MAX
+from cluster.seams.registry import RELEASES, STEP_SECONDS_MAX
 from harness.models.volume import KIB
 from harness.wait import eventually
 
@@ -43,6 +43,7 @@ class World:
         self.catalog = BackupCatalog(self.url, client)
         self.key_file = directory / "backup.key"
         create_key_file(self.key_file)
+        self.resources = contextlib.ExitStack()  # the runner closes it
         self._parts = {}
         self._numbers = itertools.count(1)
 
@@ -145,6 +146,8 @@ class World:
 
     def empty(self, pools):
         """Deletes all that the pools hold, in random order."""
+        for release in RELEASES:
+            release(self)
         records = [v for v in self.volumes + self.trash if v.pool in pools]
         records += [s for s in self.snapshots if s.volume.pool in pools]
         for record in self.random.sample(records, len(records)):
@@ -154,7 +157,8 @@ class World:
     def delete_orphans(self):
         """Deletes the scheduled snapshots of deleted volumes."""
         for info in self.unlisted_snapshots():
-            if self.ever[info.volume_id] not in self.volumes + self.trash:
+            is_orphan = self.ever[info.volume_id] not in self.volumes + self.trash
+            if is_orphan and not info.schedule.startswith("mirror:"):
                 self.after_transfers(self.client.snapshots().delete, info.name)
 
     # --- Data -----------------------------------------------------------------------------------
@@ -188,11 +192,16 @@ class World:
             self.end_attachment(volume.handle)
             volume.handle = None
 
-    def scribble(self, volume):
+    def scribble(self, volume, elsewhere=None):
+        """`elsewhere` is the volume's open copy in another cluster."""
         self.note(f"write to {volume.name}")
         # A scheduled snapshot could show a part of a request that spans blocks.
         longest = BLOCK if volume.was_scheduled else 3 * BLOCK
-        with self.opened(volume.name, AttachMode.EXCLUSIVE) as handle:
+        with (
+            self.opened(volume.name, AttachMode.EXCLUSIVE)
+            if elsewhere is None
+            else elsewhere as handle
+        ):
             for size in (longest, BLOCK, 16 * KIB, 4 * KIB, 512) * 2:
                 start, end = self.random.choice(areas(volume.size))
                 size = min(size, end - start)

@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 from typing import Any, Self
 
 from curve_py.access.key import Role
-from metaserver.domain import fates
+from metaserver.domain import fates, mirrors
 from metaserver.domain.command import QUIET, Command, handles
-from metaserver.domain.event_texts import Text, joined
+from metaserver.domain.event_texts import Text, joined, volume_name
 from metaserver.domain.export_fencing import check_gateway_attach
 from metaserver.domain.fencing import (
     REVOKED_MAX_FORMERLY,
@@ -84,7 +84,8 @@ def _may_attach(state: MetaState, key: KeyRecord, volume: Volume, command: Attac
         return export is None or reads_only or not export.read_only
     tasks = [t for t in state.transfers.open.values() if t.is_active and t.holder == command.holder]
     if key.role is Role.WORKER:
-        return any(_needs(task, volume) for task in tasks)
+        is_mirror = mirrors.is_holder(state, volume, command.holder)
+        return is_mirror or any(_needs(task, volume) for task in tasks)
     # A provisioner lists the changed blocks of snapshots, and imports files from its own machine.
     imports = any(task.is_local and task.base_id == volume.volume_id for task in tasks)
     return key.role is Role.PROVISIONER and (imports or volume.snapshot is not None)
@@ -126,14 +127,22 @@ class AttachVolume(Command[Attached]):
         return replace(self, key=key_name)
 
 
-def _holder(command: AttachVolume) -> str:
-    return joined("migration" if command.migrate else command.mode, command.holder)
+def _attached(state: MetaState, command: AttachVolume) -> Text | None:
+    """The rounds of a mirror would soon displace all other events."""
+    name = command.name or volume_name(state, command.volume_id)
+    how = joined("migration" if command.migrate else command.mode, command.holder)
+    return None if mirrors.is_worker(command.holder) else Text("volume.attach", name, how)
 
 
-@handles(AttachVolume, VOLUME, fates.ATTACHMENTS, "volume.attach", _holder, guard=check_attach)
+@handles(AttachVolume, VOLUME, fates.ATTACHMENTS, _attached, guard=check_attach)
 def attach_volume(state: MetaState, command: AttachVolume) -> Attached:
     volume = state.need_volume(command.name, command.volume_id)
-    check_mode(volume, command.mode)
+    if state.mirrors and mirrors.is_worker(command.holder):
+        if not mirrors.is_holder(state, volume, command.holder):
+            raise RefusedError(Reason.FENCED, f"The mirror of '{volume.name}' has changed.")
+        check_mode(replace(volume, mirror=None), command.mode)
+    else:
+        check_mode(volume, command.mode)
     fenced, displaced = _put_out(state, volume, command)
     if volume.is_branching:
         state.postpone_if_busy(volume)
@@ -272,10 +281,11 @@ class DetachVolume(Command[Detached]):
     attach_request_id: bytes = b""
 
 
-def _detached(state: MetaState, command: DetachVolume) -> Text:
+def _detached(state: MetaState, command: DetachVolume) -> Text | None:
     volume, attachment = state.volumes.get(command.volume_id), named_attachment(state, command)
     holder = attachment.holder if attachment else "an attach that was given up"
-    return Text("volume.detach", volume.name if volume else "", holder)
+    text = Text("volume.detach", volume.name if volume else "", holder)
+    return None if mirrors.is_worker(holder) else text
 
 
 @handles(DetachVolume, VOLUME_ID, fates.ACCESS_ENDED, _detached, guard=check_detach)
@@ -338,7 +348,7 @@ def _content_after_attach(volume: Volume, command: AttachVolume) -> VolumeConten
     """Nobody knows what a writer writes, but for one that says it itself: whoever has it published
     marks the content before the volume is used.
     """
-    untouched = volume.content is not VolumeContent.NEW
+    untouched = volume.content is not VolumeContent.NEW or volume.is_standby
     is_published = command.published or (command.gateway and volume.publications)
     if untouched or is_published or command.mode is AttachMode.READ_ONLY:
         return volume.content

@@ -18,6 +18,7 @@ from metaserver.domain.event_texts import joined
 from metaserver.domain.key_scope import in_pool
 from metaserver.domain.log_version import LOG_0_3, since
 from metaserver.domain.results import Done, Reason, RefusedError
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import Touches
 from metaserver.features.access.records import KeyRecord
@@ -37,22 +38,25 @@ class BackupOrder:
 
     record: Schedule | Transfer
     remote: Remote
-    volume_id: int  # 0: the metadata
-    volume_name: str
+    volume_id: int  # 0: the metadata or a mirror
+    volume_name: str  # or that of the mirror
     since_ms: int
 
 
 def orders(state: MetaState) -> Iterator[BackupOrder]:
-    """Also those of volumes in the trash, whose schedules come back with them."""
+    """Also those of standbys and of volumes in the trash, whose schedules come back with them."""
     if (each := state.metadata_schedule) and each.backup:
         yield BackupOrder(each, each.backup, 0, "", each.backups_since_ms)
-    for volume_id in sorted({*state.snapshots.scheduled, *state.trash}):
+    mirrored = (i for name in state.mirrors for i in state.snapshots.find(By.MIRROR, name))
+    for volume_id in sorted({*state.snapshots.scheduled, *state.trash, *mirrored}):
         name = state.volumes[volume_id].name
         for each in state.volumes[volume_id].schedules:
             if each.backup:
                 yield BackupOrder(each, each.backup, volume_id, name, each.backups_since_ms)
     for task in state.transfers.open.values():
-        if task.kind is not TransferKind.LOAD:
+        if task.kind is TransferKind.MIRROR:
+            yield BackupOrder(task, task.remote, 0, task.name, task.started_at_ms)
+        elif task.kind is not TransferKind.LOAD:
             snapshot = state.volumes.get(task.snapshot_id)
             name = snapshot.name.partition("@")[0] if snapshot else ""
             yield BackupOrder(task, task.remote, task.volume_id, name, task.started_at_ms)
@@ -103,7 +107,8 @@ def adoptable(state: MetaState, command: AdoptBackups) -> list[BackupOrder]:
     """Raises RefusedError if the command selects nothing."""
 
     def is_selected(order: BackupOrder) -> bool:
-        is_named = order.volume_name == command.volume_name if order.volume_id else command.metadata
+        is_metadata = not (order.volume_id or order.volume_name)
+        is_named = command.metadata if is_metadata else order.volume_name == command.volume_name
         if (owner := order.remote.owner) is None:
             return is_named or command.unowned
         return transfers.is_paused(state, order.remote) and (is_named or owner.key == command.key)

@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from curve_py.types import CHUNK_BYTES
-from metaserver.domain import fates, quotas, schedules
+from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, volume_name
 from metaserver.domain.fencing import without_attachments
@@ -34,7 +34,14 @@ from metaserver.features.snapshots.commands.snapshots import (
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import Content, Remote
 from metaserver.features.volumes.commands.lifecycle import CreateVolume, new_relative
-from metaserver.features.volumes.records import Branch, Volume, check_intact, facts_of, freeing
+from metaserver.features.volumes.records import (
+    Branch,
+    Volume,
+    check_intact,
+    check_not_standby,
+    facts_of,
+    freeing,
+)
 
 # --- Cloning ------------------------------------------------------------------------------------
 
@@ -68,6 +75,7 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
     refuse_invalid(check_labels(command.labels))
     own_schedules = schedules.merged((), command.schedules, command.at_ms)
     source = state.need_visible_volume(command.source_name, command.source_id)
+    source = mirrors.shown_instead(state, source)
     check_intact(source)
     if state.find_volume(command.name, 0) is not None:
         raise RefusedError(Reason.EXISTS, f"There is a volume '{command.name}' already.")
@@ -183,12 +191,16 @@ def rollback_volume(state: MetaState, command: RollbackVolume) -> Volume:
             f"The volume of snapshot '{snapshot.name}' was deleted.",
             f"Create a volume from the snapshot: curve volume clone {snapshot.name} NAME",
         )
-    state.check_not_exported(volume)
-    share = state.shares.get(volume.volume_id)
-    if share is not None:
-        _check_share(volume, share, snapshot)
-    _check_unused(volume, is_share=share is not None)
+    check_not_standby(volume, "rolled back")
+    check_unused(state, volume, "rolled back")
+    if share := state.shares.get(volume.volume_id):
+        _check_directories(volume, share, snapshot)
     state.postpone_if_busy(volume)
+    return branch_back(state, volume, snapshot)
+
+
+def branch_back(state: MetaState, volume: Volume, snapshot: Volume) -> Volume:
+    """Gives a volume that is not busy the content of its snapshot, and fences its attachments."""
     branch = Branch(
         state.next_version(), snapshot.volume_id, snapshot.size_bytes, volume.size_bytes
     )
@@ -202,35 +214,38 @@ def rollback_volume(state: MetaState, command: RollbackVolume) -> Volume:
     )
     state.put_volume(volume)
     state.lineage.branch(volume.volume_id, snapshot.volume_id)
-    if share is not None:  # with a new generation, its server mounts the volume again
+    if share := state.shares.get(volume.volume_id):  # with a new generation, it is mounted again
         step = ShareStep.ASSIGNED if share.server else ShareStep.UNASSIGNED
         state.put_share(replace(share, step=step, generation=share.generation + 1))
     return volume
 
 
-def _check_unused(volume: Volume, *, is_share: bool) -> None:
-    attachment = volume.stray_attachment() if is_share else next(iter(volume.attachments), None)
+def check_unused(state: MetaState, volume: Volume, participle: str) -> None:
+    """Raises RefusedError if the volume has any user but the server of its share."""
+    state.check_not_exported(volume)
+    share = state.shares.get(volume.volume_id)
+    if share and share.clients:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Share '{volume.name}' is published to node {share.clients[0].node_id}, so it cannot "
+            f"be {participle}.",
+            "Stop the Pods that use it.",
+        )
+    attachment = volume.stray_attachment() if share else next(iter(volume.attachments), None)
     if attachment is not None:
         use = f"attached by {attachment.holder}"
-    elif volume.publications and not is_share:
+    elif volume.publications and not share:
         use = f"published to node {volume.publications[0].node_id}"
     else:
         return
     raise RefusedError(
         Reason.CONFLICT,
-        f"Volume '{volume.name}' is {use}, so it cannot be rolled back.",
+        f"Volume '{volume.name}' is {use}, so it cannot be {participle}.",
         f"{freeing(volume, attachment)}.",
     )
 
 
-def _check_share(volume: Volume, share: Share, snapshot: Volume) -> None:
-    if share.clients:
-        raise RefusedError(
-            Reason.CONFLICT,
-            f"Share '{volume.name}' is published to node {share.clients[0].node_id}, so it cannot "
-            "be rolled back.",
-            "Stop the Pods that use it.",
-        )
+def _check_directories(volume: Volume, share: Share, snapshot: Volume) -> None:
     then = facts_of(snapshot).share or share
     if {d.directory_id for d in then.directories} != {d.directory_id for d in share.directories}:
         raise RefusedError(

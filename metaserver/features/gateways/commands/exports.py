@@ -27,7 +27,7 @@ from metaserver.features.attachments.commands.publications import (
 from metaserver.features.attachments.records import AttachMode, Published
 from metaserver.features.gateways.commands import gateways
 from metaserver.features.gateways.records import Export, ExportHost
-from metaserver.features.volumes.records import Volume, check_intact, freeing
+from metaserver.features.volumes.records import Volume, check_intact, check_not_standby, freeing
 
 
 @since(LOG_0_2)
@@ -207,6 +207,7 @@ def _check_by_hand(state: MetaState, export: Export) -> None:
 
 
 def _check_unused(state: MetaState, volume: Volume) -> None:
+    check_not_standby(volume, "exported")
     if volume.volume_id in state.shares:
         raise RefusedError(
             Reason.CONFLICT,

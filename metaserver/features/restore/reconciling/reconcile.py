@@ -32,7 +32,11 @@ from metaserver.features.restore.reconciling.layer_tree import rebuild_lineage
 from metaserver.features.restore.reconciling.layouts import Stated
 from metaserver.features.restore.reconciling.new_volumes import NewVolumes
 from metaserver.features.restore.reconciling.numbers import Numbers, counters_after
-from metaserver.features.restore.reconciling.transfers import delay_schedules, reconcile_transfers
+from metaserver.features.restore.reconciling.transfers import (
+    delay_schedules,
+    halt_mirrors,
+    reconcile_transfers,
+)
 from metaserver.features.restore.records import Difference
 
 
@@ -65,6 +69,7 @@ def reconcile(
         *NewVolumes(state, survey, stated, numbers.at_ms).run(),
         *ChangedVolumes(state, survey, copysets.unread, backup_version).run(),
         *reconcile_transfers(state, survey, numbers),
+        *halt_mirrors(state),
         *delay_schedules(state, numbers.at_ms),
         *access.restart_exports(state),
         *access.restart_shares(state, numbers),

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from curve_py.errors import ErrorKind
-from metaserver.domain import transfers
+from metaserver.domain import mirrors, transfers
 from metaserver.domain.schedules import delayed
 from metaserver.domain.state import MetaState
 from metaserver.domain.survey import Survey
@@ -43,6 +43,18 @@ def reconcile_transfers(state: MetaState, survey: Survey, numbers: Numbers) -> I
             layer = next(survey.layers(base.volume_id), None)
             if layer and layer.loading:
                 yield _fail_load(state, base, layer.owner_id, numbers.at_ms)
+
+
+def halt_mirrors(state: MetaState) -> Iterator[Difference]:
+    """A standby of the backup may have been promoted and written since, and a primary demoted."""
+    for mirror in list(state.mirrors.values()):
+        mirrors.halt(state, mirror, "The metadata was restored, so its role may be out of date.")
+        yield Difference(
+            "mirror_stopped",
+            mirror.name,
+            f"Mirror '{mirror.name}' has stopped, because its role may be out of date.",
+            f"See: curve mirror show {mirror.name}",
+        )
 
 
 def delay_schedules(state: MetaState, at_ms: int) -> Iterator[Difference]:

@@ -76,9 +76,9 @@ def create_share(state: MetaState, command: CreateShare) -> Volume:
 
 
 def reinstate(state: MetaState, share: Share) -> None:
-    """Of a share from the trash. It gets another port if its own is taken. Raises RefusedError."""
+    """Of a share without users. It gets another port if its own is taken. Raises RefusedError."""
     _check_address_free(state, share.floating_address)
-    if any(other.port == share.port for other in state.shares.values()):
+    if not share.port or any(other.port == share.port for other in state.shares.values()):
         share = replace(share, port=free_port(state))
     state.put_share(share)
 

@@ -10,24 +10,32 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from metaserver.domain import fates, schedules, transfers
+from metaserver.domain import fates, mirrors, schedules, transfers
 from metaserver.domain.cluster import has_guards
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name
 from metaserver.domain.export_fencing import end_export
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.limits import check_labels, check_name
-from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
 from metaserver.domain.reach import remove_volume
 from metaserver.domain.results import Done, PostponedError, Reason, RefusedError, refuse_invalid
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, SNAPSHOT, SNAPSHOT_ID, VOLUME_ID, Touches
+from metaserver.features.mirrors.records import SNAPSHOT_MARK, Mirror, MirrorRole
 from metaserver.features.shares.records import Share
 from metaserver.features.snapshots.records import COPY_HOLDER, Schedule, Snapshot, SnapshotsTaken
 from metaserver.features.transfers.records import TransferState
 from metaserver.features.volumes.commands.lifecycle import new_relative
-from metaserver.features.volumes.records import Deleted, Volume, VolumeContent, facts_of, freeing
+from metaserver.features.volumes.records import (
+    Deleted,
+    Volume,
+    VolumeContent,
+    check_not_standby,
+    facts_of,
+    freeing,
+)
 
 GROUP_SIZE_MAX = 100
 CHAIN_SNAPSHOTS_MAX = 255  # below one volume, with those of the volumes that it was cloned from
@@ -51,6 +59,8 @@ def volumes_of(state: MetaState, command: BeginSnapshots) -> list[Volume]:
             f"One request takes 1 to {GROUP_SIZE_MAX} snapshots, not {len(command.snapshots)}."
         )
     refuse_invalid(check_labels(command.labels))
+    if command.token:
+        mirrors.need_token(state, command.schedule.removeprefix(SNAPSHOT_MARK), command.token)
     volumes: dict[int, Volume] = {}
     for new in command.snapshots:
         if command.hidden:
@@ -59,6 +69,8 @@ def volumes_of(state: MetaState, command: BeginSnapshots) -> list[Volume]:
             refuse_invalid(check_name(new.name, "snapshot"), "Write it like data@monday.")
             volume = state.need_plain_volume(new.volume_name, new.volume_id, "snapshotted")
             _check_name_free(state, f"{volume.name}@{new.name}")
+        if not command.token:
+            check_not_standby(volume, "snapshotted")
         if volume.volume_id in volumes:
             refuse_invalid(
                 f"Volume '{volume.name}' is named twice.", "Take one snapshot of it at a time."
@@ -102,6 +114,7 @@ def _check_room(state: MetaState, volume: Volume) -> None:
         )
 
 
+@since(LOG_0_3, "token")
 @since(LOG_0_2)
 @dataclass(frozen=True, slots=True)
 class BeginSnapshots(Command[SnapshotsTaken]):
@@ -115,6 +128,7 @@ class BeginSnapshots(Command[SnapshotsTaken]):
     schedule: str = ""
     hidden: bool = False
     request_id: bytes = b""
+    token: int = 0  # of the mirror that `schedule` names
 
 
 SNAPSHOTTED = Touches(names=("snapshots.volume_name",), ids=("snapshots.volume_id",))
@@ -138,6 +152,7 @@ def begin_snapshots(state: MetaState, command: BeginSnapshots) -> SnapshotsTaken
             group=command.group or (f"group-{command.attempt:x}" if len(volumes) > 1 else ""),
             schedule=command.schedule,
             idle_epoch=volume.next_epoch if command.hidden and _is_idle(state, volume) else 0,
+            token=command.token,
         )
         state.put_volume(
             replace(
@@ -170,7 +185,7 @@ class FinishSnapshots(Command[SnapshotsTaken]):
 
 def _taken(state: MetaState, command: FinishSnapshots) -> Text | None:
     taken = [state.volumes[each] for each in state.snapshots.find(By.ATTEMPT, command.attempt)]
-    if not taken or taken[0].hidden:
+    if not taken or taken[0].hidden or facts_of(taken[0]).token:
         return None
     schedule = facts_of(taken[0]).schedule
     reason = schedule and f"The schedule '{schedule}' was due."
@@ -187,15 +202,34 @@ def finish_snapshots(state: MetaState, command: FinishSnapshots) -> SnapshotsTak
         raise PostponedError(0, "The attempt to take the snapshots was given up.")
     for snapshot in pending:
         _finish(state, snapshot)
+    if mirror := mirrors.mirror_of(state, pending[0]):
+        _give_to(state, mirror, pending)
     return SnapshotsTaken(tuple(snapshot.volume_id for snapshot in pending))
 
 
 def _can_finish(state: MetaState, snapshot: Volume) -> bool:
-    """Not if its volume was deleted, or its name or its group's name was taken meanwhile."""
+    """Not if its volume was deleted, a name was taken or its mirror has changed meanwhile."""
     facts = facts_of(snapshot)
     volume = state.find_volume("", facts.volume_id)
     is_taken = state.find_volume(snapshot.name, 0) or state.snapshots.find(By.GROUP, facts.group)
-    return volume is not None and not is_taken
+    mirror = mirrors.mirror_of(state, snapshot)
+    return volume is not None and not is_taken and facts.token == (mirror.token if mirror else 0)
+
+
+def _give_to(state: MetaState, mirror: Mirror, snapshots: list[Volume]) -> None:
+    if mirror.role is MirrorRole.RESYNCING:
+        mirrors.leave_to_users(state, (each.volume_id for each in snapshots))
+        return
+    round_id = snapshots[0].name.partition("@")[2].removeprefix(mirrors.SNAPSHOT_PREFIX)
+    mirrors.adopt(state, mirror, round_id, snapshots[0].created_at_ms, snapshots)
+    remove_spent(state, mirror.name)
+
+
+def remove_spent(state: MetaState, mirror_name: str) -> None:
+    """Deletes the mirror's snapshots that neither a round nor a user needs."""
+    for old in mirrors.spent_snapshots(state, mirror_name):
+        if not (_user_of(state, old) or state.is_busy(old.volume_id)):
+            _remove(state, old)
 
 
 def _finish(state: MetaState, snapshot: Volume) -> None:
@@ -205,7 +239,8 @@ def _finish(state: MetaState, snapshot: Volume) -> None:
     content = volume.content if volume.content is snapshot.content else VolumeContent.UNKNOWN
     if has_guards(state) and (taker := volume.schedule(facts.schedule)) and taker.backup:
         facts = replace(facts, nonce=facts.attempt)
-    facts = replace(facts, attempt=0, share=_kept_of(state.shares.get(volume.volume_id)))
+    share = state.shares.get(volume.volume_id, volume.mirror.share if volume.mirror else None)
+    facts = replace(facts, attempt=0, token=0, share=_kept_of(share))
     state.put_volume(
         replace(snapshot, snapshot=facts, content=content, version=state.next_version())
     )
@@ -268,6 +303,7 @@ class DeleteSnapshot(Command[Deleted]):
 @handles(DeleteSnapshot, SNAPSHOT, fates.TRASH, "snapshot.delete")
 def delete_snapshot(state: MetaState, command: DeleteSnapshot) -> Deleted:
     snapshot = need_snapshot(state, command.name, command.snapshot_id)
+    mirrors.check_not_needed(state, snapshot)
     for transfer in state.transfers.of(snapshot.volume_id):
         if transfer.base_id and state.lineage.child_count(transfer.base_id):
             raise RefusedError(
@@ -287,7 +323,7 @@ def delete_snapshot(state: MetaState, command: DeleteSnapshot) -> Deleted:
 
 
 def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
-    """How the snapshot is in use and how to end that, or None. The leader's own copy is no user."""
+    """How the snapshot is in use and how to end that, or None. Copiers and mirrors do not count."""
     for transfer in state.transfers.of(snapshot.volume_id):
         if transfer.is_active or transfer.base_id:
             remedy = f"Wait for it, or run `curve task cancel {transfer.transfer_id}`"
@@ -298,7 +334,7 @@ def _user_of(state: MetaState, snapshot: Volume) -> tuple[str, str] | None:
         remedy = f"End the export with `curve gateway unexport {snapshot.name}`"
         return "exported on NVMe/TCP gateways", remedy
     for attachment in snapshot.attachments:
-        if attachment.holder != COPY_HOLDER:
+        if attachment.holder != COPY_HOLDER and not mirrors.is_worker(attachment.holder):
             return f"attached by {attachment.holder}", freeing(snapshot, attachment)
     return None
 

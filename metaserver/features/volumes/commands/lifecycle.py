@@ -25,9 +25,16 @@ from metaserver.domain.results import Done, PostponedError, Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NEW_VOLUME, VOLUME, VOLUME_ID
 from metaserver.features.attachments.records import NO_EPOCHS
-from metaserver.features.shares.records import Share, ShareStep
+from metaserver.features.shares.records import Share
 from metaserver.features.snapshots.records import Schedule
-from metaserver.features.volumes.records import Deleted, Trashed, Volume, VolumeContent, freeing
+from metaserver.features.volumes.records import (
+    Deleted,
+    Trashed,
+    Volume,
+    VolumeContent,
+    check_not_standby,
+    freeing,
+)
 
 
 @since(LOG_0_3, "sector_bytes")
@@ -154,6 +161,7 @@ def _size(command: ResizeVolume) -> str:
 @handles(ResizeVolume, VOLUME, fates.SIZES, "volume.resize", _size, guard=check_writer)
 def resize_volume(state: MetaState, command: ResizeVolume) -> Volume:
     volume = state.need_plain_volume(command.name, command.volume_id, "resized")
+    check_not_standby(volume, "resized")
     refuse_invalid(check_size(command.size_bytes), possible_size(command.size_bytes))
     if command.size_bytes < volume.size_bytes:
         raise RefusedError(
@@ -213,7 +221,9 @@ class DeleteVolume(Command[Deleted]):
 @handles(DeleteVolume, VOLUME, fates.TRASH, "volume.delete", lambda c: "forced" * c.force)
 def delete_volume(state: MetaState, command: DeleteVolume) -> Deleted:
     volume = state.need_plain_volume(command.name, command.volume_id, "deleted as a volume")
+    check_not_standby(volume, "deleted")
     if not command.force:
+        _check_not_mirrored(volume)
         state.check_not_exported(volume)
         share = state.shares.get(volume.volume_id)
         if share is not None:
@@ -231,20 +241,21 @@ def delete_volume(state: MetaState, command: DeleteVolume) -> Deleted:
 def _move_to_trash(state: MetaState, volume: Volume, trashed: Trashed) -> None:
     """Ends every use, and fences the attachments (R12). The trash has the ways out."""
     if share := state.shares.get(volume.volume_id):
-        idle = replace(
-            share,
-            version=share.version + 1,
-            generation=share.generation + 1,
-            clients=(),
-            step=ShareStep.UNASSIGNED,
-            server="",
-            server_address="",
-        )
-        trashed = replace(trashed, share=idle)
+        trashed = replace(trashed, share=share.without_users())
     state.drop_share(volume.volume_id)
     state.drop_export(volume.volume_id)
-    volume = replace(volume, publications=(), trashed=trashed, version=state.next_version())
-    state.put_volume(without_attachments(volume, ()))
+    volume = replace(volume, publications=(), trashed=trashed, mirror=None)
+    state.put_volume(without_attachments(replace(volume, version=state.next_version()), ()))
+
+
+def _check_not_mirrored(volume: Volume) -> None:
+    if volume.mirror is not None:
+        raise RefusedError(
+            Reason.CONFLICT,
+            f"Volume '{volume.name}' is in mirror '{volume.mirror.name}'.",
+            f"Take it out with `curve mirror disable {volume.mirror.name} --volume {volume.name}`; "
+            "--force deletes it all the same.",
+        )
 
 
 def _check_unused(volume: Volume) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import NoReturn
 
-from metaserver.domain import fates
+from metaserver.domain import fates, mirrors
 from metaserver.domain.command import Command, handles
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.limits import check_name
@@ -104,7 +104,8 @@ def _check_unused(state: MetaState, record: Volume) -> None:
     if share and share.clients:
         node_id = share.clients[0].node_id
         _refuse(record, f"published to node {node_id}", "Stop the Pods that use it.")
-    if user := record.stray_attachment() if share else next(iter(record.attachments), None):
+    users = (each for each in record.attachments if not mirrors.is_worker(each.holder))
+    if user := record.stray_attachment() if share else next(users, None):
         remedy = "Wait for that copy" if user.holder == COPY_HOLDER else freeing(record, user)
         _refuse(record, f"attached by {user.holder}", f"{remedy}.")
     if record.publications and not share:

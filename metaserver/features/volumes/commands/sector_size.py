@@ -13,7 +13,7 @@ from metaserver.domain.log_version import LOG_0_3, since
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
-from metaserver.features.volumes.records import Volume, VolumeContent, freeing
+from metaserver.features.volumes.records import Volume, VolumeContent, check_not_standby, freeing
 
 _ENCRYPTED_LABEL = ("encryption", "luks2")  # curve_py/luks/header.py
 
@@ -36,6 +36,7 @@ def set_sector_size(state: MetaState, command: SetSectorSize) -> Volume:
     volume = state.need_plain_volume(command.name, command.volume_id, "given another sector size")
     if volume.sector_bytes == command.sector_bytes:
         return volume
+    check_not_standby(volume, "given another sector size")
     state.check_not_exported(volume)
     if volume.volume_id in state.shares:
         _refuse(volume, "a share", "NFS clients do not see its sectors.")

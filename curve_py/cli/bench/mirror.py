@@ -1,0 +1,53 @@
+"""curve bench mirror: the lag, the cost of rounds and the time of promotions, as a table."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from curve_py.bench.ending import ended_in_order
+from curve_py.cli.options import JsonOption
+from curve_py.cli.output import Output
+from curve_py.errors import InvalidError
+from curve_py.sizes import format_size, parse_size
+
+
+@ended_in_order()
+def run(
+    size: Annotated[str, typer.Option(metavar="S", help="The small volume's size.")] = "256MiB",
+    rounds: Annotated[int, typer.Option(min=10, max=10_000, help="Rounds to count.")] = 500,
+    intervals: Annotated[int, typer.Option(min=1, max=360, help="Of 10 s, for the lag.")] = 6,
+    check: Annotated[
+        bool, typer.Option("--check", help="Exit with 1 when a figure misses its limit.")
+    ] = False,
+    json: JsonOption = False,
+) -> None:
+    """Measure a mirror's lag, the cost of its rounds, and promotions.
+
+    It creates two clusters and starts the minio from PATH, and removes them all.
+    """
+    from curve_py.bench import mirror  # boto3 would delay `curve bench --help`
+
+    size_bytes = parse_size(size) // mirror.PIECE_BYTES * mirror.PIECE_BYTES
+    if size_bytes < mirror.VOLUME_BYTES_MIN:
+        raise InvalidError(f"The volume needs at least {format_size(mirror.VOLUME_BYTES_MIN)}.")
+    output = Output(json)
+    samples = mirror.measure(output, size_bytes, intervals, rounds)
+    figures = mirror.figures(samples)
+    output.table(
+        {"figures": figures, "samples": asdict(samples)},
+        ("figure", "#result", "limit"),
+        [
+            (
+                each["title"],
+                f"{each['value']:.2f} {each['unit']}",
+                f"must {each['must']:g} {each['unit']}: {'kept' if each['kept'] else 'MISSED'}",
+            )
+            for each in figures
+        ],
+        title=f"Small: {format_size(size_bytes)}. Large: {format_size(mirror.LARGE_BYTES)}, thin",
+    )
+    if check and not all(each["kept"] for each in figures):
+        raise typer.Exit(1)

@@ -1,0 +1,1 @@
+"""curve mirror: standby copies of volumes in a second cluster."""

@@ -1,0 +1,36 @@
+"""curve mirror demote NAME."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.mirror.fields import (
+    MirrorArgument,
+    following,
+    report,
+)
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+
+
+def run(
+    name: MirrorArgument,
+    no_wait: Annotated[
+        bool, typer.Option("--no-wait", help="Return before the final round is sent.")
+    ] = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Hand a mirror over: bar its volumes, and send a final round.
+
+    The volumes must not be in use. The cluster goes on if the command is interrupted.
+    """
+    output = Output(json)
+    with Cluster.connect(dir) as cluster, following(output) as progress:
+        mirror = cluster.mirrors().demote(name, wait=not no_wait, progress=progress)
+    what = "is a standby" if mirror.role == "standby" else "sends its final round"
+    advice = [f"Run `curve mirror promote {name}` in the other cluster."]
+    report(output, mirror, f"Mirror '{name}' {what}.", *advice * (mirror.peer_role != "primary"))

@@ -1,0 +1,37 @@
+"""curve mirror disable NAME."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.mirror.fields import (
+    MirrorArgument,
+)
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+
+
+def run(
+    name: MirrorArgument,
+    volumes: Annotated[
+        list[str] | None,
+        typer.Option("--volume", help="Only take this volume out; repeatable.", show_default=False),
+    ] = None,
+    force: Annotated[
+        bool, typer.Option("--force", help="Leave the repository as it is, and do not wait for it.")
+    ] = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """End this cluster's side of a mirror. Its volumes stay, as plain ones.
+
+    A standby's volumes have the last complete round. The cluster that disables the mirror last
+    deletes it from the repository.
+    """
+    with Cluster.connect(dir) as cluster:
+        cluster.mirrors().disable(name, volumes or (), force=force)
+    what = f"no longer copies {', '.join(volumes)}" if volumes else "is disabled in this cluster"
+    Output(json).result({"name": name, "volumes": volumes or []}, f"Mirror '{name}' {what}.")

@@ -1,0 +1,67 @@
+"""The options and texts that the verbs about mirrors share."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Iterator
+from dataclasses import asdict
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.output import Output
+from curve_py.cli.snapshot.fields import time_text
+from curve_py.client import MirrorInfo
+from curve_py.client.mirror_records import OnMirror
+from curve_py.durations import format_duration
+
+MirrorArgument = Annotated[str, typer.Argument(metavar="NAME", show_default=False)]
+KeyOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--key-file",
+        metavar="FILE",
+        help="Encrypt with this private age key. Both clusters need it.",
+        show_default=False,
+    ),
+]
+RateOption = Annotated[
+    str | None,
+    typer.Option(metavar="S", help="Rate limit, like 50MiB/s; 0: none.", show_default=False),
+]
+
+
+def data_text(at_ms: int) -> str:
+    """Like "2026-03-01 12:00:00, 1m5s ago"."""
+    age = format_duration(max(0, round(time.time() - at_ms / 1000)))
+    return f"{time_text(at_ms)}, {age} ago" if at_ms else "none yet"
+
+
+def lag_text(mirror: MirrorInfo) -> str:
+    return format_duration(round(mirror.lag_seconds)) if mirror.synced_at_ms else "-"
+
+
+def trouble_lines(mirror: MirrorInfo) -> list[str]:
+    return [f"{mirror.problem} {mirror.remedy}".strip()] if mirror.problem else []
+
+
+def report(output: Output, mirror: MirrorInfo, *sentences: str) -> None:
+    output.result({"mirror": asdict(mirror)}, *sentences)
+
+
+@contextlib.contextmanager
+def following(output: Output) -> Iterator[OnMirror]:
+    """Shows a bar, and says once why the mirror waits."""
+    told = {""}
+    with output.progress(of_bytes=True) as show:
+
+        def update(mirror: MirrorInfo) -> None:
+            if mirror.size_bytes:
+                show(mirror.name, mirror.done_bytes, mirror.size_bytes)
+            if mirror.problem not in told and mirror.state not in ("split", "stopped"):
+                told.add(mirror.problem)
+                output.note(mirror.problem)
+
+        yield update

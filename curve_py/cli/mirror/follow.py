@@ -1,0 +1,58 @@
+"""curve mirror follow NAME --from URL."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from curve_py.cli.mirror.fields import (
+    KeyOption,
+    RateOption,
+    trouble_lines,
+)
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+from curve_py.errors import InvalidError
+
+
+def run(
+    name: Annotated[str, typer.Argument(metavar="NAME", show_default=False)] = "",
+    url: Annotated[
+        str, typer.Option("--from", metavar="URL", help="The repository of the mirror.")
+    ] = "",
+    every_mirror: Annotated[
+        bool, typer.Option("--all", help="Follow every mirror that the repository has now.")
+    ] = False,
+    pool: Annotated[str, typer.Option(help="For the standby volumes.")] = "",
+    key_file: KeyOption = None,
+    rate: RateOption = None,
+    replace: Annotated[
+        bool, typer.Option("--replace", help="Take the place of a cluster that is lost.")
+    ] = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Keep standby copies of another cluster's mirrored volumes.
+
+    Repeat the command to change the pool, the rate or the credentials.
+    """
+    if bool(name) == every_mirror or (every_mirror and (replace or not url)):
+        remedy = "Give NAME, or --all with --from and without --replace."
+        raise InvalidError("It is not clear which mirror to follow.", remedy)
+    with Cluster.connect(dir) as cluster:
+        calls = cluster.mirrors()
+        names = [name]
+        if every_mirror:
+            names = sorted(set(calls.offered(url)) - {each.name for each in calls.list()})
+        mirrors = [
+            calls.follow(each, url, pool=pool, key_file=key_file, rate=rate, replace=replace)
+            for each in names
+        ]
+    lines = [] if mirrors else ["The repository has no mirror that this cluster lacks."]
+    for each in mirrors:
+        lines.append(f"This cluster is the {each.role} of mirror '{each.name}'.")
+        lines += trouble_lines(each)
+    Output(json).result({"mirrors": [asdict(each) for each in mirrors]}, *lines)

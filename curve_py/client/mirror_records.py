@@ -1,0 +1,84 @@
+"""What the library says about mirrors. Pure, any thread."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from curve_py.proto import mirror_pb2 as pb
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorVolumeInfo:
+    name: str
+    volume_id: int
+    size_bytes: int
+    is_share: bool
+    snapshot: str  # of the newest complete round; empty: there is none
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorInfo:
+    """This cluster's side of a mirror."""
+
+    name: str
+    role: str  # "primary", "demoting", "standby", "resyncing" or "ending"
+    state: str  # "ok", "lagging", "split" or "stopped"
+    url: str
+    encrypted: bool
+    every_seconds: int
+    pool: str  # in which it creates standby volumes
+    lag_seconds: float  # the age of the standby's data
+    synced_at_ms: int  # the time of that data; 0: the standby has none
+    round: int  # the newest one that this side has sent or applied
+    round_at_ms: int  # the time of that round's data
+    peer_role: str  # empty: no other cluster is known
+    peer_cluster: str
+    problem: str
+    remedy: str
+    is_busy: bool  # a round is under way
+    size_bytes: int  # of that round, as far as it is known
+    done_bytes: int
+    volume_count: int
+    volumes: tuple[MirrorVolumeInfo, ...]  # empty in a list of mirrors
+    kept_as: str = ""  # after a resync: the name of the snapshots that have the diverged data
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorClones:
+    """The result of a drill."""
+
+    names: tuple[str, ...]
+    round_at_ms: int  # the time of their data
+
+
+OnMirror = Callable[[MirrorInfo], None]
+
+
+def mirror_info(message: pb.Mirror) -> MirrorInfo:
+    return MirrorInfo(
+        name=message.name,
+        role=message.role,
+        state=message.state,
+        url=message.target.url,
+        encrypted=bool(message.target.recipient),
+        every_seconds=message.every_seconds,
+        pool=message.pool,
+        lag_seconds=message.lag_ms / 1000,
+        synced_at_ms=message.synced_at_ms,
+        round=message.round,
+        round_at_ms=message.round_at_ms,
+        peer_role=message.peer_role,
+        peer_cluster=message.peer_cluster,
+        problem=message.problem,
+        remedy=message.remedy,
+        is_busy=message.is_busy,
+        size_bytes=message.size_bytes,
+        done_bytes=message.done_bytes,
+        volume_count=message.volume_count,
+        volumes=tuple(
+            MirrorVolumeInfo(m.name, m.volume_id, m.size_bytes, m.is_share, m.snapshot)
+            for m in message.members
+        ),
+        kept_as=message.kept_as,
+    )

@@ -1,0 +1,129 @@
+"""Writes a round into the standby volumes, with the reader of backups.
+
+A standby that has round N gets the frames of later rounds, and loses the blocks that are no longer
+live in a segment with a later index. That also replaces all that an interrupted round between the
+two has written. Calls block and raise CurveError.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, closing
+from functools import partial
+from typing import NamedTuple, Protocol
+
+from curve_py.backup.changes import Changes, Snapshot
+from curve_py.backup.documents import SEGMENT_BYTES, Frame, block_ranges
+from curve_py.backup.parallel import in_order
+from curve_py.backup.reader import BackupReader, runs_of
+from curve_py.mirror.documents import Member, RoundDocument, number_of
+from curve_py.mirror.sending import Pass
+from curve_py.mirror.store import MirrorStore
+from curve_py.proto.mirror_pb2 import MirrorPart, MirrorWork
+from curve_py.sources.source import WINDOW_BYTES
+from curve_py.types import BLOCK_BYTES
+
+_THREADS = 6
+_INDEX_THREADS = 3
+_SAVE_SECONDS = 2.0
+
+
+class Standby(Snapshot, Protocol):
+    size_bytes: int
+
+    def put(self, offset: int, data: memoryview) -> None: ...
+    def erase(self, offset: int, size: int) -> None: ...
+
+
+class _Step(NamedTuple):
+    segment: int
+    work: Callable[[], None]
+    size_bytes: int = 0
+
+
+def apply_round(
+    store: MirrorStore,
+    work: MirrorWork,
+    document: RoundDocument,
+    run: Pass,
+    open_part: Callable[[MirrorPart], AbstractContextManager[Standby]],
+) -> None:
+    """Raises NotFoundError or CorruptError if an object of the round is damaged."""
+    head = number_of(work.rounds[-1].id) if work.rounds else 0
+    first_member, first_segment = map(int, (work.cursor or "0 0").split())
+    done_bytes, saved_at = 0, time.monotonic()
+    for at, (part, member) in enumerate(zip(work.parts, document.members, strict=True)):
+        applied = head if part.base_id and member.since <= head else 0
+        if at < first_member or number_of(member.manifest) <= applied:
+            continue
+        with open_part(part) as standby:
+            volume = _Applying(store, member, standby, applied, run)
+            steps = volume.steps(first_segment if at == first_member else 0)
+            total_bytes = 0 if applied else done_bytes + volume.data_bytes
+            with closing(in_order(partial(_take, run), steps, _THREADS)) as taken:
+                for step in taken:
+                    done_bytes += step.size_bytes
+                    run.show(done_bytes, max(done_bytes, total_bytes))
+                    if time.monotonic() > saved_at + _SAVE_SECONDS:
+                        run.save(f"{at} {step.segment}")
+                        saved_at = time.monotonic()
+
+
+def _take(run: Pass, step: _Step) -> _Step:
+    run.throttle.admit(step.size_bytes)
+    with run.turn():
+        step.work()
+    return step
+
+
+class _Applying:
+    """One volume. `applied` is the number of the round that it has; 0: it may hold anything."""
+
+    def __init__(
+        self, store: MirrorStore, member: Member, standby: Standby, applied: int, run: Pass
+    ) -> None:
+        manifest = store.manifest(member)
+        self.data_bytes = manifest.data_bytes
+        self._reader = BackupReader(store.repository, store.place(""), manifest, store.key)
+        self._standby, self._applied = standby, applied
+        self._allocated = Changes(standby, standby.size_bytes, run.throttle)
+
+    def steps(self, first: int) -> Iterator[_Step]:
+        segments, end = self._reader.segments, -(-self._standby.size_bytes // SEGMENT_BYTES)
+        numbers = {n for n, each in segments.items() if number_of(each.name) > self._applied}
+        if not self._applied:
+            numbers.update(self._allocated.candidates(first))
+        wanted = sorted(number for number in numbers if first <= number < end)
+        with closing(in_order(self._plan, wanted, _INDEX_THREADS)) as plans:
+            for steps in plans:
+                yield from steps
+
+    def _plan(self, number: int) -> list[_Step]:
+        frames, dead = self._reader.frames(number), self._allocated.masks(number)
+        for frame in frames:
+            dead[frame.window] = dead.get(frame.window, 0) & ~frame.live
+        steps = [_Step(number, partial(self._erase, number, dead))] if any(dead.values()) else []
+        for run in runs_of(each for each in frames if number_of(each.pack) > self._applied):
+            size_bytes = sum(frame.live.bit_count() for frame in run) * BLOCK_BYTES
+            steps.append(_Step(number, partial(self._write, number, run), size_bytes))
+        return steps
+
+    def _ranges(self, number: int, window: int, mask: int) -> Iterator[tuple[int, int, int]]:
+        """The first block, the offset and the size of each run that lies inside the volume."""
+        for first, end in block_ranges(mask):
+            offset = number * SEGMENT_BYTES + window * WINDOW_BYTES + first * BLOCK_BYTES
+            if (size := min((end - first) * BLOCK_BYTES, self._standby.size_bytes - offset)) > 0:
+                yield first, offset, size
+
+    def _erase(self, number: int, masks: dict[int, int]) -> None:
+        for window, mask in masks.items():
+            for _, offset, size in self._ranges(number, window, mask):
+                self._standby.erase(offset, size)
+
+    def _write(self, number: int, run: list[Frame]) -> None:
+        for frame, stored in self._reader.fetch(run):
+            blocks = memoryview(self._reader.decode(frame, stored))
+            for first, offset, size in self._ranges(number, frame.window, frame.live):
+                at = (frame.stored & ((1 << first) - 1)).bit_count() * BLOCK_BYTES
+                self._standby.put(offset, blocks[at : at + size])

@@ -1,0 +1,106 @@
+"""Checks a repository from the caller's machine, and builds the request that sets up a mirror.
+
+A mistake in the URL, the credentials, the name or the key thus fails the call. Calls block and
+raise CurveError.
+"""
+
+from __future__ import annotations
+
+from curve_py.backup.keys import Key
+from curve_py.backup.repository import Repository
+from curve_py.backup.requests import backup_target
+from curve_py.errors import (
+    ConflictError,
+    ExistsError,
+    InvalidError,
+    NotFoundError,
+    UnauthenticatedError,
+)
+from curve_py.mirror.documents import SENDING_ROLES, Site
+from curve_py.mirror.store import MirrorStore, mirror_names
+from curve_py.proto.mirror_pb2 import CreateMirrorRequest
+from curve_py.proto.transfer_pb2 import TransferSecrets
+
+
+def _request(
+    name: str, url: str, secrets: TransferSecrets | None, key: Key | None, rate: int
+) -> tuple[CreateMirrorRequest, MirrorStore]:
+    if key and not key.identities:
+        raise InvalidError(
+            "Both clusters read an encrypted mirror, so each needs the private key.",
+            "Give the file that `curve backup keygen` has written.",
+        )
+    target = backup_target(url, secrets, key, rate, keep=1)
+    store = MirrorStore(Repository(target.url, target.secrets), name, key)
+    target.keep, target.secrets.data_key = 0, key.identities[0] if key else ""
+    return CreateMirrorRequest(name=name, target=target), store
+
+
+def enable_request(
+    name: str,
+    url: str,
+    secrets: TransferSecrets | None,
+    key: Key | None,
+    rate: int,
+    *,
+    exists: bool,
+    replace: bool = False,
+) -> CreateMirrorRequest:
+    """`exists` says that the cluster has this mirror. The caller adds the volumes."""
+    request, store = _request(name, url, secrets, key, rate)
+    if not exists and store.site_ids():
+        if not replace:
+            raise ExistsError(
+                f"{request.target.url} has a mirror '{name}' of another cluster.",
+                f"Run `curve mirror follow {name}`, or choose another name. If no cluster uses "
+                "that mirror any more, --replace deletes it from the repository.",
+            )
+        store.delete_all()
+    return request
+
+
+def follow_request(
+    name: str,
+    url: str,
+    secrets: TransferSecrets | None,
+    key: Key | None,
+    rate: int,
+    *,
+    exists: bool,
+    replace: bool = False,
+) -> CreateMirrorRequest:
+    repository = Repository(url, secrets)  # a mistyped URL must not create one
+    request, store = _request(name, url, secrets, key, rate)
+    sites = _verified_sites(store)
+    if not sites:
+        raise NotFoundError(
+            f"{repository.url} has no mirror '{name}'.",
+            f"Its mirrors are: {', '.join(mirror_names(repository)[:20]) or 'none'}.",
+        )
+    # Of two primaries, the one that was promoted later has taken over from the other.
+    source_id = max(sites, key=lambda i: (sites[i].role in SENDING_ROLES, sites[i].since_ms))
+    for site_id in () if exists else set(store.site_ids()) - {source_id}:
+        if not replace:
+            who = f"cluster {sites[site_id].cluster!r}" if site_id in sites else "a cluster"
+            raise ConflictError(
+                f"Mirror '{name}' has two sides already.",
+                f"With --replace, this cluster takes the place of {who}, which must be lost.",
+            )
+        store.remove_site(site_id)
+    request.follows = sites[source_id].mirror_id
+    request.every_seconds = sites[source_id].every_seconds
+    return request
+
+
+def _verified_sites(store: MirrorStore) -> dict[str, Site]:
+    ids = store.site_ids()
+    if sites := {i: each for i, each in store.sites(ids).items() if each}:
+        return sites
+    for each in filter(None, store.sites(ids, verify=False).values()):
+        if not each.recipient:
+            raise InvalidError(f"Mirror '{store.name}' is not encrypted.", "Leave --key-file out.")
+        raise UnauthenticatedError(
+            f"Mirror '{store.name}' is encrypted{' with another key' * bool(store.key)}.",
+            "Give the private key that the other cluster has: --key-file FILE",
+        )
+    return {}

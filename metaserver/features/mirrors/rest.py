@@ -1,0 +1,78 @@
+"""The routes that show mirrors and switch them over. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from fastapi import APIRouter
+
+from curve_py.client import mirror_operations as operations
+from curve_py.client.mirror_records import MirrorClones, MirrorInfo
+from metaserver.api.rest import shapes
+from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.permissions import needs
+from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, PathName
+
+router = APIRouter(prefix="/mirrors", tags=["mirrors"])
+
+
+@dataclass(frozen=True)
+class MirrorPage(shapes.Page):
+    mirrors: Sequence[MirrorInfo]
+
+
+class Promotion(shapes.Body):
+    """With `force`, the other cluster need not have been demoted. Its later writes are missing."""
+
+    force: bool = False
+
+
+class Drill(shapes.Body):
+    suffix: shapes.Name = operations.DRILL_SUFFIX
+
+
+@router.get("")
+@needs("ListMirrors")
+async def list_mirrors(
+    cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEFAULT
+) -> MirrorPage:
+    """By name, and without their volumes."""
+    page, following = shapes.page_of(await cluster.run(operations.list_mirrors()), after, limit)
+    return MirrorPage(page, next=following)
+
+
+@router.get("/{name}")
+@needs("GetMirror")
+async def get_mirror(cluster: Cluster, name: PathName) -> MirrorInfo:
+    return await cluster.run(operations.get(name))
+
+
+@router.post("/{name}/demote")
+@needs("DemoteMirror")
+async def demote_mirror(cluster: Cluster, name: PathName) -> MirrorInfo:
+    """Bars the volumes. The role is `demoting` until the final round is sent."""
+    return await cluster.run(operations.demote(name, wait=False))
+
+
+@router.post("/{name}/promote")
+@needs("PromoteMirror")
+async def promote_mirror(
+    cluster: Cluster, name: PathName, body: Promotion | None = None
+) -> MirrorInfo:
+    """Without `force`, the role stays `standby` until the final round is applied; ask again."""
+    return await cluster.run(operations.promote(name, force=bool(body and body.force), wait=False))
+
+
+@router.post("/{name}/resync")
+@needs("ResyncMirror")
+async def resync_mirror(cluster: Cluster, name: PathName) -> MirrorInfo:
+    """Keeps this cluster's diverged data in snapshots, and follows the other cluster."""
+    return await cluster.run(operations.resync(name))
+
+
+@router.post("/{name}/drill", status_code=201)
+@needs("DrillMirror")
+async def drill_mirror(cluster: Cluster, name: PathName, body: Drill | None = None) -> MirrorClones:
+    """Clones all volumes as of the newest complete round."""
+    return await cluster.run(operations.drill(name, (body or Drill()).suffix))

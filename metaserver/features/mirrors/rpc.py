@@ -1,0 +1,229 @@
+"""The RPCs with which users set up mirrors and switch them over."""
+
+from __future__ import annotations
+
+import re
+import secrets
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from curve_py.errors import ConflictError, InvalidError, UnavailableError
+from curve_py.proto import mirror_pb2 as pb
+from curve_py.proto.common_pb2 import Empty
+from metaserver.api.conditions import safe_remotes
+from metaserver.api.convert import check_reference, request_id_of, seconds_left
+from metaserver.api.rpc import PROVISIONERS, VIEWERS, rpc, to
+from metaserver.domain import mirrors
+from metaserver.domain.command import Command
+from metaserver.domain.key_scope import mirror_in_pool
+from metaserver.domain.mirrors import need_mirror
+from metaserver.domain.results import Done
+from metaserver.domain.state import MetaState
+from metaserver.domain.touches import MIRROR, MIRROR_AND_VOLUMES, MIRROR_MEMBERS
+from metaserver.features.mirrors.commands import roles
+from metaserver.features.mirrors.commands.drills import DrillMirror
+from metaserver.features.mirrors.convert import mirror_message
+from metaserver.features.mirrors.records import Mirror, MirrorRole
+from metaserver.features.mirrors.steps import MirrorCallsBase
+from metaserver.features.shares.duties import Shares
+from metaserver.service.acting_key import acting_key, own_pool
+from metaserver.service.metaserver import DEFAULT_POOL, now_ms
+from metaserver.service.passes import until
+
+_LOOK_SECONDS = 10.0
+_BRANCH_SECONDS = 3.0
+
+
+def visible_mirrors(state: MetaState) -> Iterator[Mirror]:
+    """By name."""
+    key = acting_key.get()
+    names = (n for n in sorted(state.mirrors) if key is None or mirror_in_pool(state, key, n))
+    return map(state.mirrors.__getitem__, names)
+
+
+def _named(volumes: Iterable[pb.MirrorSource]) -> tuple[roles.NamedVolume, ...]:
+    for each in volumes:
+        check_reference(each.name, each.volume_id)
+    return tuple(roles.NamedVolume(each.name, each.volume_id) for each in volumes)
+
+
+@dataclass
+class MirrorCalls(MirrorCallsBase):
+    _shares: Shares
+
+    async def _mirror(self, name: str) -> Mirror:
+        """It also keeps commands about mirrors out of a log that older metaservers read."""
+        return need_mirror(await self._replicator.read_barrier(), name)
+
+    def _message(self, name: str) -> pb.Mirror:
+        mirror = need_mirror(self._state, name)
+        return mirror_message(self._state, self._sightings, mirror, with_members=True)
+
+    async def _change(self, name: str, command: Command[Done]) -> None:
+        await self._meta.change(command)
+        if mirror := self._state.mirrors.get(name):
+            self._sightings.wake(mirror)
+
+    @rpc(VIEWERS, MIRROR)
+    async def GetMirror(self, request: pb.MirrorRequest, _: Any) -> pb.Mirror:
+        await self._replicator.read_barrier()
+        return self._message(request.name)
+
+    @rpc(VIEWERS)
+    async def ListMirrors(self, request: pb.ListMirrorsRequest, _: Any) -> pb.MirrorList:
+        state = await self._replicator.read_barrier()
+        found = (mirror_message(state, self._sightings, each) for each in visible_mirrors(state))
+        return pb.MirrorList(mirrors=found)
+
+    @rpc(to(*PROVISIONERS, when=safe_remotes), MIRROR_AND_VOLUMES)
+    async def CreateMirror(self, request: pb.CreateMirrorRequest, _: Any) -> pb.Mirror:
+        request_id, volumes = request_id_of(request.header), _named(request.volumes)
+        if not re.fullmatch("([0-9a-f]{16})?", request.follows):
+            raise InvalidError("The id of a mirror has 16 hexadecimal digits.")
+        if bool(request.target.recipient) != bool(request.target.secrets.data_key):
+            raise InvalidError("An encrypted mirror needs both halves of its key.")
+        for each in volumes:  # a mistyped name must not begin the agreement
+            await self._meta.get_volume(each.name, each.volume_id)
+        await self._meta.features.require_guards()
+        has_pool = volumes or request.name in self._state.mirrors
+        command = roles.CreateMirror(
+            request_id=request_id,
+            at_ms=now_ms(),
+            name=request.name,
+            remote=self._remote_of(request.target),
+            site=secrets.token_hex(8),
+            pool_name=request.pool_name or ("" if has_pool else own_pool() or DEFAULT_POOL),
+            every_seconds=request.every_seconds,
+            volumes=volumes,
+            follows=request.follows,
+            copied_at_ms=self._sightings.copied_at_ms(),
+        )
+        await self._change(request.name, command)
+        return self._message(request.name)
+
+    @rpc(PROVISIONERS, MIRROR)
+    async def SyncMirror(self, request: pb.MirrorRequest, _: Any) -> pb.Mirror:
+        request_id, mirror = request_id_of(request.header), await self._mirror(request.name)
+        await self._change(mirror.name, roles.SyncMirror(request_id, now_ms(), mirror.name))
+        return self._message(mirror.name)
+
+    @rpc(PROVISIONERS, MIRROR)
+    async def DemoteMirror(self, request: pb.MirrorRequest, _: Any) -> pb.Mirror:
+        request_id, mirror = request_id_of(request.header), await self._mirror(request.name)
+        verdict = self._sightings.verdict(mirror)
+        if mirror.role is MirrorRole.PRIMARY and verdict.state in ("split", "stopped"):
+            message = f"Mirror '{mirror.name}' cannot send a final round. {verdict.problem}"
+            raise ConflictError(message, verdict.remedy)
+        await self._check_unmounted(mirror)
+        await self._change(mirror.name, roles.DemoteMirror(request_id, now_ms(), mirror.name))
+        return self._message(mirror.name)
+
+    async def _check_unmounted(self, mirror: Mirror) -> None:
+        for volume_id in sorted(mirrors.member_ids(self._state, mirror.name)):
+            await self._shares.check_unmounted("", volume_id, "Unmount it there first.")
+
+    @rpc(PROVISIONERS, MIRROR)
+    async def PromoteMirror(self, request: pb.PromoteMirrorRequest, context: Any) -> pb.Mirror:
+        request_id, mirror = request_id_of(request.header), await self._mirror(request.name)
+        name, peer_round = mirror.name, ""
+        if mirror.role is MirrorRole.STANDBY and not request.force:
+            if (found := await self._look(mirror, context)) is None:
+                return self._message(name)
+            mirror, peer_round = await self._mirror(name), "".join(found.peer_rounds[-1:])
+            if not self._is_ready(mirror, found, peer_round):
+                return self._message(name)
+        await self._change(
+            name, roles.PromoteMirror(request_id, now_ms(), name, request.force, peer_round)
+        )
+        await self._await_branches(mirrors.member_ids(self._state, name), context)
+        return self._message(name)
+
+    def _is_ready(self, mirror: Mirror, found: pb.MirrorSighting, peer_round: str) -> bool:
+        """False while the final round is on its way. Raises ConflictError if none will come."""
+        name = mirror.name
+        force = f"`curve mirror promote {name} --force`"
+        if (verdict := self._sightings.verdict(mirror)).state == "stopped" and found.peer_role:
+            raise ConflictError(f"Mirror '{name}' has stopped. {verdict.problem}", verdict.remedy)
+        if found.peer_role == MirrorRole.PRIMARY:
+            raise ConflictError(
+                f"The other cluster is still the primary of mirror '{name}'.",
+                f"Run `curve mirror demote {name}` there first. If it is lost, {force} goes on "
+                "with the last complete round.",
+            )
+        if found.peer_role == MirrorRole.DEMOTING:
+            return False
+        is_ready = roles.can_take_over(mirror, peer_round)
+        if is_ready or (found.peer_role and not found.settled):
+            return is_ready
+        raise ConflictError(
+            f"The other cluster has not handed mirror '{name}' over to this one.",
+            f"If it is not going to use the volumes, run {force}.",
+        )
+
+    async def _look(self, mirror: Mirror, context: Any) -> pb.MirrorSighting | None:
+        """None while the worker is busy with a round. Raises CurveError if it cannot look."""
+        found = await self._sightings.fresh(mirror, min(_LOOK_SECONDS, seconds_left(context) / 2))
+        verdict = self._sightings.verdict(mirror)
+        if found is None and (verdict.problem or mirror.current is None):
+            raise UnavailableError(
+                f"The repository of mirror '{mirror.name}' does not say what the other cluster "
+                f"does. {verdict.problem}".strip(),
+                f"{verdict.remedy} A forced promotion needs no repository.".strip(),
+            )
+        return found
+
+    async def _await_branches(self, volume_ids: Iterable[int], context: Any) -> None:
+        """An attach waits for the rest."""
+        ids, seconds = set(volume_ids), min(_BRANCH_SECONDS, seconds_left(context) / 2)
+        await until(self._replicator, lambda: not ids & self._state.snapshots.branching, seconds)
+
+    @rpc(PROVISIONERS, MIRROR)
+    async def ResyncMirror(self, request: pb.MirrorRequest, context: Any) -> pb.Mirror:
+        request_id, mirror = request_id_of(request.header), await self._mirror(request.name)
+        name, found = mirror.name, await self._look(mirror, context)
+        if self._sightings.is_of_copy(mirror) or (found and found.peer_role != MirrorRole.PRIMARY):
+            raise ConflictError(
+                f"Mirror '{name}' has no primary in another cluster, whose data it could take.",
+                f"See `curve mirror show {name}` in both clusters.",
+            )
+        is_following = mirror.role is MirrorRole.STANDBY and not mirror.halted
+        if is_following and not (found and found.state):
+            return self._message(name)
+        if found is None:
+            raise UnavailableError(f"Mirror '{name}' is busy with a round.", "Try again.")
+        await self._check_unmounted(mirror)
+        await self._meta.change(roles.BeginResync(request_id, now_ms(), name))
+        mirror = need_mirror(self._state, name)
+        moment = time.strftime("%Y%m%d-%H%M%S", time.gmtime(mirror.since_ms // 1000))
+        kept_as = f"diverged-{moment}-{mirror.since_ms % 1000:03}"
+        is_kept = roles.diverged_snapshots(self._state, mirror, kept_as)
+        if mirror.role is MirrorRole.RESYNCING and not all(is_kept.values()):
+            volumes = [self._state.volumes[i] for i in is_kept if not is_kept[i]]
+            await self._snapshot(mirror, volumes, kept_as, seconds_left(context) / 2)
+        line = tuple(found.peer_rounds)
+        await self._change(name, roles.FinishResync(now_ms(), name, mirror.token, line, kept_as))
+        message = self._message(name)
+        message.kept_as = kept_as if mirror.role is MirrorRole.RESYNCING else ""
+        return message
+
+    @rpc(PROVISIONERS, MIRROR_MEMBERS)
+    async def DisableMirror(self, request: pb.DisableMirrorRequest, _: Any) -> Empty:
+        request_id, state = request_id_of(request.header), await self._replicator.read_barrier()
+        is_new = request_id not in state.remembered
+        is_of_copy = is_new and self._sightings.is_of_copy(need_mirror(state, request.name))
+        volumes, force = _named(request.volumes), request.force or is_of_copy
+        command = roles.DisableMirror(request_id, now_ms(), request.name, volumes, force)
+        await self._change(request.name, command)
+        return Empty()
+
+    @rpc(PROVISIONERS, MIRROR)
+    async def DrillMirror(self, request: pb.DrillMirrorRequest, context: Any) -> pb.MirrorClones:
+        request_id, mirror = request_id_of(request.header), await self._mirror(request.name)
+        command = DrillMirror(request_id, now_ms(), mirror.name, request.suffix)
+        cloned = await self._meta.change(command)
+        await self._await_branches(cloned.volume_ids, context)
+        clones = filter(None, map(self._state.volumes.get, cloned.volume_ids))
+        names = [each.name for each in clones]
+        return pb.MirrorClones(names=names, round_at_ms=cloned.round_at_ms)
