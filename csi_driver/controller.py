@@ -30,6 +30,7 @@ from csi_driver.handle import (
     parse_share_handle,
 )
 from csi_driver.listing import describe_volume, list_volumes
+from csi_driver.mirrors import membership
 from csi_driver.nvme.publishing import publish_through_gateways
 from csi_driver.parameters import (
     NO_ENCRYPTED_SHARES,
@@ -102,6 +103,7 @@ class Controller(SnapshotController):
             backup, image = wanted.parameters.schedules.backup, wanted.parameters.image
             if backup and not await self._volume_named(name):
                 await remote.prepare(backup, for_schedule=True)
+            joining = await membership.prepare(self._client, wanted, request.secrets)
             if wanted.source:
                 wanted = await self._clone(name, request)
             elif image and not await self._volume_named(name):
@@ -118,6 +120,8 @@ class Controller(SnapshotController):
                     await set_schedules(self._client, volume.id, wanted.parameters.schedules)
                 answer = describe_volume(volume).volume
             await qos.limit_new_volume(self._client, answer.volume_id, wanted.parameters.limits)
+            if joining:
+                await self._client.call("CreateMirror", joining, FENCE_SECONDS)
         answer.accessible_topology.extend(topology)
         return csi.CreateVolumeResponse(volume=answer)
 
@@ -179,6 +183,8 @@ class Controller(SnapshotController):
         if not request.volume_id:
             raise invalid("The request names no volume.")
         with self._in_flight.holding(request.volume_id):
+            if not await membership.leave(self._client, request.volume_id):
+                return csi.DeleteVolumeResponse()
             if share := parse_share_handle(request.volume_id):
                 await self._shares.delete(share)
             elif (volume := await self._volume(request.volume_id)) and not volume.is_share:

@@ -24,6 +24,7 @@ from csi_driver.backups.parameters import (
 from csi_driver.capabilities import parse_file_system
 from csi_driver.failures import invalid
 from csi_driver.handle import Transport
+from csi_driver.mirrors.parameters import MIRROR_MEANINGS, MirrorClass, parse_mirror_class
 from csi_driver.mkfs_options import split_mkfs_options
 from csi_driver.snapshots.schedule_parameters import Schedules, parse_schedules
 from curve_py.errors import CurveError
@@ -92,6 +93,7 @@ class Parameters:
     encrypted: bool = False
     schedules: Schedules = field(default_factory=Schedules)
     image: SourceImage | None = None
+    mirror: MirrorClass | None = None
     # By field of QosLimits. They can change later, so they are not in the normal form.
     limits: Mapping[str, int] = field(default_factory=dict)
 
@@ -129,6 +131,7 @@ class Parameters:
             **self.context(),
             **self.schedules.normal(),
             **(self.image.normal() if self.image else {}),
+            **(self.mirror.normal() if self.mirror else {}),
         }
 
 
@@ -175,6 +178,7 @@ MEANINGS = {
     **SNAPSHOT_MEANINGS,
     "backupKeep": "How many backups each schedule keeps, such as `30`. In a list such as `0, 30`, "
     "a schedule with 0 takes no backups. Default: `snapshotKeep`.",
+    **MIRROR_MEANINGS,
     "sourceImage": "New volumes begin with the content of this [image](#images), an `http://`, "
     "`https://` or `s3://` URL.",
     "sourceImageFormat": "`raw`, `qcow2`, `vmdk`, `vhdx`, `vhd` or `vdi`. Default: detected.",
@@ -244,6 +248,7 @@ def parse_parameters(
         encrypted=parse_encrypted(ours),
         schedules=parse_schedules(ours, parse_backup_class(ours, secrets or {})),
         image=parse_source_image(ours),
+        mirror=parse_mirror_class(ours),
         limits=_limits(ours),
     )
 

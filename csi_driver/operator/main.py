@@ -1,6 +1,6 @@
-"""`curve-operator run | await-founding | create-pool | log-in | replace-node`.
+"""`curve-operator run | await-founding | create-pool | log-in | replace-node | promote`.
 
-The chart gives all arguments but the name of a node.
+The chart gives all arguments but those of the last two.
 
 Each verb imports what it needs by itself: a metaserver's Pod does not load the Kubernetes client.
 """
@@ -15,6 +15,7 @@ import signal
 import sys
 from collections.abc import Sequence
 from dataclasses import fields
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -85,6 +86,15 @@ def _parser() -> argparse.ArgumentParser:
     )
     replace.add_argument(
         "--accept-risk", action="store_true", help="also if two replicas would then share a node"
+    )
+
+    promote = verbs.add_parser(
+        "promote", help="promote a namespace's mirrors, and print their volumes and claims"
+    )
+    promote.set_defaults(verb=_promote)
+    promote.add_argument("namespace", help="or the name of a share whose directories are claims")
+    promote.add_argument(
+        "--force", action="store_true", help="go on with the last complete round, after a disaster"
     )
 
     login = verbs.add_parser("log-in", help="keep the credential of this Pod's service current")
@@ -174,6 +184,42 @@ def _replace_node(given: argparse.Namespace) -> int:
     print(f"The data on {given.node} is given up.")
     if pods:
         print(f"{', '.join(pods)} start with empty claims. `curve health` shows the progress.")
+    return 0
+
+
+def _promote(given: argparse.Namespace) -> int:
+    api = _kubernetes()
+    import httpx2
+    from lightkube.resources.core_v1 import PersistentVolume
+    from lightkube.resources.storage_v1 import StorageClass
+
+    from csi_driver.mirrors.promotion import manifests_of, promote_namespace
+    from curve_py.client import Cluster
+
+    if "OPERATOR_DRIVER" not in (known := os.environ):
+        raise ConfigError("This is not the operator's Pod.", "Run the command there.")
+    try:
+        classes = [each.to_dict() for each in api.list(StorageClass)]
+        bound = {
+            each.spec.csi.volumeHandle
+            for each in api.list(PersistentVolume)
+            if each.spec and each.spec.csi and each.status and each.status.phase == "Bound"
+        }
+    except httpx2.HTTPError as error:
+        problem = f"A call of the Kubernetes API failed: {error}"
+        raise UnavailableError(problem, "Repeat the command.") from None
+    addresses, tell = known["CURVE_METASERVERS"].split(","), partial(print, file=sys.stderr)
+    with Cluster.connect(metaservers=addresses, secret=known["CURVE_SECRET_FILE"]) as cluster:
+        items = [
+            item
+            for mirror in promote_namespace(cluster, given.namespace, tell, force=given.force)
+            for item in manifests_of(
+                cluster, mirror, known["OPERATOR_DRIVER"], classes, bound, tell
+            )
+        ]
+    if not items:
+        tell("All of these volumes have their claims already.")
+    print(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, indent=2))
     return 0
 
 

@@ -62,7 +62,9 @@ def parse_schedules(given: Mapping[str, str], backup: BackupClass | None) -> Sch
         return Schedules()
     if "snapshotEvery" not in given or "snapshotKeep" not in given:
         raise invalid('A schedule needs both snapshotEvery and snapshotKeep, like "1h" and "24".')
-    intervals = [_interval(text.strip()) for text in given["snapshotEvery"].split(",")]
+    intervals = [
+        parse_every("snapshotEvery", text.strip()) for text in given["snapshotEvery"].split(",")
+    ]
     counts = [_count(text.strip()) for text in given["snapshotKeep"].split(",")]
     if len(counts) == 1:
         counts *= len(intervals)
@@ -84,14 +86,14 @@ def parse_schedules(given: Mapping[str, str], backup: BackupClass | None) -> Sch
     return Schedules(entries, on_delete.lower() != "delete", backup)
 
 
-def _interval(text: str) -> int:
+def parse_every(key: str, text: str) -> int:
     try:
         seconds = parse_duration(text)
     except CurveError as error:
-        raise invalid(f"snapshotEvery: {error}") from None
+        raise invalid(f"{key}: {error}") from None
     if not EVERY_SECONDS_MIN <= seconds <= EVERY_SECONDS_MAX:
         least, most = map(format_duration, (EVERY_SECONDS_MIN, EVERY_SECONDS_MAX))
-        raise invalid(f"snapshotEvery is from {least} to {most}, not '{text}'.")
+        raise invalid(f"{key} is from {least} to {most}, not '{text}'.")
     return seconds
 
 

@@ -18,6 +18,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses
 from metaserver.features.gateways import metrics as gateway_metrics
+from metaserver.features.mirrors import metrics as mirror_metrics
+from metaserver.features.mirrors.sightings import STATES
 from metaserver.features.shares import metrics as share_metrics
 from metaserver.features.status import cluster_metrics
 
@@ -97,11 +99,14 @@ def test_promtool_objects_only_to_released_names_that_have_a_successor(pages):
 
 def test_every_series_that_an_alert_selects_is_exported(pages):
     exported = [sample for page in pages.values() for sample in samples(page)]
-    # This cluster has no share, no gateway and no host in maintenance, so the declarations stand
-    # for their series.
+    # This cluster has no share, no gateway, no mirror and no host in maintenance, so the
+    # declarations stand for their series.
     resting = (spec for spec in cluster_metrics.METRICS if "host" in spec.labels)
     for spec in (*share_metrics.METRICS, *gateway_metrics.METRICS, *resting):
         exported += spec.family([(spec.labels, 0)]).samples
+    for spec in mirror_metrics.METRICS:
+        states = [(["m", state][: len(spec.labels)], 0) for state in STATES]
+        exported += spec.family(states).samples
     for group in yaml.safe_load(ALERTS.read_text())["groups"]:
         for rule in group["rules"]:
             selectors = re.findall(r"(\w+)\{(.*?)\}", rule["expr"])

@@ -267,6 +267,18 @@ CASES = {
         transfers("backup", "queued") + transfers("load", "waiting"),
         transfers("backup", "waiting", 0),
     ),
+    "CurveMirrorLagging": (
+        5,
+        {"mirror": "m"},
+        [held("curve_mirror_state", 1, mirror="m", state="lagging")],
+        [held("curve_mirror_state", 1, mirror="m", state="ok")],
+    ),
+    "CurveMirrorStopped": (
+        5,
+        {"mirror": "m"},
+        [held("curve_mirror_state", 1, mirror="m", state="split")],
+        [held("curve_mirror_state", 0, mirror="m", state="stopped")],
+    ),
     "CurveBackupsDamaged": (
         15,
         {},

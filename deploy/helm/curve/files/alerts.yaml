@@ -391,6 +391,28 @@ groups:
           summary: A backup keeps waiting for its repository or its snapshot.
           remedy: >-
             `curve task list` gives the cause. The backup continues by itself once that is removed.
+      - alert: CurveMirrorLagging
+        expr: |-
+          max by (job, mirror) (
+            last_over_time(curve_mirror_state{job=~"curve.*", state="lagging"}[90s])
+          ) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The standby of mirror {{ $labels.mirror }} is behind by several intervals.
+          remedy: >-
+            `curve mirror show` in both clusters says what the mirror waits for.
+      - alert: CurveMirrorStopped
+        expr: |-
+          max by (job, mirror) (
+            last_over_time(curve_mirror_state{job=~"curve.*", state=~"split|stopped"}[90s])
+          ) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Mirror {{ $labels.mirror }} has stopped, and waits for an operator.
+          remedy: >-
+            `curve health` gives the cause and the remedy.
       - alert: CurveBackupsDamaged
         expr: |-
           max by (job) (last_over_time(curve_cluster_backups_damaged{job=~"curve.*"}[90s])) > 0

@@ -91,7 +91,8 @@ spec:
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # For `curve-operator replace-node`.
+            # For `curve-operator replace-node` and `promote`.
+            - { name: OPERATOR_DRIVER, value: {{ quote .Values.csi.driverName }} }
             - { name: OPERATOR_NAMESPACE, value: {{ quote .Release.Namespace }} }
             - { name: OPERATOR_RELEASE, value: {{ quote .Release.Name }} }
             - { name: OPERATOR_RECORD, value: {{ $name }}-founding }
@@ -182,6 +183,7 @@ metadata:
   labels: {{- include "curve.labels" . | nindent 4 }}
 rules:
   - { apiGroups: [""], resources: [persistentvolumes], verbs: [get, list, create, patch] }
+  - { apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [list] }
   - { apiGroups: [""], resources: [nodes], verbs: [get, list, watch] }
   {{- if $failover }}
   - { apiGroups: [""], resources: [nodes/status], verbs: [patch] }

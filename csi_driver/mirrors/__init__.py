@@ -1,0 +1,1 @@
+"""Claims whose volumes are mirrored to a second cluster."""
