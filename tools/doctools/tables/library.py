@@ -28,6 +28,7 @@ def blocks() -> dict[str, str]:
         "library/snapshots": _calls(client.Snapshots),
         "library/backups": _calls(client.Backups),
         "library/transfers": _calls(client.Transfers),
+        "library/mirrors": _calls(client.Mirrors),
         "library/metaservers": _calls(client.Metaservers),
         "library/security": _calls(client.Security),
         "library/keys": _calls(client.Keys),

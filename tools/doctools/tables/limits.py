@@ -123,6 +123,8 @@ def _snapshots() -> Rows:
         ("Backups that a schedule keeps", f"at most {types.BACKUPS_KEPT_MAX:,}"),
         ("Volumes that are being loaded", f"at most {LOADS_MAX}"),
         ("Rate limit of a backup or load", f"at least {format_size(types.TRANSFER_RATE_MIN)}/s"),
+        ("Mirrors", f"at most {types.MIRRORS_MAX}, with the intervals of schedules"),
+        ("Volumes of a mirror", f"at most {types.MIRROR_VOLUMES_MAX}"),
         ("URL of a repository or image", f"at most {types.URL_CHARACTERS_MAX:,} characters"),
     )
 

@@ -10,6 +10,7 @@ from curve_py.gateway import metrics as gateway
 from curve_py.service import rpc_metrics, volume_metrics
 from metaserver.entrypoints import metrics as metaserver
 from metaserver.features.gateways import metrics as gateway_metrics
+from metaserver.features.mirrors import metrics as mirror_metrics
 from metaserver.features.shares import metrics as share_metrics
 from metaserver.features.status import cluster_metrics, transfer_metrics
 from node_agent import metrics as agent
@@ -22,6 +23,7 @@ _METRICS = {
         *share_metrics.METRICS,
         *gateway_metrics.METRICS,
         *transfer_metrics.METRICS,
+        *mirror_metrics.METRICS,
     ),
     "volume": volume_metrics.METRICS,
     "metaserver": metaserver.METRICS,
