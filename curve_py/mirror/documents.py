@@ -54,7 +54,7 @@ class Site(Document):
     every_seconds: _Number
     recipient: _Word = ""
     # Of a primary, those that the repository has. A standby has applied the last one.
-    rounds: Annotated[list[RoundEntry], Field(max_length=2 * MIRROR_ROUNDS_MAX)] = Field([])
+    rounds: Annotated[list[RoundEntry], Field(max_length=2 * MIRROR_ROUNDS_MAX)] = Field(default=[])
     reading: _Word = ""  # the round that a standby applies
     damaged: _Word = ""  # a round that it cannot apply
 
@@ -90,7 +90,7 @@ def volume_fields(message: MirrorVolume) -> dict[str, Any]:
 
 class RoundDocument(Document):
     full: bool = False
-    members: Annotated[list[Member], Field(max_length=MIRROR_VOLUMES_MAX)] = Field([])
+    members: Annotated[list[Member], Field(max_length=MIRROR_VOLUMES_MAX)] = Field(default=[])
     open_manifest: Manifest | None = None  # only while it is incomplete: that of the next member
 
     def member(self, key: str) -> Member | None:

@@ -112,7 +112,9 @@ class Sender:
         )
         return Manifest(
             snapshot=described,
-            encryption=key and Encryption(recipient=key.recipient, wrapped_key=b"", tag=""),
+            encryption=Encryption(recipient=key.recipient, wrapped_key=b"", tag="")
+            if key
+            else None,
             segments=self._store.manifest(base).segments if base else {},
             next_window=0,
         )

@@ -22,6 +22,7 @@ def in_mid_round(site, beyond=0):
     return site.wait_for("m", lambda mirror: mirror.done_bytes > beyond).done_bytes
 
 
+@pytest.mark.long
 def test_workers_and_the_repository_die_in_mid_round(sites, minio):
     a, b = sites
     bucket = minio.new_bucket()
@@ -74,7 +75,10 @@ def test_a_paused_worker_cannot_write_its_round_over_a_newer_one(sites, url):
     assert b.read("v") == content
 
 
-@pytest.mark.parametrize("kind", ["pack", "index", "manifest", "round"])
+@pytest.mark.parametrize(
+    "kind",
+    ["pack", "round", *(pytest.param(k, marks=pytest.mark.long) for k in ("index", "manifest"))],
+)
 def test_a_lost_object_is_healed_by_a_full_round(sites, url, kind):
     a, b = sites
     set_up(a, b, url, {"v": "4MiB"})

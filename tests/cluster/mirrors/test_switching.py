@@ -1,7 +1,6 @@
 """The three procedures of docs/guides/mirroring.md, and what a standby refuses."""
 
 import os
-import time
 from pathlib import Path
 
 import httpx
@@ -13,7 +12,6 @@ from curve_py.backup.keys import create_key_file
 from curve_py.errors import ConflictError, ExistsError, InvalidError, UnauthenticatedError
 from curve_py.proto import share_pb2
 from curve_py.proto.mirror_pb2 import MirrorRequest
-from curve_py.service.tokens import issue_token
 
 
 def stored(url, pattern="*"):
@@ -243,6 +241,7 @@ def test_an_encrypted_mirror_needs_its_key_and_trusts_no_other_writer(sites, url
     b.wait_for("v", lambda mirror: mirror.state == "ok")
 
 
+@pytest.mark.long
 def test_lag_shows_in_health_metrics_and_rest(sites, url):
     a, b = sites
     set_up(a, b, url, {"v": "1MiB"})
@@ -252,7 +251,7 @@ def test_lag_shows_in_health_metrics_and_rest(sites, url):
     a.stop()
     assert "old" in eventually(b.findings)["mirror_lagging"].message
     root = f"http://{b.description.metaservers[0].http_address}"
-    token = issue_token(b.client.credential.held(), int(time.time()) + 600)
+    token = b.curve("dashboard", "--token")["token"]
     with httpx.Client(headers={"Authorization": f"Bearer {token}"}, trust_env=False) as http:
         metrics = http.get(f"{root}/metrics").text
         assert 'curve_mirror_state{mirror="m",state="lagging"} 1.0' in metrics
