@@ -73,12 +73,12 @@ CHUNKSERVER_RPCS = """SetPeers FormCopysets FenceVolume DeleteVolume GetStoreSta
 ROUTES = {
     "AaPpVv": """get_status get_health get_activity list_pools list_chunkservers list_volumes
         get_family get_volume get_volume_usage list_snapshots get_snapshot list_backups get_task
-        list_tasks list_shares get_share list_trash""",
+        list_tasks list_shares get_share list_trash list_mirrors get_mirror""",
     "APV": "list_events",
     "AaPp": """create_volume delete_volume rename_volume resize_volume set_volume_qos clone_volume
         create_snapshot delete_snapshot clone_snapshot roll_back create_backup restore_backup
         cancel_task create_share update_share resize_share delete_share restore_volume
-        purge_volume""",
+        purge_volume set_sector_size demote_mirror promote_mirror resync_mirror drill_mirror""",
     "A": """create_pool update_pool delete_pool drain_chunkserver undrain_chunkserver
         begin_maintenance end_maintenance adopt_backups""",
 }
