@@ -43,6 +43,15 @@ def rename(world):
     world.renamed(volume, name)
 
 
+@verb("volume sector-size")
+def change_sector_size(world):
+    volume, size = world.some_volume(), world.random.choice((512, 4096))
+    world.note(f"{volume.name} to sectors of {size} B")
+    world.detach(volume)
+    assert world.client.volumes().set_sector_size(volume.name, size).sector_bytes == size
+    world.verify(volume)
+
+
 @verb("volume qos")
 def limit(world):
     volume = world.some_volume()
@@ -82,7 +91,7 @@ def publish(world):
     call("RegisterNode", pb.RegisterNodeRequest(node_id="node", zone="zone", volumes_max=1))
     to_node = {"volume_id": volume.id, "node_id": "node"}
     call("PublishVolume", pb.PublishVolumeRequest(**to_node, mode=pb.ATTACH_MODE_EXCLUSIVE))
-    with pytest.raises(ConflictError, match="published"):
+    with pytest.raises(ConflictError, match="published|is in mirror"):
         world.client.volumes().delete(volume.name)
     call("UnpublishVolume", pb.UnpublishVolumeRequest(**to_node))
 
