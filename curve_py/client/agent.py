@@ -225,10 +225,16 @@ class AsyncAgentClient:
         volume_name: str = "",
         volume_id: int = 0,
         force: bool = False,
+        stays_persistent: bool = False,
         seconds: float = CALL_SECONDS,
     ) -> bool:
         """As AgentClient.detach."""
-        request = pb.DetachDeviceRequest(volume_name=volume_name, volume_id=volume_id, force=force)
+        request = pb.DetachDeviceRequest(
+            volume_name=volume_name,
+            volume_id=volume_id,
+            force=force,
+            stays_persistent=stays_persistent,
+        )
         answer: pb.DetachDeviceResponse = await self._call("Detach", request, seconds)
         return answer.found
 
