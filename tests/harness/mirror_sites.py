@@ -43,7 +43,7 @@ class Site(RunningCluster):
         """By volume, the content of the newest complete round."""
         return {each.name: self.read(each.snapshot) for each in self.mirrors.get(mirror).volumes}
 
-    def wait_for(self, mirror, holds):
+    def mirror_once(self, mirror, holds):
         return eventually(lambda: self.mirrors.get(mirror), holds=holds)
 
     @contextlib.contextmanager

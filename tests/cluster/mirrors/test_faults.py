@@ -19,7 +19,7 @@ def begin_round(site):
 
 
 def in_mid_round(site, beyond=0):
-    return site.wait_for("m", lambda mirror: mirror.done_bytes > beyond).done_bytes
+    return site.mirror_once("m", lambda mirror: mirror.done_bytes > beyond).done_bytes
 
 
 @pytest.mark.long
@@ -34,13 +34,13 @@ def test_workers_and_the_repository_die_in_mid_round(sites, minio):
         begin_round(site)
         in_mid_round(site, 8 * MIB)
         site.signal_workers(signal.SIGKILL)
-        site.wait_for("m", lambda mirror: not mirror.done_bytes)
+        site.mirror_once("m", lambda mirror: not mirror.done_bytes)
         in_mid_round(site)
         minio.kill()
-        site.wait_for("m", lambda mirror: "S3 server" in mirror.problem or not mirror.is_busy)
+        site.mirror_once("m", lambda mirror: "S3 server" in mirror.problem or not mirror.is_busy)
         assert b.shown("m") in (old, {name: a.read(name) for name in old})
         minio.start()
-        site.wait_for("m", lambda mirror: not mirror.is_busy)
+        site.mirror_once("m", lambda mirror: not mirror.is_busy)
     for site in (a, b):
         site.mirrors.follow("m", rate=0)
     for _ in range(3):
@@ -89,7 +89,7 @@ def test_a_lost_object_is_healed_by_a_full_round(sites, url, kind):
     [victim] = (rounds / f"{number:06}").glob(f"*.{kind}")
     victim.write_bytes(b"rot") if kind == "pack" else victim.unlink()
     b.start()
-    b.wait_for("m", lambda mirror: victim.name in mirror.problem)
+    b.mirror_once("m", lambda mirror: victim.name in mirror.problem)
 
     def is_healed():
         a.write("v", 3 * MIB, 4096)
@@ -111,7 +111,7 @@ def test_the_primary_keeps_few_rounds_for_a_standby_that_is_away(sites, url):
         a.write("v", size=4096)
         a.mirrors.sync("m")
     begin_round(a)
-    a.wait_for("m", lambda mirror: "no more are sent" in mirror.problem)
+    a.mirror_once("m", lambda mirror: "no more are sent" in mirror.problem)
     assert len(list(a.snapshots.list())) == 5
     a.write("v", size=4096)
     content = a.read("v")
@@ -132,9 +132,9 @@ def test_a_third_cluster_replaces_a_lost_one(sites, url, tmp_path):
             c.mirrors.follow("m", url)
         c.mirrors.follow("m", url, replace=True)
         a.start()
-        a.wait_for("m", lambda mirror: "third cluster" in mirror.problem)
+        a.mirror_once("m", lambda mirror: "third cluster" in mirror.problem)
         begin_round(b)
-        b.wait_for("m", lambda mirror: mirror.state == "ok")
+        b.mirror_once("m", lambda mirror: mirror.state == "ok")
         sync("m", b, c)
         assert c.shown("m") == {"v": b.read("v")}
 

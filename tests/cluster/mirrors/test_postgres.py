@@ -79,7 +79,7 @@ def test_a_planned_switch_and_back_and_a_forced_one(minio, tmp_path):
                     sync("pg", a, b)
                     b.mirrors.follow("pg", rate="256KiB/s")
                     commit_more(live)
-                    b.wait_for("pg", lambda mirror: mirror.done_bytes)
+                    b.mirror_once("pg", lambda mirror: mirror.done_bytes)
                     a.signal_workers(signal.SIGKILL)
                     a.crash(*a.names)
                     minio.kill()

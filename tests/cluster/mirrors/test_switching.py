@@ -105,7 +105,7 @@ def test_a_forced_promotion_in_mid_round_and_the_resync_after_it(sites, url):
     a.mirrors.enable("late", name="m")
     a.mirrors.sync("m")
     b.client.client.call("SyncMirror", MirrorRequest(name="m"))
-    b.wait_for("m", lambda mirror: mirror.volume_count == 2)
+    b.mirror_once("m", lambda mirror: mirror.volume_count == 2)
     eventually(lambda: b.volumes.get("v").attachments)
     assert b.read(b.volumes.clone("v", "meanwhile").name) == common
 
@@ -129,7 +129,7 @@ def test_a_forced_promotion_in_mid_round_and_the_resync_after_it(sites, url):
 
     kept_as = a.curve("mirror", "resync", "m")["mirror"]["kept_as"]
     b.client.client.call("SyncMirror", MirrorRequest(name="m"))
-    b.wait_for("m", lambda mirror: mirror.state != "split")
+    b.mirror_once("m", lambda mirror: mirror.state != "split")
     sync("m", b, a)
     assert a.shown("m") == {"v": winning}
     assert a.read(f"v@{kept_as}") == diverged
@@ -175,7 +175,7 @@ def test_volumes_come_and_go_and_the_repository_stays_small(sites, url):
     a.mirrors.enable("gone", name="m")
     a.mirrors.sync("m")
     b.client.client.call("SyncMirror", MirrorRequest(name="m"))
-    b.wait_for("m", lambda mirror: "that name is taken" in mirror.problem)
+    b.mirror_once("m", lambda mirror: "that name is taken" in mirror.problem)
     b.volumes.rename("gone", "former")
     for _ in range(2):
         sync("m", a, b)
@@ -238,7 +238,7 @@ def test_an_encrypted_mirror_needs_its_key_and_trusts_no_other_writer(sites, url
     a.start()
     a.mirrors.sync("v")
     b.client.client.call("SyncMirror", MirrorRequest(name="v"))
-    b.wait_for("v", lambda mirror: mirror.state == "ok")
+    b.mirror_once("v", lambda mirror: mirror.state == "ok")
 
 
 @pytest.mark.long
@@ -247,7 +247,7 @@ def test_lag_shows_in_health_metrics_and_rest(sites, url):
     set_up(a, b, url, {"v": "1MiB"})
     a.mirrors.enable("v", every="10s")
     first = sync("m", a, b).round
-    b.wait_for("m", lambda mirror: mirror.round > first)
+    b.mirror_once("m", lambda mirror: mirror.round > first)
     a.stop()
     assert "old" in eventually(b.findings)["mirror_lagging"].message
     root = f"http://{b.description.metaservers[0].http_address}"
