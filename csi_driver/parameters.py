@@ -27,6 +27,7 @@ from csi_driver.handle import Transport
 from csi_driver.mirrors.parameters import MIRROR_MEANINGS, MirrorClass, parse_mirror_class
 from csi_driver.mkfs_options import split_mkfs_options
 from csi_driver.snapshots.schedule_parameters import Schedules, parse_schedules
+from curve_py.durations import parse_duration
 from curve_py.errors import CurveError
 from curve_py.luks.header import HEADER_BYTES
 from curve_py.qos import check_limits
@@ -34,7 +35,6 @@ from curve_py.sizes import exact_size, parse_device_sector, parse_size
 from curve_py.types import NAME_CHARACTERS_MAX, VOLUME_BYTES_MAX
 
 KUBERNETES_PREFIX = "csi.storage.k8s.io/"
-_UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 # The sizes that nodes of version 0.1.0 read, if they come to whole bytes.
 _PLAIN_SIZE = re.compile(r"\s*[0-9]+(\.[0-9]+)?\s*([kmgtp]?b?|[kmgtp]ib?)\s*", re.IGNORECASE)
 
@@ -164,7 +164,7 @@ MEANINGS = {
     "`80`.",
     "autoGrowStep": "How much it grows: a size, or a share of the volume. Default: `20%`.",
     "trimInterval": "How often a mounted file system returns its free space to the pool, such as "
-    "`12h` (units `s`, `m`, `h`, `d`). Default: never.",
+    "`12h`. Default: never.",
     "transport": "`agent` (default): the node agent serves the device. `nvme-tcp`: the node's "
     "kernel connects to [gateways](#nvmetcp). Shares ignore it.",
     "encrypted": "`true` [encrypts](../guides/encryption.md) the volume with LUKS2, with the "
@@ -346,10 +346,11 @@ def parse_auto_grow(given: Mapping[str, str]) -> AutoGrow | None:
 
 def parse_interval(key: str, text: str) -> int:
     """Seconds of "90s", "15m", "24h" or "7d"; 0 is never. Raises CsiError."""
-    found = re.fullmatch(r"([0-9]{1,6})([smhd])", text)
-    if found is None:
-        raise invalid(f"{key} is a time like 12h, not '{text}'.")
-    return int(found[1]) * _UNITS[found[2]]
+    try:
+        seconds = parse_duration(text)
+    except CurveError:
+        raise invalid(f"{key} is a time like 12h, not '{text}'.") from None
+    return seconds
 
 
 def _number(key: str, text: str, least: int, most: int) -> int:

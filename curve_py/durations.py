@@ -12,14 +12,18 @@ from curve_py.errors import InvalidError
 
 SECONDS_MAX = 2**32 - 1  # 136 years
 _SHORT_UNITS = {"d": 86400, "h": 3600, "m": 60, "s": 1}
-_UNITS = {
+_UNITS: dict[str, int | Fraction] = {
     **_SHORT_UNITS,
-    **dict.fromkeys(("w", "week", "weeks"), 7 * 86400),
+    **dict.fromkeys(("y", "yr", "yrs", "year", "years"), 365 * 86400),
+    **dict.fromkeys(("mo", "month", "months"), 30 * 86400),
+    **dict.fromkeys(("w", "wk", "wks", "week", "weeks"), 7 * 86400),
     **dict.fromkeys(("day", "days"), 86400),
-    **dict.fromkeys(("hr", "hour", "hours"), 3600),
-    **dict.fromkeys(("min", "minute", "minutes"), 60),
-    **dict.fromkeys(("sec", "second", "seconds"), 1),
+    **dict.fromkeys(("hr", "hrs", "hour", "hours"), 3600),
+    **dict.fromkeys(("min", "mins", "minute", "minutes"), 60),
+    **dict.fromkeys(("sec", "secs", "second", "seconds"), 1),
+    "ms": Fraction(1, 1000),
 }
+_ADVERBS = {"hourly": "1h", "daily": "1d", "weekly": "1w", "monthly": "1mo", "yearly": "1y"}
 _PART = re.compile(r"\s*([0-9]{1,20}(?:\.[0-9]{1,20})?)\s*([a-z]+)\s*")
 _WHOLE = re.compile(f"(?:{_PART.pattern}){{1,5}}")
 _CHARACTERS_MAX = 100
@@ -30,7 +34,7 @@ def parse_duration(given: str | int) -> int:
     """Returns the seconds of a text such as "1h30m". An integer is a number of seconds. A text
     needs a unit, because "5" could mean any of them. Raises InvalidError with an example.
     """
-    seconds = Fraction(given) if isinstance(given, int) else _exact_seconds(str(given))
+    seconds = Fraction(given) if isinstance(given, int) else exact_seconds(str(given))
     if seconds.denominator != 1:
         raise InvalidError(f"'{given}' is not a whole number of seconds.", _EXAMPLE)
     if not 0 <= seconds <= SECONDS_MAX:
@@ -38,8 +42,9 @@ def parse_duration(given: str | int) -> int:
     return int(seconds)
 
 
-def _exact_seconds(text: str) -> Fraction:
-    lowered = text.lower()
+def exact_seconds(text: str) -> Fraction:
+    """With fractions of a second. Raises InvalidError."""
+    lowered = _ADVERBS.get(text.strip().lower()) or re.sub(r", | and ", " ", text.lower())
     is_well_formed = len(text) <= _CHARACTERS_MAX and _WHOLE.fullmatch(lowered)
     parts = _PART.findall(lowered) if is_well_formed else []
     if not parts or any(unit not in _UNITS for _, unit in parts):
@@ -54,3 +59,10 @@ def format_duration(seconds: int) -> str:
         count, seconds = divmod(seconds, factor)
         text += f"{count}{unit}" if count else ""
     return text or "0s"
+
+
+def duration_words(seconds: int) -> str:
+    """5400 -> "1 hour 30 minutes"."""
+    names = {"d": "day", "h": "hour", "m": "minute", "s": "second"}
+    parts = _PART.findall(format_duration(seconds))
+    return " ".join(f"{count} {names[unit]}{'s' * (count != '1')}" for count, unit in parts)

@@ -11,7 +11,7 @@ from fractions import Fraction
 from curve_py.durations import parse_duration
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
-from curve_py.sizes import parse_size
+from curve_py.sizes import parse_size, refuse_increment
 from curve_py.types import SECTOR_BYTES
 
 DISK_CLASS_CHARACTERS_MAX = 32
@@ -31,6 +31,7 @@ def pool_settings(
     if disk_class is not None:
         settings.disk_class = parse_disk_class(disk_class)
     if quota is not None:
+        refuse_increment(quota)
         settings.quota_bytes = 0 if _is_none(quota) else parse_size(quota)
         if 0 < settings.quota_bytes < SECTOR_BYTES:
             raise InvalidError(f"No volume fits a quota of '{quota}'.", "Add a unit, as in 10TiB.")

@@ -17,6 +17,9 @@ _PATTERN = re.compile(
     r"\s*\+?(?P<number>(?:[0-9]{1,64}(?:\.[0-9]{0,64})?|\.[0-9]{1,64})(?:[eE][+-]?[0-9]{1,2})?)"
     r"\s*(?P<unit>[A-Za-z]*)\s*"
 )
+_PER_SECOND = re.compile(r"(?:\s*(?:/|per )\s*s(?:ec|econd)?|(?<=B)ps)?\s*$")
+_BITS = re.compile(r"(?P<number>[^a-zA-Z]+)(?P<prefix>(?:[kmgt]i?)?)(?:bits?|bps)", re.IGNORECASE)
+_WORDS = re.compile(r"(?:([kmgtp])(?:ilo|ega|iga|era|eta)|([kmgtp])[ie]b(i))?bytes?")
 _POWERS = {"k": 1, "m": 2, "g": 3, "t": 4, "p": 5, "e": 6}
 _BINARY_NAMES = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
 
@@ -45,8 +48,27 @@ def parse_size(text: str | int) -> int:
 
 
 def parse_rate(text: str | int) -> int:
-    """Bytes per second of a size, with or without "/s" after it. Raises InvalidError."""
-    return parse_size(text.rstrip().removesuffix("/s") if isinstance(text, str) else text)
+    """Bytes per second of a size, with or without "/s" after it, or of "100Mbit" or "1Gbps".
+    Raises InvalidError.
+    """
+    size = _PER_SECOND.sub("", text) if isinstance(text, str) else text
+    if bits := _BITS.fullmatch(str(size)):
+        return math.ceil(Fraction(parse_size(f"{bits['number']}{bits['prefix']}B"), 8))
+    return parse_size(size)
+
+
+def is_increment(text: str | int | None) -> bool:
+    """Whether it is like "+2G", which people write for "2 GiB more"."""
+    return isinstance(text, str) and text.lstrip().startswith("+")
+
+
+def refuse_increment(text: str | int | None) -> None:
+    """For a value that replaces another one. Raises InvalidError."""
+    if is_increment(text):
+        raise InvalidError(
+            f"'{text}' looks like an amount to add, but only a resize adds.",
+            "Write the whole new value, without the plus sign.",
+        )
 
 
 def parse_sector_size(text: str | int) -> int:
@@ -61,8 +83,20 @@ def parse_sector_size(text: str | int) -> int:
     return min(size_bytes + -size_bytes % SECTOR_BYTES, 2**64 - SECTOR_BYTES)
 
 
+def grown_size(present_bytes: int, text: str | int) -> int:
+    """The size that a resize asks for: "+2G" adds to the present one. Raises InvalidError."""
+    size_bytes = parse_sector_size(text)
+    if not is_increment(text):
+        return size_bytes
+    if 0 < size_bytes < SECTOR_BYTES:
+        raise InvalidError(f"'{text}' adds less than 4 KiB.", "Add a unit, as in +2GiB.")
+    return parse_size(present_bytes + size_bytes)
+
+
 def _factor(unit: str) -> int | None:
     lowered = unit.lower()
+    if words := _WORDS.fullmatch(lowered):
+        lowered = "".join(words.groups("")) + "b"
     if lowered in ("", "b"):
         return 1
     power = _POWERS.get(lowered[0])

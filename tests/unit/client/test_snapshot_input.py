@@ -35,7 +35,7 @@ def test_durations(text, seconds):
     assert parse_duration(text) == seconds
 
 
-@pytest.mark.parametrize("text", ["", "5", "h", "-1h", "1y", "0.5s", "1h,", "9" * 19 + "d", -1])
+@pytest.mark.parametrize("text", ["", "5", "h", "-1h", "1x", "0.5s", "1h,", "9" * 19 + "d", -1])
 def test_bad_durations(text):
     with pytest.raises(InvalidError):
         parse_duration(text)
