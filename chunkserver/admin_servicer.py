@@ -19,7 +19,7 @@ from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import common_pb2
 from curve_py.proto.activity_pb2 import IoCounters, TakeIoCountersRequest
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminServicer
-from curve_py.types import PROTOCOL_VERSION, TRACE_MS_MAX, uuid_text
+from curve_py.types import CONDITION_VOLUMES_MAX, PROTOCOL_VERSION, TRACE_MS_MAX, uuid_text
 from curve_py.volume_map import check_numeric_address
 
 _WRITE_OFF_STEPS = {
@@ -273,9 +273,13 @@ class AdminServicer(ChunkserverAdminServicer):
     async def GetVolumeSpace(self, request: pb.GetVolumeSpaceRequest, _: Any) -> pb.VolumeSpace:
         self._check(request.header, request.store_id)
         native = self._store.native
-        return pb.VolumeSpace(
+        answer = pb.VolumeSpace(
             store_id=native.store_id, allocated_bytes=native.mapped_bytes(request.volume_id)
         )
+        for volume_id in request.volume_ids[:CONDITION_VOLUMES_MAX]:
+            answer.each_bytes.append(self._store.native.mapped_bytes(volume_id))
+            await asyncio.sleep(0)  # each call waits for a turn of the store's loop
+        return answer
 
     async def Scrub(self, request: pb.ScrubRequest, _: Any) -> common_pb2.ScrubStatus:
         self._check(request.header, request.store_id)

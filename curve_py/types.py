@@ -33,6 +33,7 @@ EXPORT_HOLDER = "NBD export"  # how the holder of an export's attachment begins
 NVME_EXPORT_HOLDER = "NVMe export"  # likewise
 ENV_PREFIX = "CURVE_"  # of settings in the environment
 EVENTS_PAGE_MAX = 1000
+CONDITION_VOLUMES_MAX = 500  # in one request for health and used space
 ACTIVITY_VOLUMES_MAX = 1000  # in one answer
 TRACE_MS_MAX = 600_000
 HEADROOM_SECONDS_MAX = 24 * 3600

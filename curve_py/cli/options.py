@@ -12,6 +12,7 @@ from typing import Annotated, Any
 
 import typer
 
+from curve_py.durations import SECONDS_MAX, exact_seconds, format_duration
 from curve_py.errors import InvalidError
 
 _DIR_HELP = "Directory of the cluster; by default $CURVE_DIR or ~/.local/state/curve/cluster."
@@ -26,6 +27,8 @@ AnyDirOption = Annotated[
 JsonOption = Annotated[
     bool, typer.Option("--json", help="Print one JSON object (docs/reference/cli.md).")
 ]
+WideOption = Annotated[bool, typer.Option("--wide", help="Show all columns, as a pipe gets them.")]
+YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask on a terminal.")]
 SharedOption = Annotated[
     bool, typer.Option("--shared", help="Attach beside other shared attachments.")
 ]
@@ -54,7 +57,7 @@ StripeUnitOption = Annotated[
 StripeCountOption = Annotated[
     int, typer.Option(help="Number of copysets (and leaders) that share each 16 GiB.")
 ]
-PoolOption = Annotated[str, typer.Option(help="See: curve pool list")]
+PoolOption = Annotated[str, typer.Option(help="Default: your key's pool, or `default`.")]
 MetaserversOption = Annotated[
     list[str] | None,
     typer.Option(
@@ -84,11 +87,24 @@ def check_one_of(**given: object) -> None:
         )
 
 
-def finite_seconds(seconds: float | None) -> float | None:
-    """Callback of an option: `inf` and `nan` pass for numbers. Raises InvalidError."""
-    if seconds is not None and not math.isfinite(seconds):
-        raise InvalidError(f"'{seconds}' is no time.", "Write a number of seconds, like 10.")
-    return seconds
+def seconds_option(*flags: str, meaning: str, least: int = 0, most: int = SECONDS_MAX) -> Any:
+    """An option for a duration, which may also be a plain number of seconds."""
+
+    def parse(given: str | float) -> float:
+        try:
+            seconds = float(given)
+        except ValueError:
+            try:
+                seconds = float(exact_seconds(str(given)))
+            except InvalidError as error:
+                raise typer.BadParameter(f"{error.message} {error.remedy}") from None
+        if not math.isfinite(seconds):
+            raise InvalidError(f"'{seconds}' is no time.", "Write a number of seconds, like 10.")
+        if not least <= seconds <= most:
+            raise typer.BadParameter(f"{given} is not from {least}s to {format_duration(most)}.")
+        return seconds
+
+    return typer.Option(*flags, metavar="T", parser=parse, help=meaning)
 
 
 def _directory_of_host() -> Path | None:

@@ -1,8 +1,9 @@
 """Everything that the command prints, through one object: for people, or JSON with --json.
 
 Invariants: with --json standard output is exactly one JSON object; errors for people go to standard
-error as one sentence and a remedy. Field names are documented in docs/reference/cli.md. Rich is
-loaded only for tables and bars: it takes long.
+error as one sentence and a remedy. Field names are documented in docs/reference/cli.md. Text that
+other users have stored is printed without its control characters. Rich is loaded only for bars: it
+takes long.
 """
 
 from __future__ import annotations
@@ -17,12 +18,27 @@ import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import IO, Any
 
-from curve_py.errors import CurveError
+from curve_py.cli.tables import table_lines
+from curve_py.errors import CurveError, InvalidError
 from curve_py.host_errors import explain
 
 PROGRAM = "curve"
 
 _SPOOL_BYTES = 1 << 20
+
+
+def printable(text: str) -> str:
+    """The text with an escape, as in Python, for each character that could control a terminal."""
+    if text.isprintable():
+        return text
+    return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)
+
+
+def _json_text(data: Mapping[str, Any]) -> str:
+    text = json.dumps(data, ensure_ascii=False)
+    if text.isprintable():
+        return text
+    return "".join(each if each.isprintable() else json.dumps(each)[1:-1] for each in text)
 
 
 class LongList:
@@ -36,15 +52,15 @@ class LongList:
 
     def add(self, item: Mapping[str, Any], line: str) -> None:
         if self._spool is None:
-            print(line)
+            print(printable(line))
         else:
-            self._spool.write(self._separator + json.dumps(item, ensure_ascii=False))
+            self._spool.write(self._separator + _json_text(item))
             self._separator = ", "
 
     def finish(self, data: Mapping[str, Any]) -> None:
         """`data` has the other fields of the JSON object."""
         if self._spool is not None:
-            text = json.dumps({**data, self._field: []}, ensure_ascii=False)
+            text = _json_text({**data, self._field: []})
             sys.stdout.write(text.removesuffix("]}"))
             self._spool.seek(0)
             shutil.copyfileobj(self._spool, sys.stdout)
@@ -55,19 +71,20 @@ class LongList:
 class Output:
     """One per command."""
 
-    def __init__(self, as_json: bool = False) -> None:
-        self.as_json = as_json
+    def __init__(self, as_json: bool = False, wide: bool = False) -> None:
+        self.as_json, self._wide = as_json, wide
+        self._has_table = False
         for stream in ("stdout", "stderr"):
             if getattr(sys, stream) is None:  # closed by the caller, who wants nothing
                 setattr(sys, stream, open(os.devnull, "w"))  # noqa: SIM115
 
     def result(self, data: Mapping[str, Any], *sentences: str) -> None:
-        """The result of a verb: `data` with --json, the sentences without."""
+        """The result of a verb: `data` with --json, the sentences without, a line each."""
         if self.as_json:
-            print(json.dumps(data, ensure_ascii=False), flush=True)
+            print(_json_text(data), flush=True)
         else:
             for sentence in sentences:
-                print(sentence, flush=True)
+                print(printable(sentence), flush=True)
 
     def table(
         self,
@@ -77,29 +94,21 @@ class Output:
         empty: str = "",
         title: str = "",
     ) -> None:
-        """A list: `data` with --json, a table without. Columns that start with # are numbers."""
+        """A list: `data` with --json, a table without. tables.py explains the columns.
+
+        A pipe gets all columns, and each row on one line.
+        """
         if self.as_json:
             self.result(data)
             return
         if not rows and empty:
             self.result(data, empty)
             return
-        from rich.console import Console
-        from rich.table import Table
-        from rich.text import Text
-
-        table = Table(title=title or None, title_justify="left", header_style="bold")
-        for column in columns:
-            table.add_column(
-                column.removeprefix("#"),
-                justify="right" if column.startswith("#") else "left",
-                overflow="fold",
-            )
-        for row in rows:
-            table.add_row(*(Text(str(cell)) for cell in row))
-        # Into a pipe nothing is folded.
-        width = None if sys.stdout.isatty() else 240
-        Console(highlight=False, soft_wrap=True, width=width).print(table)
+        width = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
+        cells = [[printable(str(cell)) for cell in row] for row in rows]
+        lines = table_lines(columns, cells, width, wide=self._wide or width is None)
+        self.result(data, *[""] * self._has_table, *[title] * bool(title), *lines)
+        self._has_table = True
 
     @contextlib.contextmanager
     def long_list(self, field: str) -> Iterator[LongList]:
@@ -110,7 +119,19 @@ class Output:
     def note(self, sentence: str) -> None:
         """Something on the way; not part of the result."""
         if not self.as_json:
-            print(sentence, file=sys.stderr, flush=True)
+            self.warn(sentence)
+
+    def warn(self, sentence: str) -> None:
+        """A note that is printed with --json too."""
+        print(printable(sentence), file=sys.stderr, flush=True)
+
+    def confirm(self, question: str, *, yes: bool) -> None:
+        """Asks only a person at a terminal. Raises InvalidError unless the answer is yes."""
+        if yes or self.as_json or not (sys.stdin and sys.stdin.isatty() and sys.stdout.isatty()):
+            return
+        print(f"{printable(question)} [y/N] ", end="", flush=True)
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise InvalidError("Nothing was changed.", "Answer y, or add --yes.")
 
     def pause(self, seconds: float) -> None:
         """Between two results of a verb that goes on. Raises BrokenPipeError as soon as nobody can
@@ -127,12 +148,12 @@ class Output:
         try:
             if self.as_json:
                 fields = {"kind": str(error.kind), "message": error.message, "remedy": error.remedy}
-                print(json.dumps({"error": fields}, ensure_ascii=False))
+                print(_json_text({"error": fields}))
             sys.stdout.flush()
         except OSError:  # a full disk: the end of the process would try again
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         for sentence in filter(None, (error.message, error.remedy)):
-            print(f"{PROGRAM}: {sentence}", file=sys.stderr, flush=True)
+            self.warn(f"{PROGRAM}: {sentence}")
 
     @contextlib.contextmanager
     def progress(self, *, of_bytes: bool = False) -> Iterator[Callable[[str, int, int], None]]:

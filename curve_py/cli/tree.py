@@ -12,6 +12,7 @@ import typer.main
 
 from curve_py.cli.options import of_any_cluster
 from curve_py.cli.output import PROGRAM, Output
+from curve_py.cli.verb import Verb
 from curve_py.launch import load
 
 
@@ -21,6 +22,8 @@ class _Group(typer.core.TyperGroup):
     verbs: ClassVar[dict[str, str]] = {}
     # Those that work with what is in a directory of this machine, and nowhere else.
     local: ClassVar[frozenset[str]] = frozenset()
+    # The commands under each heading of the help.
+    sections: ClassVar[dict[str, list[str]]] = {}
 
     def list_commands(self, ctx: Any) -> list[str]:
         return [*self.verbs, *(name for name in self.commands if name not in self.verbs)]
@@ -33,13 +36,25 @@ class _Group(typer.core.TyperGroup):
                 self._load(name)
         return self.commands.get(cmd_name)
 
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        """Unlike Typer's, it cuts no description short."""
+        for title, names in (self.sections or {"Commands": self.list_commands(ctx)}).items():
+            summaries = (self.get_command(ctx, name).help.partition("\n\n")[0] for name in names)
+            with formatter.section(title):
+                formatter.write_dl(
+                    [
+                        (name, " ".join(text.split()))
+                        for name, text in zip(names, summaries, strict=True)
+                    ]
+                )
+
     def _load(self, name: str) -> None:
         if name in self.commands:
             return
         run = load(f"curve_py.cli.{self.verbs[name]}").run
         verb = typer.Typer(add_completion=False, rich_markup_mode=None)
         is_local = name in self.local or "dir" not in run.__annotations__
-        verb.command(name)(run if is_local else of_any_cluster(run))
+        verb.command(name, cls=Verb)(run if is_local else of_any_cluster(run))
         self.commands[name] = typer.main.get_command(verb)
 
 
@@ -67,6 +82,22 @@ class _Root(_Group):
         "diagnostics": "cluster.diagnostics",
     }
     local: ClassVar[frozenset[str]] = frozenset({"up", "down"})
+    sections: ClassVar[dict[str, list[str]]] = {
+        "Storing data": ["volume", "snapshot", "backup", "mirror", "share", "gateway", "trash"],
+        "Watching the cluster": ["status", "health", "events", "top", "task", "dashboard"],
+        "Setting up a cluster": ["up", "down", "init", "join", "join-token", "leave", "upgrade"],
+        "Managing servers": [
+            "pool",
+            "host",
+            "disk",
+            "chunkserver",
+            "metaserver",
+            "metadata",
+            "feature",
+        ],
+        "Access": ["key", "security"],
+        "Finding faults": ["diagnostics", "node", "copyset", "scrub", "store", "bench"],
+    }
 
 
 app = typer.Typer(
@@ -74,6 +105,7 @@ app = typer.Typer(
     cls=_Root,
     help="Distributed block storage: clusters, volumes, snapshots, backups, shares, exports.",
     no_args_is_help=True,
+    context_settings={"help_option_names": ["-h", "--help"]},
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
 )
@@ -126,11 +158,21 @@ _GROUPS = {
     ),
     "key": _group(
         "Keys with roles, for people and services.",
-        {"create": "key.create", "list": "key.list_keys", "revoke": "key.revoke"},
+        {
+            "create": "key.create",
+            "list": "key.list_keys",
+            "show": "key.show",
+            "revoke": "key.revoke",
+        },
     ),
     "trash": _group(
         "Deleted volumes that can still be restored.",
-        {"list": "trash.list_trash", "restore": "trash.restore", "purge": "trash.purge"},
+        {
+            "list": "trash.list_trash",
+            "show": "trash.show",
+            "restore": "trash.restore",
+            "purge": "trash.purge",
+        },
     ),
     "snapshot": _group(
         "Snapshots: the content of volumes at a point in time.",
@@ -178,6 +220,7 @@ _GROUPS = {
         "The servers that keep the metadata.",
         {
             "list": "metaserver.list_metaservers",
+            "show": "metaserver.show",
             "add": "metaserver.add",
             "remove": "metaserver.remove",
             "replace": "metaserver.replace",
@@ -188,6 +231,7 @@ _GROUPS = {
         {
             "backup": "metadata.backup",
             "list": "metadata.list_backups",
+            "show": "metadata.show",
             "schedule": "metadata.schedule",
             "unschedule": "metadata.unschedule",
             "restore": "metadata.restore",
@@ -224,6 +268,7 @@ _GROUPS = {
             "create": "pool.create",
             "grow": "pool.grow",
             "list": "pool.list_pools",
+            "show": "pool.show",
             "update": "pool.update",
             "delete": "pool.delete",
         },
@@ -232,6 +277,7 @@ _GROUPS = {
         "Chunkservers of the cluster.",
         {
             "list": "chunkserver.list_chunkservers",
+            "show": "chunkserver.show",
             "maintenance": "chunkserver.maintenance",
             "drain": "chunkserver.drain",
             "undrain": "chunkserver.undrain",
@@ -240,9 +286,23 @@ _GROUPS = {
     ),
     "disk": _group(
         "The disks of this host.",
-        {"grow": "disk.grow", "replace": "disk.replace", "remove": "disk.remove"},
+        {
+            "list": "disk.list_disks",
+            "show": "disk.show",
+            "grow": "disk.grow",
+            "replace": "disk.replace",
+            "remove": "disk.remove",
+        },
     ),
-    "host": _group("Hosts of the cluster.", {"move": "host.move", "remove": "host.remove"}),
+    "host": _group(
+        "Hosts of the cluster.",
+        {
+            "list": "host.list_hosts",
+            "show": "host.show",
+            "move": "host.move",
+            "remove": "host.remove",
+        },
+    ),
     "security": _group(
         "TLS, the cluster's secret and its certificate authority.",
         {
@@ -257,12 +317,13 @@ _GROUPS = {
     ),
     "feature": _group(
         "Storage formats that all servers must agree to.",
-        {"list": "feature.list_features", "enable": "feature.enable"},
+        {"list": "feature.list_features", "show": "feature.show", "enable": "feature.enable"},
     ),
     "task": _group(
         "What the cluster does by itself, and why.",
         {
             "list": "task.list_tasks",
+            "show": "task.show",
             "wait": "task.wait",
             "retry": "task.retry",
             "cancel": "task.cancel",

@@ -16,6 +16,7 @@ from curve_py.client.async_cluster import AsyncCluster, AsyncVolumes
 from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.backups import AsyncBackups, Backups
 from curve_py.client.cluster import Cluster, Volumes
+from curve_py.client.conditions import VolumeCondition
 from curve_py.client.events import Event, EventList
 from curve_py.client.feature_states import AwaitedServer, FeatureState
 from curve_py.client.findings import Finding, HealthReport, Severity
@@ -149,6 +150,7 @@ __all__ = [
     "TrashedVolume",
     "Volume",
     "VolumeActivity",
+    "VolumeCondition",
     "VolumeInfo",
     "VolumeUsage",
     "Volumes",

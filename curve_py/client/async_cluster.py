@@ -29,6 +29,7 @@ from curve_py.client.activity import Activity, get_activity
 from curve_py.client.async_volume import AsyncVolume
 from curve_py.client.backups import AsyncBackups
 from curve_py.client.calls import run_async
+from curve_py.client.conditions import VolumeCondition, get_conditions
 from curve_py.client.discovery import resolve
 from curve_py.client.events import EventList, list_events, start_events
 from curve_py.client.feature_operations import enable_feature, list_features
@@ -461,6 +462,10 @@ class AsyncVolumes:
         while pages.has_more:
             for volume in await run_async(self._client, pages.next_page()):
                 yield volume
+
+    async def conditions(self, volume_ids: Sequence[int]) -> Sequence[VolumeCondition]:
+        """Returns the health and the used space of those of these volumes that exist."""
+        return await run_async(self._client, get_conditions(volume_ids))
 
     async def usage(self, name: str) -> VolumeUsage:
         """Asks the chunkservers how much space the volume takes."""

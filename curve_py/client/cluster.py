@@ -30,6 +30,7 @@ from curve_py.client import (
 from curve_py.client.activity import Activity, get_activity
 from curve_py.client.backups import Backups
 from curve_py.client.calls import run
+from curve_py.client.conditions import VolumeCondition, get_conditions
 from curve_py.client.discovery import resolve
 from curve_py.client.events import EventList, list_events, start_events
 from curve_py.client.feature_operations import enable_feature, list_features
@@ -448,6 +449,10 @@ class Volumes:
         while pages.has_more:
             yield from run(self._client, pages.next_page())
 
+    def conditions(self, volume_ids: Sequence[int]) -> Sequence[VolumeCondition]:
+        """Returns the health and the used space of those of these volumes that exist."""
+        return run(self._client, get_conditions(volume_ids))
+
     def usage(self, name: str) -> VolumeUsage:
         """Asks the chunkservers how much space the volume takes."""
         return run(self._client, operations.volume_usage(name))
@@ -473,7 +478,9 @@ class Volumes:
         return run(self._client, headroom.open_headroom(name, seconds))
 
     def resize(self, name: str, size: int | str) -> VolumeInfo:
-        """Grows the volume. It cannot shrink. Open volumes follow the new size by themselves."""
+        """Grows the volume to `size`, or by a size such as "+2GiB". It cannot shrink. Open volumes
+        follow the new size by themselves.
+        """
         return run(self._client, operations.resize_volume(name, size))
 
     def set_qos(

@@ -11,11 +11,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
+from curve_py.access.key import Role
+from curve_py.access.remedies import remedy_for
 from curve_py.client import diagnosis, gateway_operations, security_operations, share_operations
 from curve_py.client.calls import AskEach, Operation, Pause, Rpc
 from curve_py.client.diagnosis import Survey
-from curve_py.client.findings import HealthReport, report_of
+from curve_py.client.findings import Finding, HealthReport, report_of
 from curve_py.client.gateway_records import GatewayList
+from curve_py.client.keys import own_key
 from curve_py.client.share_records import ShareList
 from curve_py.errors import CurveError
 from curve_py.proto import common_pb2
@@ -36,7 +39,25 @@ def check(addresses: Sequence[str]) -> Operation[HealthReport]:
     except CurveError as error:
         nodes = yield from ask_nodes(addresses)
         return report_of([diagnosis.not_served(error, nodes)])
-    return diagnosis.diagnose(found)
+    return (yield from for_own_key(diagnosis.diagnose(found)))
+
+
+def for_own_key(report: HealthReport) -> Operation[HealthReport]:
+    """Says of each remedy that the caller's key cannot carry out who can."""
+    if not (report.findings or report.notices):
+        return report
+    try:
+        key = yield from own_key()
+    except CurveError:  # metaservers without keys, or an election
+        return report
+
+    def told(found: Sequence[Finding]) -> tuple[Finding, ...]:
+        role = Role(key.role)
+        return tuple(
+            replace(each, remedy=remedy_for(role, key.pool, each.remedy)) for each in found
+        )
+
+    return replace(report, findings=told(report.findings), notices=told(report.notices))
 
 
 def survey(timeout_seconds: float) -> Operation[Survey]:

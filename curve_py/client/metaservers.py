@@ -67,7 +67,7 @@ class Metaservers:
 
     def list(self) -> MetaserverList:
         """Returns the metaservers, with those that are joining or leaving."""
-        return run(self._client, _list())
+        return run(self._client, list_metaservers())
 
     def add(
         self,
@@ -105,7 +105,7 @@ class AsyncMetaservers:
 
     async def list(self) -> MetaserverList:
         """See `Metaservers.list`."""
-        return await run_async(self._client, _list())
+        return await run_async(self._client, list_metaservers())
 
     async def add(
         self,
@@ -141,7 +141,7 @@ def _record(answer: pb.MetaserverList, node_id: bytes = b"") -> MetaserverList:
     return MetaserverList(members, uuid_text(node_id), answer.ignored_edit)
 
 
-def _list() -> Operation[MetaserverList]:
+def list_metaservers() -> Operation[MetaserverList]:
     answer = yield from feature_call(_FEATURE, "ListMetaservers", pb.ListMetaserversRequest())
     return _record(answer)
 
@@ -149,7 +149,7 @@ def _list() -> Operation[MetaserverList]:
 def _find(name: str, but: bytes = b"") -> Operation[bytes]:
     with contextlib.suppress(ValueError):
         return uuid_bytes(name)
-    listed = yield from _list()
+    listed = yield from list_metaservers()
     found = [
         member.node_id
         for member in listed.members
@@ -180,7 +180,7 @@ def _add(grpc: str, peer: str, node_id: str | None, replaces: str) -> Operation[
     grpc = parse_address(grpc)
     peer = yield Blocking(partial(numeric_address, parse_address(peer)))
     if not node_id:  # a repeated call goes on with the metaserver that has not started yet
-        for member in (yield from _list()).members:
+        for member in (yield from list_metaservers()).members:
             if (member.grpc_address, member.peer_address, member.state) == (grpc, peer, "joining"):
                 new_id = uuid_bytes(member.node_id)
     request = pb.ChangeMetaserversRequest(add_id=new_id, grpc_address=grpc, peer_address=peer)
@@ -203,7 +203,7 @@ def _move(hosts: Mapping[str, str]) -> Operation[MetaserverList]:
 def _wait(timeout_seconds: float) -> Operation[MetaserverList]:
     deadline = time.monotonic() + timeout_seconds
     while True:
-        listed = yield from _list()
+        listed = yield from list_metaservers()
         changing = [f"{m.grpc_address} ({m.state})" for m in listed.members if m.state != "voter"]
         if not changing:
             return listed

@@ -17,7 +17,14 @@ from curve_py.pool_settings import are_in_force
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest
 from curve_py.qos import check_limits
-from curve_py.sizes import parse_device_sector, parse_rate, parse_sector_size
+from curve_py.sizes import (
+    grown_size,
+    is_increment,
+    parse_device_sector,
+    parse_rate,
+    parse_sector_size,
+    refuse_increment,
+)
 from curve_py.types import SMALL_SECTOR_BYTES
 
 _POOL_SETTINGS = "disk classes, quotas or trash"
@@ -214,13 +221,18 @@ def volume_usage(name: str) -> Operation[records.VolumeUsage]:
 
 
 def resize_volume(name: str, size: int | str) -> Operation[records.VolumeInfo]:
+    """A size such as "+2G" adds."""
     request = pb.ResizeVolumeRequest(name=name, size_bytes=parse_sector_size(size))
+    if is_increment(size):
+        request.size_bytes = grown_size((yield from get_volume(name)).size_bytes, size)
     answer = yield Rpc("ResizeVolume", request)
     return records.volume_info(answer)
 
 
 def set_volume_qos(name: str, volume_id: int = 0, **limits: Any) -> Operation[records.VolumeInfo]:
     """`limits` are fields of QosLimits, as `Volumes.set_qos` takes them."""
+    for value in limits.values():
+        refuse_increment(value)
     changes = {
         key: parse_rate(value) if key.endswith("bandwidth") and isinstance(value, str) else value
         for key, value in limits.items()
@@ -262,4 +274,5 @@ class VolumePages:
         page = yield Rpc("ListVolumes", request)
         self._after_volume_id = page.next_after_volume_id
         self.has_more = bool(page.next_after_volume_id)
-        return [records.volume_info(message) for message in page.volumes]
+        # For a node's key, the volumes of other nodes have only their ids.
+        return [records.volume_info(message) for message in page.volumes if message.name]

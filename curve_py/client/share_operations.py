@@ -20,7 +20,7 @@ from curve_py.lists import split_list
 from curve_py.proto import meta_pb2
 from curve_py.proto import share_pb2 as pb
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
-from curve_py.sizes import parse_sector_size
+from curve_py.sizes import grown_size, parse_sector_size
 
 WAIT_SECONDS = 60.0
 _POLL_SECONDS = 0.1
@@ -78,8 +78,8 @@ def wait(name: str, seconds: float) -> Operation[ShareInfo]:
 
 
 def resize(name: str, size: int | str) -> Operation[ShareInfo]:
-    size_bytes = parse_sector_size(size)
     share = yield from get(name)
+    size_bytes = grown_size(share.size_bytes, size)
     request = meta_pb2.ResizeVolumeRequest(volume_id=share.volume_id, size_bytes=size_bytes)
     yield Rpc("ResizeVolume", request)
     return (yield from get(name))

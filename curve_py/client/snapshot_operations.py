@@ -21,7 +21,7 @@ from curve_py.errors import CurveTimeoutError, InvalidError
 from curve_py.lists import split_list
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
-from curve_py.sizes import parse_rate, parse_sector_size
+from curve_py.sizes import parse_rate, parse_sector_size, refuse_increment
 
 _POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.05, 1.0
 _call = partial(feature_call, "snapshots")
@@ -133,15 +133,15 @@ def schedule(
     request = pb.UpdateSchedulesRequest(
         name=volume, set=[wanted], no_backup=no_backup, no_encryption=no_encryption
     )
-    return (yield from _update_schedules(request))
+    return (yield from update_schedules(request))
 
 
 def unschedule(volume: str, names: Sequence[str]) -> Operation[tuple[ScheduleInfo, ...]]:
     request = pb.UpdateSchedulesRequest(name=volume, remove=split_list(names))
-    return (yield from _update_schedules(request))
+    return (yield from update_schedules(request))
 
 
-def _update_schedules(request: pb.UpdateSchedulesRequest) -> Operation[tuple[ScheduleInfo, ...]]:
+def update_schedules(request: pb.UpdateSchedulesRequest) -> Operation[tuple[ScheduleInfo, ...]]:
     return volume_info((yield from _call("UpdateSchedules", request))).schedules
 
 
@@ -153,6 +153,7 @@ def schedules(volume: str) -> Operation[tuple[ScheduleInfo, ...]]:
 
 
 def clone(source: str, name: str, size: int | str | None, pool: str) -> Operation[VolumeInfo]:
+    refuse_increment(size)
     size_bytes = 0 if size is None else parse_sector_size(size)
     if size is not None and not size_bytes:  # on the wire, 0 selects the default
         raise InvalidError("A clone cannot be smaller than its source.", "Leave the size out.")

@@ -42,7 +42,7 @@ from curve_py.errors import (
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.proto.keys_pb2 import AdoptBackupsRequest
-from curve_py.sizes import parse_device_sector, parse_rate, parse_sector_size
+from curve_py.sizes import parse_device_sector, parse_rate, parse_sector_size, refuse_increment
 
 if TYPE_CHECKING:
     from curve_py.sources.images import Image
@@ -200,6 +200,7 @@ def load_options(
     sector_size: int | str | None = None,
 ) -> meta_pb2.LoadVolumeRequest:
     """The part of a request that does not depend on the source."""
+    refuse_increment(size)
     size_bytes = 0 if size is None else parse_sector_size(size)
     if size is not None and not size_bytes:  # on the wire, 0 selects the default
         raise InvalidError("A volume cannot be smaller than its source.", "Leave the size out.")

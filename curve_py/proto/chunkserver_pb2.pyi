@@ -172,22 +172,26 @@ class StoreStatus(_message.Message):
     def __init__(self, store_id: _Optional[bytes] = ..., cluster_id: _Optional[bytes] = ..., incarnation: _Optional[int] = ..., topology_version: _Optional[int] = ..., report: _Optional[_Union[_common_pb2.StoreReport, _Mapping]] = ..., data_address: _Optional[str] = ..., http_address: _Optional[str] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ...) -> None: ...
 
 class GetVolumeSpaceRequest(_message.Message):
-    __slots__ = ("header", "store_id", "volume_id")
+    __slots__ = ("header", "store_id", "volume_id", "volume_ids")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_IDS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     store_id: bytes
     volume_id: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., volume_id: _Optional[int] = ...) -> None: ...
+    volume_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., volume_id: _Optional[int] = ..., volume_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class VolumeSpace(_message.Message):
-    __slots__ = ("store_id", "allocated_bytes")
+    __slots__ = ("store_id", "allocated_bytes", "each_bytes")
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     ALLOCATED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    EACH_BYTES_FIELD_NUMBER: _ClassVar[int]
     store_id: bytes
     allocated_bytes: int
-    def __init__(self, store_id: _Optional[bytes] = ..., allocated_bytes: _Optional[int] = ...) -> None: ...
+    each_bytes: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, store_id: _Optional[bytes] = ..., allocated_bytes: _Optional[int] = ..., each_bytes: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class JoinCopysetsRequest(_message.Message):
     __slots__ = ("header", "store_id", "copyset_ids", "again")

@@ -1350,6 +1350,34 @@ class VolumeUsage(_message.Message):
     stores: _containers.RepeatedCompositeFieldContainer[StoreSpace]
     def __init__(self, volume_id: _Optional[int] = ..., size_bytes: _Optional[int] = ..., allocated_bytes: _Optional[int] = ..., stores: _Optional[_Iterable[_Union[StoreSpace, _Mapping]]] = ...) -> None: ...
 
+class GetVolumeConditionsRequest(_message.Message):
+    __slots__ = ("header", "volume_ids")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_IDS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    volume_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class VolumeCondition(_message.Message):
+    __slots__ = ("volume_id", "health", "problem", "used_bytes", "is_estimate")
+    VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
+    HEALTH_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    USED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    IS_ESTIMATE_FIELD_NUMBER: _ClassVar[int]
+    volume_id: int
+    health: str
+    problem: str
+    used_bytes: int
+    is_estimate: bool
+    def __init__(self, volume_id: _Optional[int] = ..., health: _Optional[str] = ..., problem: _Optional[str] = ..., used_bytes: _Optional[int] = ..., is_estimate: _Optional[bool] = ...) -> None: ...
+
+class VolumeConditions(_message.Message):
+    __slots__ = ("volumes",)
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    volumes: _containers.RepeatedCompositeFieldContainer[VolumeCondition]
+    def __init__(self, volumes: _Optional[_Iterable[_Union[VolumeCondition, _Mapping]]] = ...) -> None: ...
+
 class AttachVolumeRequest(_message.Message):
     __slots__ = ("header", "name", "volume_id", "mode", "holder", "refuse_when_attached", "node_id", "published", "continues_attachment_id", "continues_epoch", "gateway", "gateway_generation", "migrate", "knows_sector_size")
     HEADER_FIELD_NUMBER: _ClassVar[int]

@@ -245,6 +245,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeUsageRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.VolumeUsage.FromString,
                 _registered_method=True)
+        self.GetVolumeConditions = channel.unary_unary(
+                '/curve.v1.MetaService/GetVolumeConditions',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeConditionsRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.VolumeConditions.FromString,
+                _registered_method=True)
         self.OpenHeadroom = channel.unary_unary(
                 '/curve.v1.MetaService/OpenHeadroom',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.OpenHeadroomRequest.SerializeToString,
@@ -826,6 +831,13 @@ class MetaServiceServicer:
 
     def GetVolumeUsage(self, request, context):
         """Asks the chunkservers of the copysets that the volume reaches.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetVolumeConditions(self, request, context):
+        """Health and used space of many volumes, with one call to each of their chunkservers.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1463,6 +1475,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.GetVolumeUsage,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeUsageRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.VolumeUsage.SerializeToString,
+            ),
+            'GetVolumeConditions': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetVolumeConditions,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeConditionsRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.VolumeConditions.SerializeToString,
             ),
             'OpenHeadroom': grpc.unary_unary_rpc_method_handler(
                     servicer.OpenHeadroom,
@@ -2860,6 +2877,33 @@ class MetaService:
             '/curve.v1.MetaService/GetVolumeUsage',
             curve__py_dot_proto_dot_meta__pb2.GetVolumeUsageRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.VolumeUsage.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetVolumeConditions(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetVolumeConditions',
+            curve__py_dot_proto_dot_meta__pb2.GetVolumeConditionsRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.VolumeConditions.FromString,
             options,
             channel_credentials,
             insecure,

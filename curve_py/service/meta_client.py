@@ -86,6 +86,7 @@ _SLOW_METHODS = frozenset(
         "GetActivity",
         "GetExport",
         "GetSnapshot",
+        "GetVolumeConditions",
         "GetVolumeUsage",
         "GrowPool",
         "ListMetaservers",

@@ -252,6 +252,13 @@ class GrpcChunkserverGateway:
         answer = await self._call(address, "GetVolumeSpace", request, _CALL_SECONDS)
         return int(answer.allocated_bytes)
 
+    async def volumes_bytes(
+        self, address: str, store_id: bytes, volume_ids: list[int]
+    ) -> list[int]:
+        request = pb.GetVolumeSpaceRequest(store_id=store_id, volume_ids=volume_ids)
+        answer = await self._call(address, "GetVolumeSpace", request, _CALL_SECONDS)
+        return list(answer.each_bytes)
+
     async def scrub(
         self, address: str, store_id: bytes, start: bool, bytes_per_second: int
     ) -> common_pb2.ScrubStatus:

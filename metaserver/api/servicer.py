@@ -11,6 +11,8 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
 from typing import Any
 
+from curve_py.access.remedies import remedy_for
+from curve_py.errors import CurveError
 from curve_py.service.callers import caller
 from metaserver.api.convert import check_header
 from metaserver.api.gatekeeper import judging, key_name
@@ -41,8 +43,13 @@ class Servicer:
             asker = None if RPCS[method].unsigned else caller.get()
             if asker and (name := key_name(asker, request)):
                 caller.set(replace(asker, key=name))
-                with judging(name, self._replicator.state, request):
-                    return await self._for_key(name, method, handler, request, context)
+                try:
+                    with judging(name, self._replicator.state, request):
+                        return await self._for_key(name, method, handler, request, context)
+                except CurveError as error:
+                    if key := self._replicator.state.keys.get(name):
+                        error.remedy = remedy_for(key.role, key.pool, error.remedy)
+                    raise
             try:
                 return await handler(request, context)
             except RefusedError as refused:

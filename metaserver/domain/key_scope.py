@@ -19,7 +19,7 @@ from metaserver.features.access.records import KeyRecord
 from metaserver.features.attachments.records import Attachment, AttachMode
 from metaserver.features.volumes.records import Volume
 
-ANOTHER_KEY = "Use a key that permits it. `curve key list` shows each key's role and pool."
+ANOTHER_KEY = "Ask an admin of the cluster to do it, or to give you a key that permits it."
 
 
 def forbid(key: KeyRecord, what: str, remedy: str = ANOTHER_KEY) -> NoReturn:

@@ -378,6 +378,12 @@ class ChunkserverGateway(Protocol):
         """Space that the volume takes there."""
         ...
 
+    async def volumes_bytes(
+        self, address: str, store_id: bytes, volume_ids: list[int]
+    ) -> list[int]:
+        """The same for each of these; empty from a chunkserver older than 0.3.0."""
+        ...
+
     async def scrub(
         self, address: str, store_id: bytes, start: bool, bytes_per_second: int
     ) -> ScrubStatus:

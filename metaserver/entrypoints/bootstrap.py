@@ -78,6 +78,7 @@ from metaserver.features.snapshots.scheduling import Schedules
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.status.activity import ActivityMeter
 from metaserver.features.status.cluster_metrics import ClusterMetrics
+from metaserver.features.status.condition_rpc import ConditionCalls
 from metaserver.features.status.rpc import StatusCalls
 from metaserver.features.status.transfer_metrics import TransferMetrics
 from metaserver.features.transfers.rpc import TransferCalls
@@ -221,6 +222,7 @@ def assemble(
         AttachmentCalls(*base, Attachments(meta), exports.publish),
         ShareCalls(*base, shares, listed.members),
         TrashCalls(*base),
+        ConditionCalls(*base, workers, shares, gateways),
         SnapshotCalls(*base, taker, orders),
         BackupCalls(*base, tasks, notes),
         CloneCalls(*base, clones, shares, notes),

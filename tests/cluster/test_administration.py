@@ -124,7 +124,7 @@ def test_the_trash_gives_back_the_data_and_not_the_attachment(client, curve):
     assert "trash time 7d" in curve("pool create kept --copysets 2 --trash-time 1w")
     first = fill(client, "twin", "kept")
     with client.volumes().open("twin") as stale:
-        assert "curve trash restore twin" in curve("volume delete twin --force")
+        assert f"curve trash restore --id {first.volume_id}" in curve("volume delete twin --force")
         fill(client, "twin", "kept", DATA[::-1])
         expiry = json.loads(curve("volume delete twin --json"))["trash_expires_at_ms"]
         assert json.loads(curve("trash list --json"))["volumes"][1]["expires_at_ms"] == expiry

@@ -42,7 +42,7 @@ RPCS = {
         ListMirrors""",
     "APV": "ListEvents ListKeys",
     "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes",
-    "AaPpVvN": "GetShare GetExport ListVolumes",
+    "AaPpVvN": "GetVolumeConditions GetShare GetExport ListVolumes",
     "AaPp": """CreateVolume CloneVolume LoadVolume CreateBackup UpdateSchedules SetVolumeQos
         RenameVolume DeleteVolume RestoreVolume PurgeVolume PublishVolume UnpublishVolume
         CreateExport UpdateExport DeleteExport CreateSnapshots DeleteSnapshot RollbackVolume
@@ -73,12 +73,14 @@ CHUNKSERVER_RPCS = """SetPeers FormCopysets FenceVolume DeleteVolume GetStoreSta
 ROUTES = {
     "AaPpVv": """get_status get_health get_activity list_pools list_chunkservers list_volumes
         get_family get_volume get_volume_usage list_snapshots get_snapshot list_backups get_task
-        list_tasks list_shares get_share list_trash list_mirrors get_mirror""",
+        list_tasks list_shares get_share list_trash list_mirrors get_mirror get_session
+        get_conditions list_metaservers""",
     "APV": "list_events",
     "AaPp": """create_volume delete_volume rename_volume resize_volume set_volume_qos clone_volume
         create_snapshot delete_snapshot clone_snapshot roll_back create_backup restore_backup
         cancel_task create_share update_share resize_share delete_share restore_volume
-        purge_volume set_sector_size demote_mirror promote_mirror resync_mirror drill_mirror""",
+        purge_volume set_sector_size demote_mirror promote_mirror resync_mirror drill_mirror
+        set_schedule remove_schedule retry_task""",
     "A": """create_pool update_pool delete_pool drain_chunkserver undrain_chunkserver
         begin_maintenance end_maintenance adopt_backups""",
 }
@@ -184,6 +186,9 @@ def test_every_route_against_every_role(cluster, clients):
             assert set(statuses.values()) <= {200, 400, 403, 404}, route
             found[operation["operationId"]] = {each for each in apis if statuses[each] != 403}
     assert found == by_name(ROUTES)
+    for letter in "AaPpVv":
+        allowed = apis[letter]("GET /session").json()["allowed"]
+        assert allowed == sorted(route for route, letters in found.items() if letter in letters)
 
 
 def test_a_node_reaches_only_what_is_published_to_it(cluster):

@@ -28,9 +28,7 @@ def run(
     full: Annotated[
         bool, typer.Option("--full", help="Share no data with earlier backups.")
     ] = False,
-    no_wait: Annotated[
-        bool, typer.Option("--no-wait", help="Return at once; see `curve task list`.")
-    ] = False,
+    wait: Annotated[bool, typer.Option(help="Wait until the backup is complete.")] = True,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -44,7 +42,7 @@ def run(
         task = cluster.backups().create(snapshot, to, key_file=key_file, rate=rate, full=full)
         if key_file is None:
             output.note("The backup is not encrypted, because no --key-file is given.")
-        if no_wait:
+        if not wait:
             sentence = f"Task {task.task_id} backs up '{snapshot}'. See: curve task list"
             return output.result({"task": asdict(task)}, sentence)
         task = wait_for(cluster, task.task_id, output)

@@ -16,9 +16,11 @@ from curve_py.cli.backup.options import (
 )
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import for_each_name
 from curve_py.sizes import format_size
 
 
+@for_each_name
 def run(
     name: BackupArgument,
     url: FromOption = "",

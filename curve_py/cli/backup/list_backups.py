@@ -13,7 +13,7 @@ from curve_py.cli.backup.options import (
     FromOption,
     repository_url,
 )
-from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.sizes import format_size
@@ -22,16 +22,17 @@ from curve_py.sizes import format_size
 def run(
     volume: Annotated[str, typer.Argument(help="List only this volume's backups.")] = "",
     url: FromOption = "",
+    wide: WideOption = False,
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """List the backups in a repository. It needs no cluster."""
     url = repository_url(url, dir)
-    catalog, output = BackupCatalog(url), Output(json)
+    catalog, output = BackupCatalog(url), Output(json, wide)
     backups = catalog.list(volume)
     output.table(
         {"backups": [asdict(each) for each in backups]},
-        ("backup", "taken", "state", "#size", "#data", "#added"),
+        ("backup", "taken", "state", "+#size", "#data", "#added"),
         [
             (
                 each.name,

@@ -56,7 +56,7 @@ KeyOption = Annotated[
 RateOption = Annotated[
     str, typer.Option("--rate", metavar="S", help="Rate limit, like 50MiB/s; 0: none.")
 ]
-WaitOption = Annotated[bool, typer.Option("--wait", help="Return only when all data is loaded.")]
+WaitOption = Annotated[bool, typer.Option(help="Wait until all data is loaded.")]
 LargerSizeOption = Annotated[
     str | None,
     typer.Option(metavar="S", help="At least the size of the source.", show_default=False),

@@ -10,13 +10,11 @@ import typer
 
 from curve_py.bench.qos import Figure
 from curve_py.bench.suites import IoPath
-from curve_py.cli.options import finite_seconds
+from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 
 RunsOption = Annotated[int, typer.Option(min=1, max=50, help="Runs of each measurement.")]
-SecondsOption = Annotated[
-    float, typer.Option(min=1, callback=finite_seconds, help="Length of each run of fio.")
-]
+SecondsOption = Annotated[float, seconds_option(meaning="Length of each run of fio.", least=1)]
 ThroughOption = Annotated[
     IoPath | None,
     typer.Option(

@@ -17,7 +17,7 @@ from curve_py.bench.rebuild import (
     run_once,
     summarise,
 )
-from curve_py.cli.options import JsonOption, finite_seconds
+from curve_py.cli.options import JsonOption, seconds_option
 from curve_py.cli.output import Output
 from curve_py.sizes import format_size, parse_size
 
@@ -28,7 +28,7 @@ def run(
     data: Annotated[str, typer.Option(help="Data to write before the kill, like 2GiB.")] = "2GiB",
     seconds: Annotated[
         float,
-        typer.Option(min=1, callback=finite_seconds, help="Seconds to measure before the kill."),
+        seconds_option(meaning="Time to measure before the kill.", least=1),
     ] = 10.0,
     check: Annotated[
         bool, typer.Option("--check", help="Exit with 1 when a median misses its limit.")

@@ -56,7 +56,7 @@ from curve_py.bench.suites import (
 )
 from curve_py.bench.systems import CurveSystem, OtherSystem, System
 from curve_py.bench.temporary import MEMORY_DIRECTORY, check_memory, check_space, temporary_cluster
-from curve_py.cli.options import finite_seconds
+from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
@@ -97,9 +97,7 @@ def run(
     ] = None,
     seconds: Annotated[
         float | None,
-        typer.Option(
-            min=1, callback=finite_seconds, help="Length of a run. By default the suite's, 5."
-        ),
+        seconds_option(meaning="Length of a run. By default the suite's, 5.", least=1),
     ] = None,
     volume_size: Annotated[
         str | None, typer.Option(metavar="S", help="Size of the volume. By default the suite's.")

@@ -10,7 +10,7 @@ from curve_py.bench.ending import ended_in_order
 from curve_py.bench.paths import choose_path
 from curve_py.bench.snapshots import VOLUME_BYTES_MIN, measure
 from curve_py.bench.suites import IoPath
-from curve_py.cli.options import JsonOption, finite_seconds
+from curve_py.cli.options import JsonOption, seconds_option
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
 from curve_py.sizes import format_size, parse_size
@@ -19,9 +19,7 @@ from curve_py.sizes import format_size, parse_size
 @ended_in_order()
 def run(
     runs: Annotated[int, typer.Option(min=1, max=50, help="Runs of each measurement.")] = 3,
-    seconds: Annotated[
-        float, typer.Option(min=1, callback=finite_seconds, help="Length of each run of fio.")
-    ] = 3.0,
+    seconds: Annotated[float, seconds_option(meaning="Length of each run of fio.", least=1)] = 3.0,
     volume_size: Annotated[
         str, typer.Option(metavar="S", help="Size of the volumes that fio uses.")
     ] = "1GiB",

@@ -3,36 +3,45 @@
 from __future__ import annotations
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
+from curve_py.cli.selection import PoolFilter, find_pool
 from curve_py.client import ChunkserverInfo, Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.features import FEATURES
 from curve_py.sizes import format_size
 
 
-def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    pool: PoolFilter = "",
+    wide: WideOption = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """List chunkservers with their state, space and processes."""
     with Cluster.connect(dir) as cluster:
         chunkservers = cluster.chunkservers()
+        if pool:
+            store_ids = find_pool(cluster, pool).store_ids
+            chunkservers = [each for each in chunkservers if each.store_id in store_ids]
     names = Names(ClusterDirectory(dir))
-    Output(json).table(
+    Output(json, wide).table(
         {"chunkservers": [names.fields(chunkserver) for chunkserver in chunkservers]},
         (
             "name",
-            "store",
+            "+store",
             "state",
-            "address",
-            "zone",
+            "+address",
+            "+zone",
             "server",
-            "#pid",
+            "+#pid",
             "#used",
             "#capacity",
             "#leads",
-            "version",
-            "features",
-            "io path",
-            "class",
+            "+version",
+            "+features",
+            "+io path",
+            "+class",
         ),
         [
             (

@@ -45,8 +45,8 @@ def run(
     output = Output(json)
     output.table(
         asdict(found),
-        ("time", "who", "action", "subject", "details"),
-        [[_printable(cell) for cell in _row(event)] for event in reversed(found.events)],
+        ("time", "action", "subject", "who", "details"),
+        [_row(event) for event in reversed(found.events)],
         empty="There are no such events." if found.recording else _NOT_RECORDING,
     )
     if found.more:
@@ -57,13 +57,8 @@ def _row(event: Event) -> tuple[str, ...]:
     who = f"{event.actor} at {event.address}" if event.address else event.actor or "the cluster"
     return (
         time_text(event.at_ms),
-        f"key {event.key}: {who}" if event.key else who,
         f"{event.action} (refused)" if event.kind == EventKind.REFUSAL else event.action,
         event.subject or "-",
+        f"key {event.key}: {who}" if event.key else who,
         ": ".join(filter(None, (event.detail, event.reason))) or "-",
     )
-
-
-def _printable(text: str) -> str:
-    """Other people wrote this text, so it must not control the terminal."""
-    return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)

@@ -12,7 +12,7 @@ from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.cluster.feature_lines import feature_lines
 from curve_py.cli.cluster.reported import reported_chunkserver, reported_metaservers
 from curve_py.cli.cluster.verdict import finding_lines, health_fields
-from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.pool.settings import settings_sentences
 from curve_py.cli.task.words import progress_sentence
@@ -36,7 +36,7 @@ from curve_py.local.share_server import LocalShareServer
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 from curve_py.sizes import format_size
 
-_COLUMNS = ("service", "role", "state", "#pid", "address", "metrics", "version", "host")
+_COLUMNS = ("service", "role", "state", "+#pid", "address", "+metrics", "version", "+host")
 _AGENT_SECONDS = 2.0
 _INDENT = " " * len("pool       ")
 _POOL_FIELDS = (
@@ -54,20 +54,25 @@ _POOL_FIELDS = (
 )
 
 
-def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    wide: WideOption = False,
+    dir: AnyDirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """Show services, capacity and health of the cluster."""
-    output = Output(json)
+    output = Output(json, wide)
     directory = ClusterDirectory(dir)
     elsewhere = directory.exists and directory.load().elsewhere
     try:
         check_running(directory)
         with Cluster.connect(directory.path) as cluster:
             survey = calls.run(cluster.client, health.survey(DEFAULT_TIMEOUT_SECONDS))
+            report = calls.run(cluster.client, health.for_own_key(diagnose(survey)))
     except UnavailableError:
         if not (json or elsewhere):  # of an error there is one object
             output.table({}, _COLUMNS, _rows(_services(directory, None)))
         raise
-    status, report = cluster_status(survey.status), diagnose(survey)
+    status = cluster_status(survey.status)
     pools = [pool_info(message) for message in survey.status.pools]
     services, names = _services(directory, survey), Names(directory)
     features = feature_states(survey)

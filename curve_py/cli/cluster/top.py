@@ -18,8 +18,8 @@ from rich.table import Table
 from rich.text import Text
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.options import DirOption, JsonOption, finite_seconds
-from curve_py.cli.output import Output
+from curve_py.cli.options import DirOption, JsonOption, seconds_option
+from curve_py.cli.output import Output, printable
 from curve_py.client import Cluster, IoRates
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
@@ -49,7 +49,7 @@ def run(
     ] = Sort.IOPS,
     interval: Annotated[
         float,
-        typer.Option(min=1, max=3600, callback=finite_seconds, help="Seconds between updates."),
+        seconds_option(meaning="Time between updates.", least=1, most=3600),
     ] = 1,
     once: Annotated[bool, typer.Option("--once", help="Print one reading and exit.")] = False,
     dir: DirOption = None,  # noqa: A002
@@ -94,13 +94,13 @@ def _screen(cluster: Cluster, names: Names, sort: Sort, row_count: int) -> Group
     activity = cluster.activity(limit=ACTIVITY_VOLUMES_MAX)
     disks = {c.store_id: names.of(c) for c in cluster.chunkservers() if c.life != "removed"}
     table = Table(box=None, pad_edge=False, header_style="bold")
-    table.add_column("volume", overflow="ellipsis", min_width=8)
+    table.add_column("volume", overflow="ignore", no_wrap=True, min_width=8)
     for column in _COLUMNS:
         table.add_column(column, justify="right", no_wrap=True)
 
     def add(rows: Iterable[tuple[str, IoRates]], count: int) -> None:
         for name, rates in sorted(rows, key=lambda row: (sort.rank(row[1]), row[0]))[:count]:
-            table.add_row(Text(name, no_wrap=True), *_cells(rates))
+            table.add_row(Text(printable(name), no_wrap=True), *_cells(rates))
 
     disk_count = min(len(activity.stores), max(row_count // 3, row_count - len(activity.volumes)))
     add([("(all)", activity.total)], 1)

@@ -23,7 +23,7 @@ from curve_py.host.upgrading import Upgrade
 
 def run(
     timeout: Annotated[
-        str, typer.Option(metavar="TIME", help="How long one step may wait for the cluster.")
+        str, typer.Option(metavar="T", help="How long one step may wait for the cluster.")
     ] = "30m",
     json: JsonOption = False,
 ) -> None:

@@ -3,25 +3,34 @@
 from __future__ import annotations
 
 from curve_py.cli.copyset.fields import copyset_fields
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
+from curve_py.cli.selection import PoolFilter, find_pool
 from curve_py.client import Cluster
 
 
-def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    pool: PoolFilter = "",
+    wide: WideOption = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """List copysets: leader, replicas, lag."""
     with Cluster.connect(dir) as cluster:
         copysets = cluster.copysets()
-    Output(json).table(
+        if pool:
+            pool_id = find_pool(cluster, pool).pool_id
+            copysets = [each for each in copysets if each.copyset_id >> 32 == pool_id]
+    Output(json, wide).table(
         {"copysets": [copyset_fields(copyset) for copyset in copysets]},
-        ("copyset", "leader", "#term", "replicas", "#lag"),
+        ("copyset", "leader", "#term", "#lag", "replicas"),
         [
             (
                 c.name,
                 c.leader_address or "-",
                 c.term,
-                ", ".join(f"{r.data_address} {r.role}" for r in c.replicas),
                 c.lag_entries,
+                ", ".join(f"{r.data_address} {r.role}" for r in c.replicas),
             )
             for c in copysets
         ],

@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.copyset.fields import copyset_fields, parse_copyset
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.errors import NotFoundError
@@ -15,6 +15,7 @@ from curve_py.errors import NotFoundError
 
 def run(
     copyset: Annotated[str, typer.Argument(help="As in `curve copyset list`, like 1.0.")],
+    wide: WideOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -24,9 +25,9 @@ def run(
         found = cluster.copysets(number)
     if not found:
         raise NotFoundError(f"There is no copyset {copyset}.", "See: curve copyset list")
-    Output(json).table(
+    Output(json, wide).table(
         {"copyset": copyset_fields(found[0])},
-        ("store", "address", "state", "role", "#term", "#commit", "#applied", "#last", "#lag"),
+        ("+store", "address", "state", "role", "#term", "#commit", "+#applied", "+#last", "#lag"),
         [
             (
                 r.store_id,

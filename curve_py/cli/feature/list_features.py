@@ -12,9 +12,12 @@ from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 
 
-def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """List the features, and the servers that each one waits for."""
     with Cluster.connect(dir) as cluster:
         features = cluster.features()
     lines = feature_lines(features, Names(ClusterDirectory(dir)))
-    Output(json).result({"features": [asdict(each) for each in features]}, "\n".join(lines))
+    Output(json).result({"features": [asdict(each) for each in features]}, *lines)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Annotated
@@ -10,8 +9,9 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.gateway.fields import (
+    NoWaitOption,
+    TimeoutOption,
     VolumeArgument,
-    WaitOption,
     print_change,
 )
 from curve_py.cli.nvme_options import (
@@ -41,7 +41,8 @@ def run(
     read_only: Annotated[
         bool, typer.Option("--read-only", help="Refuse the writes of these hosts.")
     ] = False,
-    wait: WaitOption = WAIT_SECONDS,
+    timeout: TimeoutOption = WAIT_SECONDS,
+    no_wait: NoWaitOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -63,8 +64,8 @@ def run(
         before = cluster.gateways().get(volume)
         export = cluster.gateways().update(volume, allow=allowed, any_host=any_host or None)
         for warning in _weakenings(before, export):
-            print(warning, file=sys.stderr)  # also with --json
-        print_change(Output(json), cluster, export, wait)
+            Output(json).warn(warning)
+        print_change(Output(json), cluster, export, 0 if no_wait else timeout)
 
 
 def _weakenings(before: ExportInfo, after: ExportInfo) -> Iterator[str]:

@@ -8,8 +8,9 @@ import typer
 
 from curve_py.cli.gateway.fields import (
     GatewayOption,
+    NoWaitOption,
+    TimeoutOption,
     VolumeArgument,
-    WaitOption,
     print_change,
 )
 from curve_py.cli.nvme_options import (
@@ -35,7 +36,8 @@ def run(
     read_only: Annotated[
         bool, typer.Option("--read-only", help="Refuse the writes of all hosts.")
     ] = False,
-    wait: WaitOption = WAIT_SECONDS,
+    timeout: TimeoutOption = WAIT_SECONDS,
+    no_wait: NoWaitOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -53,4 +55,4 @@ def run(
             read_only=read_only,
             gateways=gateway or (),
         )
-        print_change(Output(json), cluster, export, wait)
+        print_change(Output(json), cluster, export, 0 if no_wait else timeout)

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
-from curve_py.cli.options import finite_seconds
+from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, ExportInfo
 
@@ -18,16 +18,11 @@ GatewayOption = Annotated[
         "--gateway", metavar="NAME", help="Use this gateway. May be repeated.", show_default=False
     ),
 ]
-WaitOption = Annotated[
-    float,
-    typer.Option(
-        "--wait",
-        metavar="SECONDS",
-        min=0,
-        callback=finite_seconds,
-        help="How long to wait until the gateways serve it; 0 does not wait.",
-    ),
+# `--wait T` is the released spelling. verb.py accepts --wait without a time too.
+TimeoutOption = Annotated[
+    float, seconds_option("--timeout", "--wait", meaning="How long to wait for the gateways.")
 ]
+NoWaitOption = Annotated[bool, typer.Option("--no-wait", help="Do not wait for the gateways.")]
 
 
 def export_fields(export: ExportInfo) -> dict[str, Any]:

@@ -8,18 +8,19 @@ from curve_py.cli.gateway.fields import (
     export_fields,
     state_text,
 )
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.sizes import format_size
 
 
 def run(
+    wide: WideOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """List the gateways and their exports."""
-    output = Output(json)
+    output = Output(json, wide)
     with Cluster.connect(dir) as cluster:
         listed = cluster.gateways().list()
     output.table(
@@ -38,7 +39,7 @@ def run(
         return
     output.table(
         {},
-        ("volume", "#size", "state", "gateways", "#hosts", "#connected"),
+        ("volume", "#size", "state", "gateways", "+#hosts", "#connected"),
         [
             (
                 export.name,

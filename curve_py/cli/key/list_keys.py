@@ -4,19 +4,28 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
+from curve_py.cli.selection import PoolFilter, find_pool
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.client import Cluster
 
 
-def run(dir: AnyDirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    pool: PoolFilter = "",
+    wide: WideOption = False,
+    dir: AnyDirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """List the keys with their roles."""
     with Cluster.connect(dir) as cluster:
         keys = cluster.keys().list()
-    Output(json).table(
+        if pool:
+            keys = [each for each in keys if each.pool == pool]
+            find_pool(cluster, pool)
+    Output(json, wide).table(
         {"keys": [asdict(each) for each in keys]},
-        ("name", "role", "pool", "acts as", "created", "revoked"),
+        ("name", "role", "pool", "acts as", "+created", "revoked"),
         [
             (
                 each.name,

@@ -10,9 +10,11 @@ import typer
 from curve_py.cli.backup.options import order_lines
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import for_each_name
 from curve_py.client import Cluster
 
 
+@for_each_name
 def run(
     name: str,
     forget: Annotated[

@@ -10,22 +10,23 @@ from curve_py.cli.backup.options import (
     FromOption,
     repository_url,
 )
-from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 
 
 def run(
     url: FromOption = "",
+    wide: WideOption = False,
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """List the metadata backups in a repository. It needs no cluster."""
     repository = Repository(repository_url(url, dir))
     backups = metadata.list_backups(repository)
-    Output(json).table(
+    Output(json, wide).table(
         {"backups": [asdict(each) for each in backups]},
-        ("backup", "created", "cluster", "encrypted"),
+        ("backup", "created", "+cluster", "encrypted"),
         [
             (
                 each.name,

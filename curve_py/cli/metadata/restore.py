@@ -11,7 +11,7 @@ import zstandard
 
 from curve_py.backup import metadata
 from curve_py.cli.backup.options import KeyOption
-from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.options import AnyDirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
 from curve_py.client.discovery import resolve
@@ -55,7 +55,7 @@ def run(
         bool, typer.Option("--allow-missing", help="Go on without chunkservers that are down.")
     ] = False,
     timeout: Annotated[
-        int, typer.Option(min=0, max=3600, help="Seconds to wait for the chunkservers.")
+        float, seconds_option(meaning="How long to wait for the chunkservers.", most=3600)
     ] = 30,
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
@@ -74,7 +74,7 @@ def run(
         backup=_compressed(pieces),
         stripes=stated,
         placements=placements,
-        wait_seconds=timeout,
+        wait_seconds=round(timeout),
         dry_run=dry_run,
         allow_missing=allow_missing,
         skip_unknown=skip_unknown,

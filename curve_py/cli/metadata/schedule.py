@@ -24,7 +24,7 @@ _KEEP = 24
 
 def run(
     to: ToOption = "",
-    every: Annotated[str, typer.Option(metavar="INTERVAL", help="Like 15m or 1h.")] = "",
+    every: Annotated[str, typer.Option(metavar="T", help="Like 15m or 1h.")] = "",
     keep: Annotated[
         int | None,
         typer.Option(

@@ -73,7 +73,7 @@ def admit(output: Output, path: Path | None, address: str, peer: str, old: str |
             sentences = [f"{name_of(description, listed.node_id)} {done}.", tolerance(listed)]
     members = list_fields(description, listed)
     fields = {"node_id": listed.node_id, "settings": settings, "metaservers": members}
-    output.result(fields, *sentences)
+    output.result(fields, *(line for each in sentences for line in each.splitlines()))
 
 
 def _settings(listed: MetaserverList) -> str:

@@ -18,9 +18,7 @@ from curve_py.client import Cluster
 
 def run(
     name: MirrorArgument,
-    no_wait: Annotated[
-        bool, typer.Option("--no-wait", help="Return before the final round is sent.")
-    ] = False,
+    wait: Annotated[bool, typer.Option(help="Wait until the final round is sent.")] = True,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -30,7 +28,7 @@ def run(
     """
     output = Output(json)
     with Cluster.connect(dir) as cluster, following(output) as progress:
-        mirror = cluster.mirrors().demote(name, wait=not no_wait, progress=progress)
+        mirror = cluster.mirrors().demote(name, wait=wait, progress=progress)
     what = "is a standby" if mirror.role == "standby" else "sends its final round"
     advice = [f"Run `curve mirror promote {name}` in the other cluster."]
     report(output, mirror, f"Mirror '{name}' {what}.", *advice * (mirror.peer_role != "primary"))

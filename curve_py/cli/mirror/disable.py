@@ -11,9 +11,11 @@ from curve_py.cli.mirror.fields import (
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import for_each_name
 from curve_py.client import Cluster
 
 
+@for_each_name
 def run(
     name: MirrorArgument,
     volumes: Annotated[

@@ -7,20 +7,26 @@ from dataclasses import asdict
 from curve_py.cli.mirror.fields import (
     lag_text,
 )
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
+from curve_py.cli.selection import PoolFilter, find_pool
 from curve_py.client import Cluster
 from curve_py.durations import format_duration
 
 
 def run(
+    pool: PoolFilter = "",
+    wide: WideOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """List the mirrors, with the age of their standbys' data."""
     with Cluster.connect(dir) as cluster:
         mirrors = cluster.mirrors().list()
-    Output(json).table(
+        if pool:
+            mirrors = [each for each in mirrors if each.pool == pool]
+            find_pool(cluster, pool)
+    Output(json, wide).table(
         {"mirrors": [asdict(each) for each in mirrors]},
         ("name", "role", "state", "#volumes", "#every", "#lag"),
         [

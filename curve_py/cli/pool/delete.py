@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import for_each_name
 from curve_py.client import Cluster
 
 
+@for_each_name
 def run(
     name: str,
     dir: DirOption = None,  # noqa: A002

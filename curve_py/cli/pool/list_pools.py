@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import asdict
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.pool.growth_text import growth_sentence
 from curve_py.cli.pool.settings import settings_sentences
@@ -12,14 +12,18 @@ from curve_py.client import Cluster
 from curve_py.client.records import PoolInfo
 
 
-def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    wide: WideOption = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """List pools with their copysets and volumes."""
     with Cluster.connect(dir) as cluster:
         pools = cluster.pools()
-    output = Output(json)
+    output = Output(json, wide)
     output.table(
         {"pools": [asdict(pool) for pool in pools]},
-        ("name", "state", "#copysets", "#replicas", "#chunkservers", "#volumes", "failure domain"),
+        ("name", "state", "#copysets", "#replicas", "+#chunkservers", "#volumes", "failure domain"),
         [
             (
                 pool.name,

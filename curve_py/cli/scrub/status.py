@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import asdict
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.client import ChunkserverInfo, Cluster
 from curve_py.client.directory import ClusterDirectory
@@ -27,12 +27,12 @@ def show_scrub(
         asdict(report),
         (
             "chunkserver",
-            "store",
+            "+store",
             "state",
-            "#rate",
+            "+#rate",
             "last pass",
             "#damaged",
-            "#repaired",
+            "+#repaired",
             "#failed",
             "#differ",
         ),
@@ -58,9 +58,13 @@ def _time(at_ms: int) -> str:
     return time.strftime("%Y-%m-%d %H:%M", time.localtime(at_ms / 1000)) if at_ms else "never"
 
 
-def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    wide: WideOption = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """Show each store's scrub: progress, last complete pass, findings and repairs."""
     with Cluster.connect(dir) as cluster:
         report = cluster.scrub()
         known = [] if json else cluster.chunkservers()
-    show_scrub(Output(json), report, Names(ClusterDirectory(dir)), known)
+    show_scrub(Output(json, wide), report, Names(ClusterDirectory(dir)), known)

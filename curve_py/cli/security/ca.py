@@ -17,4 +17,4 @@ def run(
         trusted = cluster.security().status().trusted
     if not trusted:
         raise NotFoundError("The cluster has no TLS yet.", "Run: curve security strict")
-    Output(json).result({"trusted": trusted}, trusted.rstrip())
+    Output(json).result({"trusted": trusted}, *trusted.splitlines())

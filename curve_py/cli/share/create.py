@@ -52,7 +52,7 @@ def run(
     ] = "",
     stripe_unit: StripeUnitOption = "16MiB",
     stripe_count: StripeCountOption = 1,
-    pool: PoolOption = "default",
+    pool: PoolOption = "",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -68,7 +68,7 @@ def run(
         ("address", address, ""),
         ("stripe-unit", stripe_unit, "16MiB"),
         ("stripe-count", stripe_count, 1),
-        ("pool", pool, "default"),
+        ("pool", pool, ""),
     ):
         words += [f"--{option}={value}"] * (value != default)
     with Cluster.connect(dir) as cluster:

@@ -9,9 +9,11 @@ import typer
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.words import SkipTrashOption, trash_fields, trashed_sentence
+from curve_py.cli.verb import for_each_name
 from curve_py.client import Cluster
 
 
+@for_each_name
 def run(
     name: str,
     force: Annotated[
@@ -28,10 +30,11 @@ def run(
     machine that has died counts until its NFS lease has expired.
     """
     with Cluster.connect(dir) as cluster:
+        volume_id = cluster.shares().get(name).volume_id
         expires_at_ms = cluster.shares().delete(name, force=force, skip_trash=skip_trash)
     Output(json).result(
         {"deleted": name, **trash_fields(expires_at_ms)},
-        trashed_sentence("Share", name, expires_at_ms)
+        trashed_sentence("Share", name, volume_id, expires_at_ms)
         if expires_at_ms
         else f"Share '{name}' is deleted; its space comes back within a minute.",
     )

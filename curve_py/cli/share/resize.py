@@ -16,7 +16,7 @@ from curve_py.sizes import format_size
 
 def run(
     name: str,
-    size: Annotated[str, typer.Argument(help="The new size, like 20GiB; not smaller.")],
+    size: Annotated[str, typer.Argument(help="The new size, like 20GiB, or what to add: +5GiB.")],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:

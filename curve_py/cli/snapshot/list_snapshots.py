@@ -6,8 +6,9 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
+from curve_py.cli.selection import LabelFilter, PoolFilter, selected
 from curve_py.cli.snapshot.fields import freed_text, snapshot_fields, time_text
 from curve_py.client import Cluster, SnapshotInfo
 from curve_py.sizes import format_size
@@ -16,17 +17,22 @@ from curve_py.sizes import format_size
 def run(
     volume: Annotated[str, typer.Argument(help="List only this volume's snapshots.")] = "",
     group: Annotated[str, typer.Option(metavar="NAME", help="List only this group.")] = "",
+    pool: PoolFilter = "",
+    label: LabelFilter = None,
+    wide: WideOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """List snapshots, oldest first, with the space that deleting each would free on one replica."""
     with Cluster.connect(dir) as cluster:
-        found = list(cluster.snapshots().list(volume, group=group, with_space=True))
+        found = selected(
+            cluster, cluster.snapshots().list(volume, group=group, with_space=True), pool, label
+        )
         if volume and not found and "@" not in volume:
             cluster.volumes().get(volume)  # a mistyped name is an error, not an empty list
-    Output(json).table(
+    Output(json, wide).table(
         {"snapshots": [snapshot_fields(snapshot) for snapshot in found]},
-        ("name", "taken", "#size", "#deleting frees", "#clones", "notes"),
+        ("name", "taken", "+#size", "#deleting frees", "+#clones", "notes"),
         [
             (
                 snapshot.name,
@@ -38,7 +44,7 @@ def run(
             )
             for snapshot in found
         ],
-        empty=f"There are no {'such ' * bool(volume or group)}snapshots; "
+        empty=f"There are no {'such ' * bool(volume or group or pool or label)}snapshots; "
         "take one with `curve snapshot create VOLUME@NAME`.",
     )
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
-from curve_py.cli.snapshot.fields import SnapshotArgument
+from curve_py.cli.snapshot.fields import SnapshotArgument, time_text
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
@@ -12,16 +12,24 @@ from curve_py.client.snapshot_operations import split_name
 from curve_py.local.exports import Exports
 
 
-def run(name: SnapshotArgument, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    name: SnapshotArgument,
+    yes: YesOption = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """Give a volume the content of one of its snapshots.
 
     The volume must not be in use. It keeps its size and all its snapshots, also newer ones. What
     was written since the last snapshot is lost, so take another one first if you may need that.
     """
-    Exports(ClusterDirectory(dir)).release(split_name(name)[0])
+    output, volume_name = Output(json), split_name(name)[0]
     with Cluster.connect(dir) as cluster:
+        taken = time_text(cluster.snapshots().get(name).created_at_ms)
+        output.confirm(f"Replace the content of '{volume_name}' with that of {taken}?", yes=yes)
+        Exports(ClusterDirectory(dir)).release(volume_name)
         volume = cluster.snapshots().rollback(name)
-    Output(json).result(
+    output.result(
         {"volume": volume_fields(volume), "snapshot": name},
         f"Volume '{volume.name}' has the content of '{name}' now.",
     )

@@ -16,7 +16,7 @@ from curve_py.client import Cluster
 def run(
     volume: str,
     every: Annotated[
-        str, typer.Option(metavar="INTERVAL", help="Like 15m, 1h or 7d.", show_default=False)
+        str, typer.Option(metavar="T", help="Like 15m, 1h or 7d.", show_default=False)
     ],
     keep: Annotated[int, typer.Option(help="Number of its snapshots to keep.", show_default=False)],
     name: Annotated[

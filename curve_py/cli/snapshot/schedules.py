@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import plan_text, schedule_fields, time_text
 from curve_py.client import Cluster
@@ -15,6 +15,7 @@ from curve_py.durations import format_duration
 
 def run(
     volume: Annotated[str, typer.Argument(help="List only this volume's schedules.")] = "",
+    wide: WideOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -22,7 +23,7 @@ def run(
     with Cluster.connect(dir) as cluster:
         volumes = [cluster.volumes().get(volume)] if volume else cluster.volumes().list()
         found = [(each.name, schedule) for each in volumes for schedule in each.schedules]
-    Output(json).table(
+    Output(json, wide).table(
         {"schedules": [schedule_fields(name, schedule) for name, schedule in found]},
         ("volume", "schedule", "#every", "#keep", "next", "last failure", "backups"),
         [

@@ -9,9 +9,11 @@ import typer
 
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.verb import for_each_name
 from curve_py.client import Cluster
 
 
+@for_each_name
 def run(
     task_id: Annotated[int, typer.Argument(metavar="ID")],
     dir: DirOption = None,  # noqa: A002

@@ -12,7 +12,7 @@ from typing import Annotated
 import typer
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import COLUMNS, transfer_row, transfer_sentence
 from curve_py.cli.task.words import format_seconds, progress_sentence, task_sentence
@@ -32,11 +32,12 @@ def run(
         bool,
         typer.Option("--follow", help="Go on and print what is new, until interrupted."),
     ] = False,
+    wide: WideOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """List backups, loads and moving replicas, and the scheduler's decisions with their reasons."""
-    output = Output(json)
+    output = Output(json, wide)
     names = Names(ClusterDirectory(dir))
     with Cluster.connect(dir) as cluster:
         if follow:
@@ -47,7 +48,7 @@ def run(
     if tasks.running or json:
         output.table(
             asdict(tasks),
-            ("copyset", "from", "to", "step", "#filled", "#of", "#left", "why"),
+            ("copyset", "+from", "to", "step", "#filled", "#of", "#left", "why"),
             [[names.told(cell) for cell in _row(task)] for task in tasks.running],
         )
     if not json:

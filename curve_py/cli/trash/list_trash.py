@@ -3,28 +3,29 @@
 from __future__ import annotations
 
 from dataclasses import asdict
-from typing import Annotated
 
-import typer
-
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
+from curve_py.cli.selection import LabelFilter, PoolFilter, selected
 from curve_py.cli.snapshot.fields import time_text
+from curve_py.cli.volume.fields import CLAIM_LABEL
 from curve_py.client import Cluster
 from curve_py.sizes import format_size
 
 
 def run(
-    pool: Annotated[str, typer.Option(help="Only the trash of this pool.")] = "",
+    pool: PoolFilter = "",
+    label: LabelFilter = None,
+    wide: WideOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """List the deleted volumes that can still be restored."""
     with Cluster.connect(dir) as cluster:
-        volumes = list(cluster.trash().list(pool))
-    Output(json).table(
+        volumes = selected(cluster, cluster.trash().list(pool), "", label)
+    Output(json, wide).table(
         {"volumes": [asdict(each) for each in volumes]},
-        ("#id", "name", "kind", "pool", "#size", "deleted", "expires", "claim"),
+        ("#id", "name", "+kind", "pool", "#size", "+deleted", "expires", "claim"),
         [
             (
                 each.volume_id,
@@ -34,7 +35,7 @@ def run(
                 format_size(each.size_bytes),
                 time_text(each.deleted_at_ms),
                 time_text(each.expires_at_ms),
-                each.labels.get("kubernetes.claim", "-"),
+                each.labels.get(CLAIM_LABEL, "-"),
             )
             for each in volumes
         ],

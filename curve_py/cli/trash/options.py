@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated
 
 import typer
 
-from curve_py.errors import InvalidError
+from curve_py.client import Cluster
+from curve_py.client.trash import TrashedVolume
+from curve_py.errors import ConflictError, InvalidError, NotFoundError
+
+_NAMED_MAX = 8  # ids in one message
 
 NameArgument = Annotated[str | None, typer.Argument(help="The name that the volume had.")]
 IdOption = Annotated[
@@ -14,9 +19,31 @@ IdOption = Annotated[
 ]
 
 
-def chosen_volume(name: str | None, volume_id: int | None) -> str | int:
-    if name and volume_id is None:
-        return name
-    if name is None and volume_id is not None:
-        return volume_id
-    raise InvalidError("Give either the name of the volume or --id.", "See: curve trash list")
+def chosen_volumes(
+    cluster: Cluster, names: Sequence[str], volume_ids: Sequence[int]
+) -> list[TrashedVolume]:
+    """Looks only among those that the key may see. Raises CurveError."""
+    if bool(names) == bool(volume_ids):
+        raise InvalidError("Give either the name of the volume or --id.", "See: curve trash list")
+    trashed, chosen = list(cluster.trash().list()), []
+    for wanted in dict.fromkeys([*names, *volume_ids]):
+        found = [each for each in trashed if wanted in (each.name, each.volume_id)]
+        if not found:
+            called = f"'{wanted}'" if names else f"with the id {wanted}"
+            raise NotFoundError(
+                f"There is no volume {called} in the trash.", "See: curve trash list"
+            )
+        if len(found) > 1:
+            ids = ", ".join(str(each.volume_id) for each in found[:_NAMED_MAX])
+            raise ConflictError(
+                f"{len(found)} volumes in the trash had the name '{wanted}'. Their ids are "
+                f"{ids}{', ...' * (len(found) > _NAMED_MAX)}.",
+                "Choose one with --id. See: curve trash list",
+            )
+        chosen += found
+    return chosen
+
+
+def chosen_volume(cluster: Cluster, name: str | None, volume_id: int | None) -> TrashedVolume:
+    ids = [] if volume_id is None else [volume_id]
+    return chosen_volumes(cluster, [name] if name else [], ids)[0]

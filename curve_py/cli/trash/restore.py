@@ -24,6 +24,7 @@ def run(
 ) -> None:
     """Bring a deleted volume back, with its data, id and UUID."""
     with Cluster.connect(dir) as cluster:
-        volume = cluster.trash().restore(chosen_volume(name, volume_id), new_name=new_name)
+        chosen = chosen_volume(cluster, name, volume_id)
+        volume = cluster.trash().restore(chosen.volume_id, new_name=new_name)
     kind = "Share" if volume.is_share else "Volume"
     Output(json).result({"volume": volume_fields(volume)}, f"{kind} '{volume.name}' is restored.")

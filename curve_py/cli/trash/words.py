@@ -17,8 +17,9 @@ def trash_fields(expires_at_ms: int | None) -> dict[str, int]:
     return {"trash_expires_at_ms": expires_at_ms} if expires_at_ms else {}
 
 
-def trashed_sentence(kind: str, name: str, expires_at_ms: int) -> str:
+def trashed_sentence(kind: str, name: str, volume_id: int, expires_at_ms: int) -> str:
+    """Names the id, because the trash may hold others with this name, also in other pools."""
     return (
         f"{kind} '{name}' is in the trash, and keeps its space until {time_text(expires_at_ms)}. "
-        f"To undo this, run: curve trash restore {name}"
+        f"To undo this, run: curve trash restore --id {volume_id}"
     )

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import contextlib
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import attachment_fields, device_fields
 from curve_py.client import Cluster, VolumeInfo
 from curve_py.client.directory import ClusterDirectory
-from curve_py.errors import NotFoundError, UnsupportedError
+from curve_py.errors import ForbiddenError, NotFoundError, UnsupportedError
 from curve_py.local.agent import LocalAgent
 from curve_py.proto import agent_pb2 as pb
 
 
-def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
+def run(
+    wide: WideOption = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
     """List the attachments of all volumes and snapshots, and the devices of this machine."""
     with Cluster.connect(dir) as cluster:
         volumes = [v for v in cluster.volumes().list() if v.attachments]
@@ -46,7 +50,7 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
     rows += [
         (m.volume_name, "-", "-", "-", f"{m.link} is missing. {m.reason}") for m in listed.missing
     ]
-    Output(json).table(
+    Output(json, wide).table(
         {
             "attachments": [
                 {"volume": volume.name, **attachment_fields(a)}
@@ -67,7 +71,7 @@ def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
 
 def _attached_snapshots(cluster: Cluster) -> list[VolumeInfo]:
     found = []
-    with contextlib.suppress(UnsupportedError):  # metaservers of a version without snapshots
+    with contextlib.suppress(UnsupportedError, ForbiddenError):  # old metaservers; a node's key
         for snapshot in cluster.snapshots().list():
             if snapshot.attachment_count:
                 with contextlib.suppress(NotFoundError):  # deleted meanwhile

@@ -15,6 +15,7 @@ from curve_py.cli.options import (
     StripeUnitOption,
 )
 from curve_py.cli.output import Output
+from curve_py.cli.selection import parse_labels
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.size import HEADER_LINE, rounding_lines
 from curve_py.client import Cluster
@@ -27,8 +28,12 @@ def run(
     size: Annotated[str, typer.Argument(help="Like 10GiB, 500MB or 1.5T; rounded up to 4 KiB.")],
     stripe_unit: StripeUnitOption = "16MiB",
     stripe_count: StripeCountOption = 1,
-    pool: PoolOption = "default",
+    pool: PoolOption = "",
     sector_size: SectorSizeOption = None,
+    label: Annotated[
+        list[str] | None,
+        typer.Option(metavar="KEY=VALUE", help="Give it a label; repeatable.", show_default=False),
+    ] = None,
     encrypted: Annotated[
         bool,
         typer.Option(
@@ -47,7 +52,7 @@ def run(
             stripe_unit_bytes=parse_size(stripe_unit),
             stripe_count=stripe_count,
             pool=pool,
-            labels={LABEL: LABEL_VALUE} if encrypted else None,
+            labels=parse_labels(label) | ({LABEL: LABEL_VALUE} if encrypted else {}),
             sector_size=sector_size,
         )
     Output(json).result(

@@ -9,11 +9,13 @@ import typer
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.words import SkipTrashOption, trash_fields, trashed_sentence
+from curve_py.cli.verb import for_each_name
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.exports import Exports
 
 
+@for_each_name
 def run(
     name: str,
     force: Annotated[
@@ -29,11 +31,14 @@ def run(
     """
     Exports(ClusterDirectory(dir)).release(name)
     with Cluster.connect(dir) as cluster:
-        kept = cluster.volumes().get(name).snapshot_count
+        volume = cluster.volumes().get(name)
+        kept = volume.snapshot_count
         expires_at_ms = cluster.volumes().delete(name, force=force, skip_trash=skip_trash)
     Output(json).result(
         {"deleted": name, "snapshots_kept": kept, **trash_fields(expires_at_ms)},
-        trashed_sentence("Volume", name, expires_at_ms) if expires_at_ms else _sentence(name, kept),
+        trashed_sentence("Volume", name, volume.volume_id, expires_at_ms)
+        if expires_at_ms
+        else _sentence(name, kept),
     )
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 import signal
-import sys
 import time
 from pathlib import Path
 from typing import Annotated
@@ -127,10 +126,9 @@ def run(
         *_how_to_connect(export, bool(host_key), bool(controller_key)),
     )
     if nbd and not (export.address.startswith("unix:") or is_loopback(export.address)):
-        print(  # also with --json
+        output.warn(
             "Warning: NBD has no authentication and no encryption. Anyone who can reach "
             f"{export.address} can use the volume. Prefer a unix socket, or loopback and a tunnel.",
-            file=sys.stderr,
         )
     if foreground:
         _stay(exports, name, output)

@@ -2,12 +2,36 @@
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Sequence
 from dataclasses import asdict
 from typing import Any
 
-from curve_py.client import AttachmentInfo, QosLimits, VolumeInfo
+from curve_py.client import AttachmentInfo, Cluster, QosLimits, VolumeCondition, VolumeInfo
+from curve_py.errors import ForbiddenError, UnsupportedError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.sizes import format_size
+
+CLAIM_LABEL = "kubernetes.claim"
+
+
+def conditions_of(cluster: Cluster, volumes: Sequence[VolumeInfo]) -> dict[int, VolumeCondition]:
+    """Has every volume, also if the metaservers are too old to tell, or the key may not ask."""
+    found = {each.volume_id: VolumeCondition(each.volume_id) for each in volumes}
+    with contextlib.suppress(UnsupportedError, ForbiddenError):
+        found |= {each.volume_id: each for each in cluster.volumes().conditions(list(found))}
+    return found
+
+
+def condition_fields(volume: VolumeInfo, condition: VolumeCondition) -> dict[str, Any]:
+    """As in docs/reference/cli.md."""
+    return {**asdict(condition), "claim": volume.labels.get(CLAIM_LABEL, "")}
+
+
+def used_text(condition: VolumeCondition) -> str:
+    if condition.used_bytes is None:
+        return "?"
+    return "~" * condition.is_estimate + format_size(condition.used_bytes)
 
 
 def volume_fields(volume: VolumeInfo) -> dict[str, Any]:

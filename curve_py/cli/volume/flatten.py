@@ -14,9 +14,7 @@ from curve_py.client import Cluster
 
 def run(
     name: str,
-    no_wait: Annotated[
-        bool, typer.Option("--no-wait", help="Return at once; `curve volume show` tells the state.")
-    ] = False,
+    wait: Annotated[bool, typer.Option(help="Wait until the data is copied.")] = True,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -28,7 +26,7 @@ def run(
     output = Output(json)
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().flatten(name, wait=False)
-        if volume.flattening and not no_wait:
+        if volume.flattening and wait:
             output.note(f"Copying the data of '{volume.source}'. Ctrl-C ends only the waiting.")
             volume = cluster.volumes().flatten(name)
     output.result(

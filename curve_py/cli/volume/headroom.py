@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import asdict
 from typing import Annotated
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, check_one_of
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
+from curve_py.durations import parse_duration
 from curve_py.errors import NoSpaceError, UnavailableError
 from curve_py.sizes import format_size
 from curve_py.types import HEADROOM_SECONDS_MAX
@@ -19,12 +21,13 @@ _MINUTES_MAX = HEADROOM_SECONDS_MAX // 60
 
 def run(
     name: str,
+    duration: Annotated[
+        str, typer.Option("--for", metavar="T", help="How long it stays open. Default: 1h.")
+    ] = "",
     minutes: Annotated[
-        int,
-        typer.Option(
-            "--minutes", min=0, max=_MINUTES_MAX, help="How long it stays open; 0 closes it."
-        ),
-    ] = 60,
+        int | None,
+        typer.Option(min=0, max=_MINUTES_MAX, help="The same in minutes; 0 closes it."),
+    ] = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -32,6 +35,9 @@ def run(
 
     Stop the program that filled the volume first. Then mount it, delete files and run fstrim.
     """
+    check_one_of(**{"for": duration, "minutes": minutes is not None})
+    if minutes is None:
+        minutes = math.ceil(parse_duration(duration or "1h") / 60)
     output = Output(json)
     with Cluster.connect(dir) as cluster:
         found = cluster.volumes().open_headroom(name, minutes * 60)

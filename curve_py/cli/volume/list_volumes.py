@@ -2,42 +2,63 @@
 
 from __future__ import annotations
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
-from curve_py.cli.volume.fields import volume_fields
+from curve_py.cli.selection import LabelFilter, PoolFilter, labels_text, selected
+from curve_py.cli.volume.fields import (
+    CLAIM_LABEL,
+    condition_fields,
+    conditions_of,
+    used_text,
+    volume_fields,
+)
 from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.exports import Exports, export_fields
 from curve_py.sizes import format_size
 
 
-def run(dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
-    """List volumes with their attachments and this machine's exports."""
+def run(
+    pool: PoolFilter = "",
+    label: LabelFilter = None,
+    wide: WideOption = False,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """List volumes with their used space, health, attachments and Kubernetes claim."""
     with Cluster.connect(dir) as cluster:
-        volumes = list(cluster.volumes().list())
+        volumes = selected(cluster, cluster.volumes().list(), pool, label)
+        conditions = conditions_of(cluster, volumes)
     exports = Exports(ClusterDirectory(dir)).list()
     by_volume = {v.name: [e for e in exports if e.volume == v.name] for v in volumes}
-    Output(json).table(
+    Output(json, wide).table(
         {
             "volumes": [
                 {
                     **volume_fields(volume),
+                    **condition_fields(volume, conditions[volume.volume_id]),
                     "exports": [export_fields(export) for export in by_volume[volume.name]],
                 }
                 for volume in volumes
             ]
         },
-        ("name", "#size", "pool", "attached", "exported"),
+        ("name", "#size", "#used", "health", "pool", "attached", "+exported", "claim", "+labels"),
         [
             (
                 volume.name + " (share)" * volume.is_share + " (standby)" * volume.is_standby,
                 format_size(volume.size_bytes),
+                used_text(conditions[volume.volume_id]),
+                conditions[volume.volume_id].health,
                 volume.pool,
                 ", ".join(str(a.mode) for a in volume.attachments) or "-",
                 ", ".join(f"{e.address}{' (fenced)' * e.fenced}" for e in by_volume[volume.name])
                 or "-",
+                volume.labels.get(CLAIM_LABEL, "-"),
+                labels_text(volume.labels),
             )
             for volume in volumes
         ],
-        empty="There are no volumes; make one with `curve volume create NAME SIZE`.",
+        empty="No volume matches."
+        if pool or label
+        else "There are no volumes; make one with `curve volume create NAME SIZE`.",
     )

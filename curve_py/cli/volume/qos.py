@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import math
 from typing import Annotated, Any
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import qos_text, volume_fields
 from curve_py.client import Cluster
@@ -27,7 +28,10 @@ def run(
     read_bandwidth: Annotated[str | None, _option("S", "Data read per second.")] = None,
     write_bandwidth: Annotated[str | None, _option("S", "Data written per second.")] = None,
     burst_seconds: Annotated[
-        int | None, _option("N", "Save up unused I/O of at most so many seconds for bursts.")
+        float | None,
+        seconds_option(
+            "--burst-seconds", "--burst", meaning="Save up the unused I/O of this time for bursts."
+        ),
     ] = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
@@ -45,7 +49,7 @@ def run(
             bandwidth=bandwidth,
             read_bandwidth=read_bandwidth,
             write_bandwidth=write_bandwidth,
-            burst_seconds=burst_seconds,
+            burst_seconds=None if burst_seconds is None else math.ceil(burst_seconds),
         )
     limits, count = qos_text(volume.qos), len(volume.attachments)
     lines = [f"Volume '{volume.name}' {f'is limited to {limits}' if limits else 'has no limits'}."]

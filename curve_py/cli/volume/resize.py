@@ -15,27 +15,29 @@ from curve_py.client import Cluster
 from curve_py.client.directory import ClusterDirectory
 from curve_py.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
 from curve_py.luks.mappings import find_mappings
-from curve_py.sizes import format_size, parse_sector_size
+from curve_py.sizes import format_size, grown_size, is_increment
 
 _ELSEWHERE = "Repeat this command on each machine that has attached it with --key-file."
 
 
 def run(
     name: str,
-    size: Annotated[str, typer.Argument(help="The new size, like 20GiB; not smaller.")],
+    size: Annotated[str, typer.Argument(help="The new size, like 20GiB, or what to add: +5GiB.")],
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Grow a volume; it may be in use."""
     with Cluster.connect(dir) as cluster:
-        size_bytes = parse_sector_size(size)
         volume = cluster.volumes().get(name)
         is_open = bool(find_mappings(volume.uuid))
         is_encrypted = is_open or volume.labels.get(LABEL) == LABEL_VALUE
         header_bytes = HEADER_BYTES if is_encrypted else 0
+        size_bytes = grown_size(max(0, volume.size_bytes - header_bytes), size)
         volume = cluster.volumes().resize(name, size_bytes + header_bytes)
     if is_open:
-        encryption.grow(ClusterDirectory(dir), name, size)
+        encryption.grow(
+            ClusterDirectory(dir), name, str(size_bytes) if is_increment(size) else size
+        )
     Output(json).result(
         {"volume": volume_fields(volume)},
         f"Volume '{volume.name}' has {format_size(volume.size_bytes)} now.",

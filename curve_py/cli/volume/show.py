@@ -2,29 +2,43 @@
 
 from __future__ import annotations
 
+import contextlib
 from dataclasses import asdict
 
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.selection import labels_text
 from curve_py.cli.snapshot.fields import schedule_text
-from curve_py.cli.volume.fields import qos_text, volume_fields
-from curve_py.client import Cluster
+from curve_py.cli.volume.fields import (
+    CLAIM_LABEL,
+    condition_fields,
+    conditions_of,
+    qos_text,
+    used_text,
+    volume_fields,
+)
+from curve_py.client import Cluster, VolumeUsage
 from curve_py.client.directory import ClusterDirectory
+from curve_py.errors import ForbiddenError
 from curve_py.local.exports import Exports, export_fields
 from curve_py.sizes import format_size
 
 
 def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
-    """Show one volume: size, space, source, snapshots, attachments, exports."""
+    """Show one volume: size, health, space, source, snapshots, attachments, exports."""
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().get(name)
-        usage = cluster.volumes().usage(name)
+        condition = conditions_of(cluster, [volume])[volume.volume_id]
+        usage = VolumeUsage(volume.size_bytes, 0, ())
+        with contextlib.suppress(ForbiddenError):  # a node's key
+            usage = cluster.volumes().usage(name)
     exports = [e for e in Exports(ClusterDirectory(dir)).list() if e.volume == name]
     missing = sum(store.allocated_bytes is None for store in usage.stores)
     limits = qos_text(volume.qos)
     Output(json).table(
         {
             "volume": volume_fields(volume),
+            **condition_fields(volume, condition),
             "allocated_bytes": usage.allocated_bytes,
             "stores": [asdict(store) for store in usage.stores],
             "exports": [export_fields(export) for export in exports],
@@ -40,12 +54,19 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
             ("id", volume.volume_id),
             ("pool", volume.pool),
             ("size", format_size(volume.size_bytes)),
-            (
-                "space",
-                f"{format_size(usage.allocated_bytes)} on {len(usage.stores)} stores"
-                + ", without what it shares" * bool(volume.source or volume.snapshot_count)
-                + (f" ({missing} did not answer)" if missing else ""),
-            ),
+            ("health", ": ".join(filter(None, (condition.health, condition.problem)))),
+            ("used", used_text(condition)),
+            *[
+                (
+                    "space",
+                    f"{format_size(usage.allocated_bytes)} on {len(usage.stores)} stores"
+                    + ", without what it shares" * bool(volume.source or volume.snapshot_count)
+                    + (f" ({missing} did not answer)" if missing else ""),
+                )
+            ]
+            * bool(usage.stores),
+            *[("claim", volume.labels.get(CLAIM_LABEL))] * (CLAIM_LABEL in volume.labels),
+            *[("labels", labels_text(volume.labels))] * bool(volume.labels),
             ("sectors", f"{volume.sector_bytes} bytes"),
             ("stripes", f"{volume.stripe_count} of {format_size(volume.stripe_unit_bytes)}"),
             *[("limits", limits)] * bool(limits),

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Any
 
-import typer
-
-from curve_py.cli.options import DirOption, JsonOption, finite_seconds
+from curve_py.cli.options import DirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
 from curve_py.client.tracing import StageTimes, VolumeTrace
@@ -32,9 +30,7 @@ def run(
     name: str,
     seconds: Annotated[
         float,
-        typer.Option(
-            "--seconds", metavar="S", callback=finite_seconds, help="How long; at most 600."
-        ),
+        seconds_option("--seconds", "--for", meaning="How long; at most 10m."),
     ] = 10.0,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

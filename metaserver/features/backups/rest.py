@@ -20,13 +20,15 @@ from curve_py.backup.keys import parse_key
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
 from curve_py.backup.requests import backup_target, restore_request
-from curve_py.client import snapshot_operations, transfer_operations
+from curve_py.client import ScheduleInfo, snapshot_operations, transfer_operations
 from curve_py.client.attachment import FENCE_SECONDS
 from curve_py.client.calls import feature_call
 from curve_py.client.transfer_records import BackupOrders, TransferInfo, transfer_info
+from curve_py.durations import parse_duration
 from curve_py.errors import CurveError, InvalidError
 from curve_py.proto.meta_pb2 import LoadVolumeRequest
-from curve_py.proto.transfer_pb2 import CreateBackupRequest, TransferSecrets
+from curve_py.proto.snapshot_pb2 import SnapshotSchedule, UpdateSchedulesRequest
+from curve_py.proto.transfer_pb2 import ChangeTransferRequest, CreateBackupRequest, TransferSecrets
 from curve_py.sizes import parse_rate
 from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.api.rest import shapes
@@ -35,9 +37,10 @@ from metaserver.api.rest.errors import Error, describe
 from metaserver.api.rest.permissions import needs
 from metaserver.features.backups import repositories
 from metaserver.features.backups.repositories import Access, access_to, off_loop
+from metaserver.features.transfers.rest import TaskId
 from metaserver.features.volumes.rest import NewClone, Volume, volume_of
 
-router = APIRouter(prefix="/backups", tags=["backups"])
+router = APIRouter(tags=["backups"])
 
 _LISTED_OBJECTS_MAX = 50_000  # two for each backup
 _REPOSITORIES_MAX = 8  # in one list
@@ -80,6 +83,22 @@ class Restore(NewClone):
     backup: shapes.Name
     url: Url
     rate: Rate = 0
+
+
+class NewSchedule(shapes.Body):
+    """It replaces the schedule with its name, which keeps its backups unless the body says more."""
+
+    every: shapes.Duration
+    keep: shapes.Count
+    name: shapes.Text = Field("", description="By default, its interval.")
+    backup_to: Annotated[str, Field(max_length=URL_CHARACTERS_MAX)] = ""
+    keep_backups: shapes.Count | None = None
+    no_backup: bool = False
+
+
+@dataclass(frozen=True)
+class Schedules:
+    schedules: Sequence[ScheduleInfo]
 
 
 class Adoption(shapes.Body):
@@ -127,7 +146,7 @@ async def _credentials(
 Credentials = Annotated[TransferSecrets | None, Depends(_credentials)]
 
 
-@router.get("")
+@router.get("/backups")
 @needs("ListTransfers")
 async def list_backups(
     cluster: Cluster,
@@ -166,7 +185,7 @@ async def list_backups(
     return BackupPage(backups, searched, next=following)
 
 
-@router.post("", status_code=202)
+@router.post("/backups", status_code=202)
 @needs("CreateBackup")
 async def create_backup(
     cluster: Cluster, credentials: Credentials, body: NewBackup
@@ -185,7 +204,7 @@ async def create_backup(
     return transfer_info(await cluster.run(order))
 
 
-@router.post("/restore", status_code=201)
+@router.post("/backups/restore", status_code=201)
 @needs("LoadVolume")
 async def restore_backup(cluster: Cluster, credentials: Credentials, body: Restore) -> Volume:
     """Creates a volume from a backup. It can be used at once, while the task `load_id` loads it."""
@@ -195,12 +214,52 @@ async def restore_backup(cluster: Cluster, credentials: Credentials, body: Resto
     return volume_of(await cluster.run(transfer_operations.load(request)))
 
 
-@router.post("/adopt")
+@router.post("/backups/adopt")
 @needs("AdoptBackups")
 async def adopt_backups(cluster: Cluster, body: Adoption) -> BackupOrders:
     """Takes over and resumes the paused or unowned backups that one of the fields selects."""
     adoption = transfer_operations.adopt(body.volume, body.key, body.metadata, body.unowned)
     return await cluster.run(adoption)
+
+
+@router.post("/volumes/{name}/schedules")
+@needs("UpdateSchedules")
+async def set_schedule(
+    cluster: Cluster, credentials: Credentials, name: shapes.PathName, body: NewSchedule
+) -> Schedules:
+    """Schedules snapshots, and with `backup_to` their backups. These are encrypted like the
+    volume's earlier backups at that URL.
+    """
+    if (body.no_backup and body.backup_to) or (body.keep_backups and not body.backup_to):
+        raise InvalidError("`keep_backups` needs `backup_to`, and `no_backup` excludes it.")
+    seconds = parse_duration(body.every)
+    wanted = SnapshotSchedule(name=body.name, every_seconds=seconds, keep=body.keep)
+    if body.backup_to:
+        state = await cluster.current_state()
+        access = await access_to(cluster, state, body.backup_to, credentials)
+        recipient = await repositories.recipient_for(state, name, access.url)
+        key, keep = parse_key(recipient) if recipient else None, body.keep_backups or 0
+        target = await off_loop(lambda: backup_target(access.url, access.secrets, key, 0, keep))
+        wanted.backup.CopyFrom(target)
+    request = UpdateSchedulesRequest(name=name, set=[wanted], no_backup=body.no_backup)
+    return Schedules(await cluster.run(snapshot_operations.update_schedules(request)))
+
+
+@router.delete("/volumes/{name}/schedules")
+@needs("UpdateSchedules")
+async def remove_schedule(
+    cluster: Cluster, name: shapes.PathName, schedule: shapes.Filter
+) -> Schedules:
+    """The schedule's snapshots and backups stay."""
+    return Schedules(await cluster.run(snapshot_operations.unschedule(name, [schedule])))
+
+
+@router.post("/tasks/{task_id}/retry")
+@needs("RetryTransfer")
+async def retry_task(cluster: Cluster, credentials: Credentials, task_id: TaskId) -> TransferInfo:
+    """Resumes a backup or a load that has failed, with these credentials or with those it has."""
+    request = ChangeTransferRequest(transfer_id=task_id, secrets=credentials)
+    return transfer_info(await cluster.run(feature_call("backups", "RetryTransfer", request)))
 
 
 def _look_up(access: Access, backup: str) -> LoadVolumeRequest:

@@ -31,6 +31,7 @@ from metaserver.features.transfers.records import Content, Remote
 from metaserver.features.transfers.room import check_fits
 from metaserver.features.volumes.records import facts_of
 from metaserver.features.volumes.rpc import create_volume_command, usable_sector_bytes
+from metaserver.service.acting_key import own_pool
 from metaserver.service.metaserver import DEFAULT_POOL, now_ms
 
 
@@ -93,7 +94,7 @@ class CloneCalls(Calls):
         if len(source.version) > URL_CHARACTERS_MAX:
             raise InvalidError(f"A source's version has at most {URL_CHARACTERS_MAX} characters.")
         state, wanted = self._state, request.volume
-        pool = state.pool_of_name(wanted.pool_name or DEFAULT_POOL)
+        pool = state.pool_of_name(wanted.pool_name or own_pool() or DEFAULT_POOL)
         if pool and request.data_bytes and not state.find_volume(wanted.name, 0):
             check_fits(state, self._meta.health, pool, request.data_bytes)
         # What an import detects by itself must not rule out the downgrade of an upgraded cluster.

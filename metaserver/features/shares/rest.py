@@ -16,7 +16,7 @@ from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Force, Limit, PathName, extended
-from metaserver.features.volumes.rest import NewSize, NewVolume
+from metaserver.features.volumes.rest import NewLayout, NewSize
 
 router = APIRouter(prefix="/shares", tags=["shares"])
 
@@ -33,7 +33,7 @@ class SharePage(shapes.Page):
     servers: Sequence[ShareServerInfo]
 
 
-class NewShare(NewVolume):
+class NewShare(NewLayout):
     allow: list[shapes.Name] = Field([], description="Networks to admit, like 10.0.0.0/24.")
     floating_address: shapes.Text = ""
 

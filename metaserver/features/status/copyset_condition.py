@@ -61,6 +61,18 @@ def count_planned(tables: Tables, heard: Heard) -> Counter[int]:
     )
 
 
+def degraded_copysets(tables: Tables, heard: Heard) -> dict[int, CopysetCounts]:
+    """By id. Call it in a thread, like `count_by_pool`."""
+    view = assess(tables, heard)
+    found = {}
+    for copyset_id, copyset in tables.copysets.items():
+        seen = view.copyset(copyset_id)
+        counts = classify(len(copyset.replicas), len(seen.healthy), seen.leader is not None)
+        if counts.degraded:
+            found[copyset_id] = counts
+    return found
+
+
 def count_by_pool(tables: Tables, heard: Heard) -> dict[int, CopysetCounts]:
     """The counts of each pool, by pool id. `sum(counts.values(), CopysetCounts())` is the total.
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated
 
 from fastapi import APIRouter, Query
 from pydantic import Field
 
-from curve_py.client import activity, health, records
+from curve_py.client import activity, conditions, health, records
 from curve_py.client.findings import HealthReport
 from curve_py.types import ACTIVITY_VOLUMES_MAX
 from metaserver.api.rest import shapes
@@ -30,6 +31,11 @@ VolumeIds = Annotated[
 class Status(records.ClusterStatus):
     chunkservers: tuple[Chunkserver, ...]
     provisioned_bytes: int  # what all replicas would take if every volume were full
+
+
+@dataclass(frozen=True)
+class Conditions:
+    volumes: Sequence[conditions.VolumeCondition]
 
 
 @router.get("/status")
@@ -59,3 +65,10 @@ async def get_activity(
 ) -> activity.Activity:
     """The present I/O rates of the cluster, its busiest volumes and its stores."""
     return await cluster.run(activity.get_activity(volume_id, limit))
+
+
+@router.get("/conditions")
+@needs("GetVolumeConditions")
+async def get_conditions(cluster: Cluster, volume_id: VolumeIds = ()) -> Conditions:
+    """The health and the used space of these volumes. It asks the chunkservers."""
+    return Conditions(await cluster.run(conditions.get_conditions(volume_id)))

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
+from typing import Literal
 
 from fastapi import APIRouter
 
@@ -15,6 +17,7 @@ from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Filter, Force, Limit, PathName
+from metaserver.domain.state import MetaState
 from metaserver.features.volumes import records
 from metaserver.service.acting_key import is_visible, own_pool
 from metaserver.service.passes import in_slices
@@ -36,12 +39,15 @@ class VolumePage(shapes.Page):
     total: int  # on all pages
 
 
-class NewVolume(shapes.Body):
+class NewLayout(shapes.Body):
     name: shapes.Name
     size: shapes.Size
     pool: shapes.Text = "default"
     stripe_unit_bytes: shapes.Count = CHUNK_BYTES
     stripe_count: shapes.Count = 1
+
+
+class NewVolume(NewLayout):
     sector_size: shapes.Size | None = None
 
 
@@ -93,19 +99,41 @@ def _matches(volume: records.Volume, wanted: str) -> bool:
     return wanted in "\n".join(texts).casefold()
 
 
+def _rank(state: MetaState, volume: records.Volume, sort: str) -> int | str:
+    if sort == "claim":
+        return _claim(dict(volume.labels))
+    if sort == "pool":
+        return state.pools[volume.pool_id].name
+    if sort == "name":
+        return volume.name.casefold()
+    return volume.size_bytes if sort == "size" else volume.volume_id
+
+
 @router.get("")
 @needs("ListVolumes")
 async def list_volumes(
-    cluster: Cluster, search: Filter = "", after: After = 0, limit: Limit = PAGE_DEFAULT
+    cluster: Cluster,
+    search: Filter = "",
+    sort: Literal["id", "name", "claim", "pool", "size"] = "id",
+    descending: bool = False,
+    after: After = 0,
+    limit: Limit = PAGE_DEFAULT,
 ) -> VolumePage:
-    """In order of id. `search` is a part of the name, the claim or a node, in any letter case."""
+    """`search` is a part of the name, the claim or a node, in any letter case. Only in the default
+    order do the later pages stay in place when a volume is deleted.
+    """
     state = await cluster.current_state()
     found = state.volumes_after(0, state.plain_volume_count)
     if own_pool():
         found = [each async for each in in_slices(found) if is_visible(state, each.volume_id)]
     if wanted := search.strip().casefold():
         found = [volume async for volume in in_slices(found) if _matches(volume, wanted)]
-    page, following = shapes.page_by_id(found, lambda each: each.volume_id, after, limit)
+    if sort == "id" and not descending:
+        page, following = shapes.page_by_id(found, lambda each: each.volume_id, after, limit)
+    else:
+        ranked = [(_rank(state, each, sort), each) async for each in in_slices(found)]
+        ranked.sort(key=itemgetter(0), reverse=descending)
+        page, following = shapes.page_of([each for _, each in ranked], after, limit)
     volumes = [volume_of(volume_info(volume_message(state, v))) async for v in in_slices(page)]
     return VolumePage(volumes, len(found), next=following)
 
@@ -147,7 +175,7 @@ async def get_volume_usage(cluster: Cluster, name: PathName) -> VolumeUsage:
 @router.post("/{name}/resize")
 @needs("ResizeVolume")
 async def resize_volume(cluster: Cluster, name: PathName, body: NewSize) -> Volume:
-    """A volume can only grow."""
+    """A volume can only grow. A size such as `+2GiB` adds."""
     return volume_of(await cluster.run(operations.resize_volume(name, body.size)))
 
 

@@ -47,7 +47,7 @@ def create_volume_command(
         request_id=request_id,
         at_ms=now_ms(),
         name=request.name,
-        pool_name=request.pool_name or DEFAULT_POOL,
+        pool_name=request.pool_name or own_pool() or DEFAULT_POOL,
         size_bytes=request.size_bytes,
         stripe_unit_bytes=request.stripe_unit_bytes or CHUNK_BYTES,
         stripe_count=request.stripe_count or 1,

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 
 from curve_py.cli.main import main
 from curve_py.proto import meta_pb2
@@ -27,8 +28,13 @@ class Shell:
         return json.loads(await self.run(f"{line} --json", code))
 
     async def rows(self, line):
+        """Of all tables, without their headings."""
         lines = (await self.run(line)).splitlines()
-        return [[cell.strip() for cell in row.split("│")[1:-1]] for row in lines if "│" in row]
+        return [
+            re.split("  +", row.strip())
+            for row in lines
+            if "  " in row.strip() and not row.isupper()
+        ]
 
     async def codes(self):
         await eventually_async(self._has_settled)

@@ -28,7 +28,7 @@ UNCHECKED = {
     "name": "InitCluster CreatePool GrowPool UpdatePool DeletePool EnableFeature CreateKey "
     "RevokeKey RegisterGateway RemoveGateway GatewayHeartbeat CreateShareDirectory",
     "base_id": "CloneVolume",  # the leader chooses it
-    "volume_ids": "CreatePool GetActivity",  # a count; the handler of the second filters
+    "volume_ids": "CreatePool GetActivity GetVolumeConditions",  # a count; the others filter
 }
 
 
@@ -37,7 +37,8 @@ def name_of(kind):
 
 
 def paths_of(touches):
-    return {*touches.names, *touches.ids, touches.trash_name, touches.pool, touches.task} - {""}
+    single = (touches.trash_name, touches.pool, touches.task, touches.mirror)
+    return {*touches.names, *touches.ids, *single} - {""}
 
 
 def fields_of(kind):

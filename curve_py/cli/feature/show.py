@@ -1,0 +1,24 @@
+"""curve feature show NAME."""
+
+from dataclasses import asdict
+
+from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.cluster.feature_lines import feature_lines
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.cli.showing import named
+from curve_py.client import Cluster
+from curve_py.client.directory import ClusterDirectory
+
+
+def run(
+    name: str,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Show one feature, and the servers that it waits for."""
+    with Cluster.connect(dir) as cluster:
+        features = cluster.features()
+    record = named("feature", name, map(asdict, features))
+    shown = [each for each in features if each.name == name]
+    Output(json).result({"feature": record}, *feature_lines(shown, Names(ClusterDirectory(dir))))

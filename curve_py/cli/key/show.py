@@ -1,0 +1,19 @@
+"""curve key show NAME."""
+
+from dataclasses import asdict
+
+from curve_py.cli.options import AnyDirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.cli.showing import named, show_record
+from curve_py.client import Cluster
+
+
+def run(
+    name: str,
+    dir: AnyDirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Show one key: its role, its pool, and whether it is revoked."""
+    with Cluster.connect(dir) as cluster:
+        keys = cluster.keys().list()
+    show_record(Output(json), "key", named("key", name, map(asdict, keys)))

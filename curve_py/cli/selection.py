@@ -1,0 +1,77 @@
+"""The options that narrow a list to one pool, or to some labels."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Annotated, Protocol, TypeVar
+
+import typer
+
+from curve_py.client import Cluster
+from curve_py.client.records import PoolInfo
+from curve_py.errors import InvalidError, NotFoundError
+
+PoolFilter = Annotated[str, typer.Option("--pool", help="List only those of this pool.")]
+LabelFilter = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--label",
+        "-l",
+        metavar="KEY=VALUE",
+        help="List only those with this label; also KEY or KEY!=VALUE. Repeatable.",
+        show_default=False,
+    ),
+]
+
+
+class _Labelled(Protocol):
+    @property
+    def pool(self) -> str: ...
+    @property
+    def labels(self) -> Mapping[str, str]: ...
+
+
+_Item = TypeVar("_Item", bound=_Labelled)
+
+
+def find_pool(cluster: Cluster, name: str) -> PoolInfo:
+    """Raises NotFoundError, so that a mistyped filter does not look like an empty list."""
+    for pool in cluster.pools():
+        if pool.name == name:
+            return pool
+    raise NotFoundError(f"There is no pool '{name}'.", "See: curve pool list")
+
+
+def selected(
+    cluster: Cluster, items: Iterable[_Item], pool: str, labels: Sequence[str] | None
+) -> list[_Item]:
+    """Those that meet every condition. As with kubectl, commas also separate conditions."""
+    if pool:
+        find_pool(cluster, pool)
+    conditions = [each.strip() for text in labels or () for each in text.split(",")]
+    if not all(each.partition("=")[0].rstrip("!") for each in conditions):
+        raise InvalidError("A --label has no key.", "Write KEY=VALUE, KEY!=VALUE or KEY.")
+    return [
+        item
+        for item in items
+        if pool in ("", item.pool) and all(_holds(each, item.labels) for each in conditions)
+    ]
+
+
+def _holds(condition: str, labels: Mapping[str, str]) -> bool:
+    key, has_value, value = condition.replace("==", "=", 1).partition("=")
+    if not has_value:
+        return key in labels
+    return (labels.get(key.removesuffix("!").strip()) == value.strip()) != key.endswith("!")
+
+
+def parse_labels(given: Sequence[str] | None) -> dict[str, str]:
+    """Raises InvalidError."""
+    for text in given or ():
+        if text.find("=") < 1:
+            raise InvalidError(f"'{text}' is not a label.", "Write it as KEY=VALUE.")
+    return dict(text.split("=", 1) for text in given or ())
+
+
+def labels_text(labels: Mapping[str, str]) -> str:
+    return ", ".join(f"{key}={value}" for key, value in sorted(labels.items())) or "-"

@@ -1,0 +1,50 @@
+"""Prints one record as its properties, for the verbs `show` that have nothing to explain."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from curve_py.cli.output import Output
+from curve_py.cli.snapshot.fields import time_text
+from curve_py.cli.tables import PROPERTIES
+from curve_py.durations import format_duration
+from curve_py.errors import NotFoundError
+from curve_py.sizes import format_size
+
+
+def show_record(output: Output, field: str, record: Mapping[str, Any]) -> None:
+    """`field` names the record in JSON. People get only the properties that have a value."""
+    rows = [
+        _row(name, value) for name, value in record.items() if value not in (None, "", (), [], {})
+    ]
+    output.table({field: record}, PROPERTIES, rows)
+
+
+def named(noun: str, name: str, records: Iterable[Mapping[str, Any]]) -> Mapping[str, Any]:
+    """Raises NotFoundError."""
+    for record in records:
+        if record["name"] == name:
+            return record
+    raise NotFoundError(f"There is no {noun} '{name}'.", f"See: curve {noun.split()[0]} list")
+
+
+def _row(name: str, value: Any) -> tuple[str, str]:
+    for suffix, text_of in (
+        ("_at_ms", time_text),
+        ("_until_ms", time_text),
+        ("_bytes", format_size),
+        ("_seconds", format_duration),
+    ):
+        if name.endswith(suffix):
+            title = name.removesuffix(suffix) + " until" * ("until" in suffix)
+            return title.replace("_", " "), text_of(value)
+    return name.replace("_", " "), _text(value)
+
+
+def _text(value: Any) -> str:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, Mapping):
+        return " ".join(f"{key}={_text(each)}" for key, each in value.items())
+    return ", ".join(map(_text, value)) if isinstance(value, list | tuple) else str(value)

@@ -1,0 +1,50 @@
+"""Says in words how a value was read, where people could have meant something else. Pure."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+
+from curve_py.durations import duration_words, parse_duration
+from curve_py.errors import InvalidError
+from curve_py.sizes import format_size, parse_rate, parse_size
+from curve_py.types import SECTOR_BYTES
+
+# By the name of a verb's parameter.
+SIZES = frozenset({"size", "store_size", "volume_size", "stripe_unit", "quota"})
+RATES = frozenset({"rate", "bandwidth", "read_bandwidth", "write_bandwidth"})
+_LONG_DURATIONS = frozenset({"trash_time", "valid_for"})  # "3m" may well mean months
+DURATIONS = _LONG_DURATIONS | {"every", "since", "duration", "timeout"}
+
+_DECIMAL = re.compile(r"[0-9.\s]([kmgtp]b|(kilo|mega|giga|tera)bytes?)", re.IGNORECASE)
+_BITS = re.compile(r"bit|bps")
+_MAYBE_BITS = re.compile(r"[kKMGT]b")
+
+
+def reading_of(parameter: str, text: str) -> str:
+    """Empty if the text has one meaning, or none: the verb then refuses it."""
+    with contextlib.suppress(InvalidError):
+        if meaning := _meaning(parameter, text.strip()):
+            return f"{text.strip()} is read as {meaning}."
+    return ""
+
+
+def _meaning(parameter: str, text: str) -> str:
+    if parameter in DURATIONS:
+        words = duration_words(parse_duration(text))
+        if re.search(r"[0-9\s]M$" if parameter not in _LONG_DURATIONS else r"[0-9\s][mM]$", text):
+            return f"{words}; write mo for months"
+        return words if re.search(r"mo|y(ea)?r|[0-9\s]y", text.lower()) else ""
+    if parameter in RATES:
+        rate = parse_rate(text)
+        words = f"{rate:,} bytes per second ({format_size(rate)}/s)"
+        if _BITS.search(text):
+            return words
+        if _MAYBE_BITS.search(text):
+            return f"{words}; write Mbit for bits"
+        return words if _DECIMAL.search(text) or (text.isdigit() and 0 < rate < 2**20) else ""
+    if parameter in SIZES:
+        size_bytes = parse_size(text)
+        if _DECIMAL.search(text) or (text.isdigit() and SECTOR_BYTES < size_bytes < 2**20):
+            return f"{size_bytes:,} bytes ({format_size(size_bytes)})"
+    return ""

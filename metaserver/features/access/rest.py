@@ -1,0 +1,46 @@
+"""The route that says who is signed in, and what they may do. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from fastapi import APIRouter
+
+from curve_py.access.key import Role
+from curve_py.service.callers import acting_for
+from metaserver.api.conditions import without_pool
+from metaserver.api.rest.permissions import RPC_OF_ROUTE, needs
+from metaserver.api.rpc import check_role
+from metaserver.domain.results import RefusedError
+from metaserver.features.access.records import KeyRecord
+from metaserver.service.acting_key import acting_key
+
+router = APIRouter(tags=["cluster"])
+
+
+@dataclass(frozen=True)
+class Session:
+    user: str  # who asked for the token
+    key_name: str  # empty: the cluster's secret
+    role: str
+    pool: str  # empty: all
+    allowed: Sequence[str]  # the operationId of each route that the key may use
+
+
+@router.get("/session")
+@needs("GetOwnKey")
+async def get_session() -> Session:
+    """The user and the key of the token, and the routes that it may use."""
+    key, user = acting_key.get(), acting_for.get().rpartition(" (REST")[0]
+    allowed = sorted(route.__name__ for route, rpc in RPC_OF_ROUTE.items() if _may(key, rpc))
+    if key is None:
+        return Session(user, "", Role.ADMIN, "", allowed)
+    return Session(user, key.name, key.role, key.pool, allowed)
+
+
+def _may(key: KeyRecord | None, method: str) -> bool:
+    try:
+        return key is None or check_role(key, method) is not without_pool or not key.pool
+    except RefusedError:
+        return False

@@ -1,0 +1,18 @@
+"""The route that lists the metaservers. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+from fastapi import APIRouter
+
+from curve_py.client import metaservers
+from metaserver.api.rest.backend import Cluster
+from metaserver.api.rest.permissions import needs
+
+router = APIRouter(tags=["cluster"])
+
+
+@router.get("/metaservers")
+@needs("ListMetaservers")
+async def list_metaservers(cluster: Cluster) -> metaservers.MetaserverList:
+    """With those that are joining or leaving."""
+    return await cluster.run(metaservers.list_metaservers())

@@ -1,0 +1,137 @@
+"""The RPC that says how volumes are doing, and how much of them is used.
+
+It makes one call to each chunkserver that is up, however many volumes are asked for. It works out
+which copysets a volume reaches only while something is wrong in its pool. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from curve_py.access.key import Role
+from curve_py.errors import InvalidError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.types import CONDITION_VOLUMES_MAX
+from metaserver.api.conditions import is_assigned
+from metaserver.api.rpc import VIEWERS, Calls, rpc, to
+from metaserver.domain.health_view import StoreState
+from metaserver.domain.ports import UnreachableError
+from metaserver.domain.reach import reached_copysets
+from metaserver.domain.state import MetaState
+from metaserver.domain.tables import Tables
+from metaserver.features.gateways.duties import Gateways
+from metaserver.features.shares.duties import Shares
+from metaserver.features.status.copyset_condition import CopysetCounts, degraded_copysets
+from metaserver.features.transfers.workers import Workers
+from metaserver.features.volumes.records import Volume
+from metaserver.service.acting_key import acting_key, is_visible
+
+_SEE = "See: curve health"
+
+
+@dataclass
+class ConditionCalls(Calls):
+    _workers: Workers
+    _shares: Shares
+    _gateways: Gateways
+
+    @rpc(VIEWERS | to(Role.NODE))
+    async def GetVolumeConditions(
+        self, request: pb.GetVolumeConditionsRequest, _: Any
+    ) -> pb.VolumeConditions:
+        if len(request.volume_ids) > CONDITION_VOLUMES_MAX:
+            raise InvalidError(f"One call reports on at most {CONDITION_VOLUMES_MAX} volumes.")
+        state = await self._replicator.read_barrier()
+        volumes = _own_volumes(state, request.volume_ids)
+        stores_of = {
+            pool_id: {s for c in state.copysets_of(state.pools[pool_id]) for s in c.replicas}
+            for pool_id in {volume.pool_id for volume in volumes}
+        }
+        degraded, space = await asyncio.gather(
+            asyncio.to_thread(degraded_copysets, Tables.of(state), self._meta.health.heard()),
+            self._space(set().union(*stores_of.values()), [each.volume_id for each in volumes]),
+        )
+        troubled_pools = {copyset_id >> 32 for copyset_id in degraded}
+        stalled = {volume_id for volume_id, _ in self._meta.health.stalls.current()}
+        answer = pb.VolumeConditions()
+        for volume_id in (each.volume_id for each in volumes):
+            await asyncio.sleep(0)
+            if (volume := (state := self._state).volumes.get(volume_id)) is None:
+                continue
+            is_whole = stores_of[volume.pool_id] <= space.keys()
+            is_sound = is_whole and volume.pool_id not in troubled_pools
+            reach = [] if is_sound else reached_copysets(state, volume)
+            counts = sum(
+                (degraded.get(c.copyset_id, CopysetCounts()) for c in reach), CopysetCounts()
+            )
+            health, problem = self._health(volume, counts, is_stalled=volume_id in stalled)
+            condition = answer.volumes.add(volume_id=volume_id, health=health, problem=problem)
+            copies: float = state.pools[volume.pool_id].replica_count
+            if not is_whole:
+                condition.is_estimate = any(s not in space for c in reach for s in c.replicas)
+                copies = sum(s in space for c in reach for s in c.replicas) / max(1, len(reach))
+            if copies:
+                condition.used_bytes = round(
+                    sum(each[volume_id] for each in space.values()) / copies
+                )
+        return answer
+
+    async def _space(
+        self, store_ids: set[bytes], volume_ids: list[int]
+    ) -> Mapping[bytes, Mapping[int, int]]:
+        """The bytes of each volume, for the stores that have answered."""
+        found: dict[bytes, dict[int, int]] = {}
+
+        async def ask(store_id: bytes) -> None:
+            store = self._state.chunkservers.get(store_id)
+            if store and self._meta.health.state_of(store_id) is StoreState.UP:
+                with contextlib.suppress(UnreachableError):
+                    if sizes := await self._meta.gateway.volumes_bytes(
+                        store.admin_address, store_id, volume_ids
+                    ):
+                        found[store_id] = dict(zip(volume_ids, sizes, strict=True))
+
+        await asyncio.gather(*map(ask, store_ids))
+        return found
+
+    def _health(
+        self, volume: Volume, counts: CopysetCounts, *, is_stalled: bool
+    ) -> tuple[str, str]:
+        """The worst that is true of the volume, and why."""
+        state = self._state
+        if counts.without_leader:
+            return "unavailable", f"{counts.without_leader} of its copysets have no leader. {_SEE}"
+        if load := state.load_of(volume.volume_id):
+            word, _, progress = self._workers.view(load)
+            if word in ("failed", "waiting"):
+                health = "load failed" if word == "failed" else "load waits"
+                return health, f"{progress.error} {progress.remedy}".strip()
+        share, export = state.shares.get(volume.volume_id), state.exports.get(volume.volume_id)
+        if problem := (share and self._shares.heartbeats.problem_of(share, volume)) or (
+            export and self._gateways.heartbeats.problem_of(export, volume)
+        ):
+            return "not served", problem
+        if is_stalled:
+            return "stalled", f"A client reports requests that get no answer. {_SEE}"
+        if counts.at_risk:
+            return (
+                "at risk",
+                f"One more failure would stop {counts.at_risk} of its copysets. {_SEE}",
+            )
+        if counts.degraded:
+            return "degraded", f"{counts.degraded} of its copysets lack a replica. {_SEE}"
+        return "healthy", ""
+
+
+def _own_volumes(state: MetaState, volume_ids: Sequence[int]) -> list[Volume]:
+    key = acting_key.get()
+    return [
+        volume
+        for volume in filter(None, map(state.volumes.get, dict.fromkeys(volume_ids)))
+        if is_visible(state, volume.volume_id)
+        and (not key or key.role is not Role.NODE or is_assigned(state, key, volume))
+    ]

@@ -1,0 +1,178 @@
+"""The command line as people meet it: on a terminal of 80 columns, and with limited keys."""
+
+import json
+import os
+import pty
+import re
+import sys
+
+import pytest
+from harness.keyed_cluster import keyed_cluster
+from harness.wait import eventually
+
+from curve_py.access.key import Role
+from curve_py.access.remedies import can_run
+from curve_py.cli.main import main
+
+MIB = 1 << 20
+PVC = "pvc-0f8fad5b-d9cb-469f-a165-70867728950e"
+ESCAPE = "\x1b[7m\x9b\nMARK"
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with keyed_cluster("--metaservers", "1") as running:
+        running.root.create_pool("own", copyset_count=1, trash_time="1d")
+        running.root.update_pool(trash_time="1d")
+        yield running
+
+
+@pytest.fixture
+def curve(cluster, capsys):
+    """Returns both streams. With `key`, it is the user of that key on another machine."""
+
+    def run(line, code=0, key=""):
+        where = ["--dir", str(cluster.directory)]
+        if key:
+            address = cluster.described.metaservers[0].grpc_address
+            where = ["--metaservers", address, "--secret", str(cluster.key_file(key))]
+        found = main([*line.split(), *where])
+        printed = capsys.readouterr()
+        assert code in (found, None), printed
+        return printed.out + printed.err
+
+    return run
+
+
+@pytest.fixture(autouse=True)
+def home(monkeypatch, tmp_path):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+
+
+@pytest.fixture
+def on_terminal(monkeypatch):
+    """Call it to get a terminal of 80 columns; it returns the keyboard."""
+    keyboard, line = pty.openpty()
+
+    def begin():
+        monkeypatch.setenv("COLUMNS", "80")
+        monkeypatch.setattr(sys, "stdin", typed)
+        monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+        return lambda text: os.write(keyboard, text.encode())
+
+    with open(line) as typed:
+        yield begin
+    os.close(keyboard)
+
+
+def test_tables_fit_and_keep_names_whole(cluster, curve, on_terminal):
+    curve(f"volume create {PVC} 64MiB --label kubernetes.claim=shop/orders-postgres-0")
+    curve(f"snapshot create {PVC}@nightly")
+    on_terminal()
+    for noun in ("volume", "snapshot", "chunkserver", "host", "metaserver", "pool", "copyset"):
+        table = curve(f"{noun} list").splitlines()
+        assert max(len(line) for line in table if "  " in line) <= 80, table
+    assert len(curve("chunkserver list").splitlines()) == 4
+    assert {PVC, "healthy"} <= set(re.split(r"[\s;]+", curve("volume list")))
+    store = cluster.root.chunkservers()[0]
+    assert store.store_id not in curve("chunkserver list")
+    for line in ("chunkserver list --wide", f"host show {store.server}", "pool show"):
+        assert store.store_id in curve(line)
+    assert "leader" in curve("metaserver show metaserver-1")
+    assert "chunkserver-2" in curve("chunkserver show chunkserver-2")
+    assert "guards" in curve("feature show guards")
+
+
+def test_lists_filter_and_deletions_take_several_names(curve):
+    def names(options):
+        return [
+            each["name"] for each in json.loads(curve(f"volume list {options} --json"))["volumes"]
+        ]
+
+    curve("volume create a 1MiB --label team=red")
+    curve("volume create b 1MiB --label team=blue --pool own")
+    assert "3 MiB" in curve("volume resize a +2M")
+    assert [
+        names(each) for each in ("-l team", "-l team,team!=red", "-l team=red", "--pool own")
+    ] == [
+        ["a", "b"],
+        ["b"],
+        ["a"],
+        ["b"],
+    ]
+    assert "no pool 'onw'" in curve("volume list --pool onw", 1)
+    results = json.loads(curve("volume delete a b --json"))["results"]
+    assert [each["deleted"] for each in results] == ["a", "b"]
+    assert "team=red" in curve("trash show a")
+    assert "no volume 'c'" in curve("trash purge a c", 1)
+    assert "2 volumes" in curve("trash purge a b")
+
+
+def test_rollback_and_purge_ask_on_a_terminal(cluster, curve, on_terminal):
+    curve("volume create asked 1MiB")
+    curve("snapshot create asked@1")
+    assert "?" not in curve("snapshot rollback asked@1")
+    press = on_terminal()
+    press("\ny\nno\n")
+    assert "Nothing was changed" in curve("snapshot rollback asked@1", 1)
+    assert "[y/N]" in curve("snapshot rollback asked@1")
+    curve("volume delete asked")
+    curve("trash purge asked", 1)
+    assert "[y/N]" not in curve("trash purge asked --yes")
+
+
+def test_stored_text_does_not_control_the_terminal(cluster, curve):
+    volumes = cluster.root.volumes()
+    volumes.create("marked", MIB, labels={"kubernetes.claim": ESCAPE})
+    with volumes.open("marked", holder=ESCAPE):
+        for line in ("list", "show marked", "show marked --json", "attachments", "delete marked"):
+            printed = curve(f"volume {line}", None)
+            assert "MARK" in printed
+            assert not re.search("[\x1b\x9b]|\nMARK", printed), line
+    assert json.loads(curve("volume show marked --json"))["claim"] == ESCAPE
+
+
+def test_a_limited_key_gets_its_own_lists_and_can_undo(cluster, curve):
+    cluster.client("tenant", "provisioner", pool="own")
+    cluster.client("n1", "node")
+    curve("volume create twin 1MiB")
+    curve("volume delete twin")
+    curve("volume create twin 2MiB", key="tenant")
+    undo = curve("volume delete twin", key="tenant").partition("run: curve ")[2]
+    curve(undo, key="tenant")
+    curve("volume delete twin", key="tenant")
+    curve("trash restore twin", key="tenant")
+    assert "There are no volumes" in curve("volume list", key="n1")
+    curve("volume publish twin --node n1")
+    assert "healthy" in curve("volume show twin", key="n1")
+    assert "Ask an admin" in curve("volume delete twin", 1, key="n1")
+
+
+def test_the_table_of_remedies_agrees_with_the_metaservers(cluster, curve):
+    lines = (
+        "status, events, key list, volume list, volume attachments, pool list, trash list, "
+        "task list, share list, host list, scrub status, volume delete none, volume check none, "
+        "volume headroom none, snapshot create none@1, task cancel 999, pool delete none, "
+        "gateway remove none, mirror demote none, feature enable"
+    )
+    for role, pool in ("viewer", ""), ("provisioner", ""), ("admin", "own"), ("node", ""):
+        cluster.client(f"as-{role}", role, pool=pool)
+        for line in lines.split(", "):
+            printed = curve(f"{line} --json", None, key=f"as-{role}")
+            if can_run(Role(role), pool, "curve " + " ".join(line.split()[:2])):
+                assert '"forbidden"' not in printed, (role, line)
+            else:
+                assert '"error"' in printed, (role, line)
+
+
+def test_health_and_space_follow_a_dead_chunkserver(cluster, curve):
+    """Comes last, because the chunkserver stays down."""
+    volume_id = cluster.root.volumes().create("used", 64 * MIB).volume_id
+    with cluster.root.volumes().open("used") as volume:
+        volume.write(0, b"u" * 2 * MIB)
+    eventually(lambda: re.search("used +2 MiB", curve("volume show used")))
+    cluster.kill("chunkserver-3")
+    eventually(lambda: cluster.root.volumes().conditions([volume_id])[0].health == "at risk")
+    assert re.search("used .* ~2 MiB +at risk", curve("volume list"))
+    cluster.client("watcher", "viewer")
+    assert "Ask an admin" in curve("health", 1, key="watcher")

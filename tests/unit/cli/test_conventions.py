@@ -1,0 +1,121 @@
+"""What holds for every command, so that one learns `curve` once."""
+
+import re
+
+import pytest
+import typer.main
+
+from curve_py.cli import typed_values
+from curve_py.cli.main import main
+from curve_py.cli.tables import PROPERTIES, table_lines
+from curve_py.cli.tree import app
+from curve_py.durations import parse_duration
+from curve_py.errors import InvalidError
+from curve_py.sizes import grown_size, parse_rate, parse_size
+
+ROOT = typer.main.get_command(app)
+NO_NOUNS = {"security", "scrub", "store", "bench", "node", "internal"}  # they have no instances
+
+
+def children(group):
+    return {name: group.get_command(None, name) for name in group.list_commands(None)}
+
+
+GROUPS = {name: each for name, each in children(ROOT).items() if hasattr(each, "list_commands")}
+VERBS = {name: each for name, each in children(ROOT).items() if name not in GROUPS} | {
+    f"{noun} {name}": verb
+    for noun, group in GROUPS.items()
+    for name, verb in children(group).items()
+}
+
+
+def flags(verb):
+    return {flag: each for each in verb.params for flag in (*each.opts, *each.secondary_opts)}
+
+
+def test_every_noun_has_list_and_show():
+    for noun in GROUPS.keys() - NO_NOUNS:
+        assert {f"{noun} list", f"{noun} show"} <= VERBS.keys()
+        assert noun == "feature" or "--wide" in flags(VERBS[f"{noun} list"]), noun
+    for noun in ("volume", "snapshot", "share", "trash"):
+        assert {"--pool", "--label"} <= flags(VERBS[f"{noun} list"]).keys()
+    for noun in ("mirror", "copyset", "chunkserver", "key"):
+        assert "--pool" in flags(VERBS[f"{noun} list"])
+
+
+def test_deletions_take_several_names():
+    for name, verb in VERBS.items():
+        if name.split()[-1] in ("delete", "purge", "revoke", "cancel", "disable"):
+            assert verb.params[0].nargs == -1, name
+
+
+def test_waiting_and_durations_are_spelled_alike():
+    for name, verb in VERBS.items():
+        own = flags(verb)
+        assert ("--wait" in own) == ("--no-wait" in own), name
+        for each in verb.params:
+            if each.name in typed_values.DURATIONS | {"seconds", "interval", "burst_seconds"}:
+                assert each.metavar == "T", (name, each.name)
+
+
+@pytest.mark.parametrize("noun", ["", *sorted(GROUPS.keys() - {"internal"})])
+def test_help_names_every_command_and_cuts_nothing(noun, capsys):
+    assert main([*noun.split(), "-h"]) == 0
+    printed = capsys.readouterr().out
+    assert max(map(len, printed.splitlines())) <= 80
+    for name, command in children(GROUPS.get(noun, ROOT)).items():
+        summary = name + command.help.partition("\n\n")[0]
+        assert command.hidden or "".join(summary.split()) in "".join(printed.split())
+
+
+@pytest.mark.parametrize("width", [20, 40, 60, 80, 200])
+def test_a_table_fits_and_breaks_no_word(width):
+    rows = [["pvc-0123456789ab", "12", "hidden", "not served", "a reason in many words " * 4]] * 2
+    lines = list(table_lines(("name", "#n", "+more", "state", "why"), rows, width, wide=False))
+    assert max(map(len, lines)) <= width
+    words = re.findall(r"[\w-]+", " ".join(lines))
+    assert [words.count(each) for each in (rows[0][0], "reason", "hidden")] == [2, 8, 0]
+    assert list(table_lines(PROPERTIES, [["a", "b"]], width, wide=False)) == ["a  b"]
+
+
+def test_ordinary_spellings():
+    durations = {"30 mins": 1800, "2hrs": 7200, "1 hour and 5 secs": 3605, "Daily": 86400}
+    assert {text: parse_duration(text) for text in durations} == durations
+    rates = {"80Mbit/s": 10**7, "1 Gbps": 125 * 10**6, "1MBps": 10**6, "2 MiB/sec": 2 << 20}
+    assert {text: parse_rate(text) for text in rates} == rates
+    sizes = {"2 gigabytes": 2 * 10**9, "2 gibibytes": 2 << 30, "1 mebibyte": 1 << 20, "7 bytes": 7}
+    assert {text: parse_size(text) for text in sizes} == sizes
+    assert [grown_size(1 << 30, text) >> 30 for text in ("+2G", " +2 GiB", "2G")] == [3, 3, 2]
+    with pytest.raises(InvalidError, match="unit"):
+        grown_size(1 << 30, "+2")
+
+
+@pytest.mark.parametrize(
+    ("parameter", "text", "said"),
+    [
+        ("size", "10GB", "10,000,000,000 bytes (9.31 GiB)"),
+        ("size", "10G", ""),
+        ("rate", "100Mb/s", "write Mbit for bits"),
+        ("bandwidth", "100", "100 bytes per second"),
+        ("every", "1M", "1 minute; write mo for months"),
+        ("every", "15m", ""),
+        ("trash_time", "3m", "3 minutes"),
+        ("trash_time", "2 months", "60 days"),
+    ],
+)
+def test_a_value_with_two_meanings_is_said_in_words(parameter, text, said):
+    reading = typed_values.reading_of(parameter, text)
+    assert said in reading
+    assert bool(reading) == bool(said)
+
+
+@pytest.mark.parametrize("line", ["pool update --replicas +1", "volume qos v --iops=+500"])
+def test_a_plus_is_refused_where_it_would_not_add(line, capsys):
+    assert main(line.split()) == 1
+    assert "only a resize adds" in capsys.readouterr().err
+
+
+def test_gateways_wait_with_and_without_a_time():
+    verb = VERBS["gateway export"]
+    for words, seconds in (("--wait 5", 5), ("--timeout 2m", 120), ("--wait --timeout 7", 7)):
+        assert verb.make_context("export", ["v", *words.split()]).params["timeout"] == seconds
