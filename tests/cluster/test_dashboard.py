@@ -11,27 +11,24 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from harness.clients.browser import (
+    act,
+    button,
+    card,
+    chromium,
+    figure,
+    follow,
+    needs_chromium,
+    signed_in,
+    submit,
+)
 from harness.cluster import RunningCluster, processes_of
-from playwright.sync_api import expect, sync_playwright
+from playwright.sync_api import expect
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.proto import meta_pb2 as pb
 
-CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
-pytestmark = pytest.mark.skipif(not CHROMIUM, reason="no chromium or google-chrome in PATH")
-
-# These keep the browser off the network.
-CHROMIUM_FLAGS = [
-    "--disable-gpu",
-    "--disable-quic",
-    "--no-first-run",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--disable-sync",
-    "--no-proxy-server",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-]
-PATIENCE_MS = 60_000
+pytestmark = needs_chromium
 MIB, GIB = 2**20, 2**30
 MARKUP = '<img src="x"><b>bold</b>&amp;'
 NOT_ZERO = re.compile("^[1-9]")
@@ -64,57 +61,14 @@ def link(cluster):
 
 @pytest.fixture(scope="module")
 def browser():
-    expect.set_options(timeout=PATIENCE_MS)
-    with sync_playwright() as playwright:
-        launched = playwright.chromium.launch(executable_path=CHROMIUM, args=CHROMIUM_FLAGS)
+    with chromium() as launched:
         yield launched
-        launched.close()
 
 
 @pytest.fixture
 def page(browser, link):
-    """Is signed in. An exception, a breach of the policy or a request elsewhere fails the test."""
-    with browser.new_context() as context:
-        context.set_default_timeout(PATIENCE_MS)
-        opened, errors, messages, urls = context.new_page(), [], [], []
-        opened.on("pageerror", lambda error: errors.append(error.stack))
-        opened.on("console", lambda message: messages.append(message.text))
-        opened.on("request", lambda request: urls.append(request.url))
-        opened.goto(link)
-        expect(opened.get_by_role("heading", name="Overview")).to_be_visible()
+    with signed_in(browser, link) as opened:
         yield opened
-    assert errors == []
-    assert [text for text in messages if "Content Security Policy" in text] == []
-    assert [url for url in urls if not url.startswith(link.partition("#")[0])] == []
-
-
-def card(page, title):
-    return page.get_by_role("region", name=title)
-
-
-def figure(page, title, name):
-    return card(page, title).locator(f"dt:text-is('{name}') + dd")
-
-
-def button(within, name):
-    return within.get_by_role("button", name=name, exact=True)
-
-
-def follow(page, name):
-    page.get_by_role("link", name=name, exact=True).first.click()
-
-
-def submit(page, *values):
-    """Fills the open form's fields in order, and sends it."""
-    for index, value in enumerate(values):
-        page.get_by_role("dialog").get_by_role("textbox").nth(index).fill(value)
-    page.keyboard.press("Enter")
-
-
-def act(page, action, *values):
-    button(page, action).click()
-    submit(page, *values)
-    expect(page.locator("dialog")).to_have_count(0)
 
 
 def tab_to(page, target):
@@ -191,7 +145,7 @@ def test_a_volume_is_created_resized_snapshotted_cloned_and_deleted(page, client
     expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text("10GiB")
     submit(page, "data", "1GiB")
     expect(figure(page, "Details", "Size")).to_have_text("1 GiB")
-    act(page, "Resize", "2GiB")
+    act(page, "Resize", "+1GiB")
     assert client.volumes().get("data").size_bytes == 2 * GIB
     act(page, "Snapshot", "monday")
     act(page, "Clone data@monday", "copy")

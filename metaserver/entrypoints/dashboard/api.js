@@ -24,12 +24,23 @@ export class ApiError extends Error {
   }
 }
 
-/** @type {(method: string, path: string, body?: object, seconds?: number) => Promise<Answer>} */
-async function request(method, path, body, seconds = SLOW_SECONDS) {
+/** @typedef {{seconds?: number, s3?: {accessKey?: string, secretKey?: string}}} Options */
+
+/** @type {(method: string, path: string, body?: object, options?: Options) => Promise<Answer>} */
+async function request(method, path, body, { seconds = SLOW_SECONDS, s3 } = {}) {
+  const headers = { Authorization: `Bearer ${currentToken()}`, "Content-Type": "application/json" };
+  if (s3?.accessKey || s3?.secretKey) {
+    if (!/^[ -~]*$/.test(s3.accessKey + s3.secretKey)) {
+      const message = "The S3 credentials have a character that is not ASCII.";
+      throw new ApiError(0, { message, remedy: "Paste them again." });
+    }
+    headers["S3-Access-Key-Id"] = s3.accessKey;
+    headers["S3-Secret-Access-Key"] = s3.secretKey;
+  }
   try {
     const response = await fetch(`api/v1/${path}`, {
       method,
-      headers: { Authorization: `Bearer ${currentToken()}`, "Content-Type": "application/json" },
+      headers,
       body: JSON.stringify(body),
       signal: AbortSignal.timeout(seconds * 1000),
     });
@@ -46,26 +57,53 @@ async function request(method, path, body, seconds = SLOW_SECONDS) {
   }
 }
 
-const get = (path, query = {}, seconds = READ_SECONDS) =>
-  request("GET", `${path}?${new URLSearchParams(query)}`, undefined, seconds);
+const get = (path, query = {}, options = { seconds: READ_SECONDS }) =>
+  request("GET", `${path}?${new URLSearchParams(query)}`, undefined, options);
+const post = (path, body, s3) => request("POST", path, body, { s3 });
+
+/** @type {(path: string, field: string) => Promise<Answer[]>} The items of all pages. */
+async function all(path, field) {
+  const items = [];
+  for (let after = 0; after !== null; ) {
+    const page = await get(path, { after, limit: LIST_MAX });
+    items.push(...page[field]);
+    after = page.next;
+  }
+  return items;
+}
 
 /** @param {string} name Of a volume, or VOLUME@NAME of a snapshot. */
 const pathOf = (name) =>
   `${name.includes("@") ? "snapshots" : "volumes"}/${encodeURIComponent(name)}`;
 
+export const session = () => get("session");
 export const status = () => get("status");
 export const health = () => get("health");
 export const activity = () => get("activity", { limit: BUSIEST_MAX });
-export const pools = async () => (await get("pools", { limit: LIST_MAX })).pools;
+export const pools = () => all("pools", "pools");
+export const shares = () => all("shares", "shares");
+export const mirrors = () => all("mirrors", "mirrors");
+export const trash = () => all("trash", "volumes");
+export const transfers = () => all("tasks", "transfers");
+export const metaservers = async () => (await get("metaservers")).members;
 export const tasks = () => get("tasks");
 export const events = (search, kind, after) =>
   get("events", { search, kind, after, limit: EVENTS_PER_PAGE });
 
-export const volumes = (search, after) =>
-  get("volumes", { search, after, limit: VOLUMES_PER_PAGE });
+export const volumes = (search, after, { sort = "id", descending = false }) =>
+  get("volumes", { search, sort, descending, after, limit: VOLUMES_PER_PAGE });
 export const volume = (name) => get(`volumes/${encodeURIComponent(name)}`);
 export const family = (name) => get(`${pathOf(name)}/family`, { limit: LIST_MAX });
-export const backups = (name) => get("backups", { volume: name, limit: LIST_MAX }, SLOW_SECONDS);
+export const usage = (name) => get(`${pathOf(name)}/usage`);
+export const backups = (volume, { url = "", ...s3 } = {}) =>
+  get("backups", { volume, url, limit: LIST_MAX }, { s3 });
+
+/** @type {(volumeIds: number[]) => Promise<Map<number, Answer>>} */
+export async function conditionsOf(volumeIds) {
+  const query = volumeIds.map((id) => ["volume_id", id]);
+  const answer = await get("conditions", query);
+  return new Map(answer.volumes.map((condition) => [condition.volume_id, condition]));
+}
 
 /** @type {(volumeIds: number[]) => Promise<Map<number, import("./rates.js").IoRates>>} */
 export async function ratesOf(volumeIds) {
@@ -75,8 +113,42 @@ export async function ratesOf(volumeIds) {
   return new Map(answer.volumes.map(({ volume_id, rates }) => [volume_id, rates]));
 }
 
-export const createVolume = (name, size, pool) => request("POST", "volumes", { name, size, pool });
-export const resize = (name, size) => request("POST", `${pathOf(name)}/resize`, { size });
-export const createSnapshot = (name) => request("POST", "snapshots", { name });
-export const clone = (source, name) => request("POST", `${pathOf(source)}/clone`, { name });
+export const createVolume = (name, size, pool) => post("volumes", { name, size, pool });
+export const resize = (name, size) => post(`${pathOf(name)}/resize`, { size });
+export const createSnapshot = (name) => post("snapshots", { name });
+export const clone = (source, name) => post(`${pathOf(source)}/clone`, { name });
 export const remove = (name) => request("DELETE", pathOf(name));
+export const rollBack = (name) => post(`${pathOf(name)}/rollback`);
+export const setLimits = (name, limits) => request("PATCH", `${pathOf(name)}/qos`, limits);
+export const schedule = (name, body, s3) => post(`${pathOf(name)}/schedules`, body, s3);
+export const unschedule = (name, schedule) =>
+  request("DELETE", `${pathOf(name)}/schedules?${new URLSearchParams({ schedule })}`);
+
+export const backUp = (snapshot, url, s3) => post("backups", { snapshot, url }, s3);
+export const restore = (backup, url, name, s3) =>
+  post("backups/restore", { backup, url, name }, s3);
+export const cancelTask = (id) => post(`tasks/${id}/cancel`);
+export const retryTask = (id, s3) => post(`tasks/${id}/retry`, undefined, s3);
+export const undelete = (id, name) => post(`trash/${id}/restore`, { name });
+export const purge = (id) => request("DELETE", `trash/${id}`);
+
+export const createPool = (body) => post("pools", body);
+export const updatePool = (name, body) =>
+  request("PATCH", `pools/${encodeURIComponent(name)}`, body);
+export const deletePool = (name) => request("DELETE", `pools/${encodeURIComponent(name)}`);
+
+const sharePath = (name) => `shares/${encodeURIComponent(name)}`;
+export const createShare = (body) => post("shares", body);
+export const updateShare = (name, body) => request("PATCH", sharePath(name), body);
+export const resizeShare = (name, size) => post(`${sharePath(name)}/resize`, { size });
+export const deleteShare = (name) => request("DELETE", sharePath(name));
+
+/** @param {"demote" | "promote" | "resync" | "drill"} verb */
+export const mirror = (name, verb, body) =>
+  post(`mirrors/${encodeURIComponent(name)}/${verb}`, body);
+
+export const drain = (id, acceptRisk) => post(`chunkservers/${id}/drain?accept_risk=${acceptRisk}`);
+export const undrain = (id) => post(`chunkservers/${id}/undrain`);
+export const beginMaintenance = (ids, duration) =>
+  post("chunkservers/maintenance/on", { store_ids: ids, duration });
+export const endMaintenance = (ids) => post("chunkservers/maintenance/off", { store_ids: ids });

@@ -1,18 +1,25 @@
 // The entry point and the frame of the dashboard: sign-in, navigation, and the answers that all
 // views share. Invariant: figures that can no longer be refreshed are marked as old.
 
+import { Actions } from "./actions.js";
 import * as api from "./api.js";
+import { BackupsView } from "./backups/view.js";
 import { Events } from "./events/view.js";
 import { clock } from "./format.js";
 import { html, render, useLayoutEffect, useRef } from "./libraries.js";
+import { Mirrors } from "./mirrors/view.js";
 import { Verdict } from "./overview/health.js";
 import { Overview } from "./overview/view.js";
 import { usePoll } from "./poll.js";
+import { Pools } from "./pools/view.js";
 import { useHistory } from "./rates.js";
 import { useRoute } from "./route.js";
 import { currentToken, signOut } from "./session.js";
+import { Shares } from "./shares/view.js";
+import { Tasks } from "./tasks/view.js";
 import { ThemeChoice } from "./theme.js";
 import { Topology } from "./topology/view.js";
+import { Trash } from "./trash/view.js";
 import { Volumes } from "./volumes/view.js";
 import { Problem } from "./widgets/indicators.js";
 
@@ -22,14 +29,21 @@ import { Problem } from "./widgets/indicators.js";
  * @property {api.Answer} [health]
  * @property {api.Answer} [activity]
  * @property {import("./rates.js").Sample[]} samples Of the whole cluster.
+ * @property {string[]} pools The names of those that the key may use.
  * @property {URLSearchParams} query
  */
 
 const VIEWS = [
   { path: "overview", title: "Overview", View: Overview },
-  { path: "topology", title: "Topology", View: Topology },
   { path: "volumes", title: "Volumes", View: Volumes },
-  { path: "events", title: "Events", View: Events },
+  { path: "shares", title: "Shares", View: Shares },
+  { path: "backups", title: "Backups", View: BackupsView },
+  { path: "mirrors", title: "Mirrors", View: Mirrors },
+  { path: "trash", title: "Trash", View: Trash },
+  { path: "pools", title: "Pools", View: Pools },
+  { path: "topology", title: "Topology", View: Topology },
+  { path: "tasks", title: "Tasks", View: Tasks },
+  { path: "events", title: "Events", View: Events, needs: "list_events" },
 ];
 
 function App() {
@@ -41,10 +55,13 @@ function App() {
 /** @param {{view: string, query: URLSearchParams}} props */
 function Dashboard({ view, query }) {
   const status = usePoll(api.status);
+  const signedIn = usePoll(api.session, [Boolean(status.error)], { once: true });
+  const session = signedIn.data;
   const health = usePoll(api.health);
   const activity = usePoll(api.activity);
   const samples = useHistory(activity.atMs, activity.data?.total);
-  const shown = VIEWS.find(({ path }) => path === view) ?? VIEWS[0];
+  const views = VIEWS.filter(({ needs }) => !needs || session?.allowed.includes(needs));
+  const shown = views.find(({ path }) => path === view) ?? views[0];
   const title = query.get("name") || shown.title;
   const main = useRef();
   useLayoutEffect(() => {
@@ -56,36 +73,49 @@ function Dashboard({ view, query }) {
 
   if (status.error?.status === 401) return html`<${SignIn} reason=${status.error.message} />`;
   const report = status.error || health.error ? undefined : health.data;
-  const failed = [status, health, activity].find(({ error }) => error);
+  const failed = [status, health, activity, signedIn].find(({ error }) => error);
   const content = html`
-    <${shown.View} status=${status.data} health=${report} activity=${activity.data}
-        samples=${samples} query=${query} />`;
+    <${Actions} session=${session}>
+      <${shown.View} status=${status.data} health=${report} activity=${activity.data}
+          samples=${samples} query=${query}
+          pools=${session?.pool ? [session.pool] : status.data?.pools} />
+    <//>`;
   return html`
-    <${TopBar} shown=${shown.path} report=${report} />
+    <${TopBar} views=${views} shown=${shown.path} session=${session} report=${report} />
     <main class="stack" tabindex="-1" ref=${main}>
       <${Problem} error=${failed?.error}>
         The page keeps trying. ${failed?.atMs && `The last answer came at ${clock(failed.atMs)}.`}
       <//>
       <div class="stack ${status.error ? "stale" : ""}">
-        ${status.data ? content : html`<p class="empty">Waiting for the cluster…</p>`}
+        ${status.data && session ? content : html`<p class="empty">Waiting for the cluster…</p>`}
       </div>
     </main>`;
 }
 
-/** @param {{shown: string, report?: api.Answer}} props */
-function TopBar({ shown, report }) {
+/** @param {{views: object[], shown: string, session?: api.Answer, report?: api.Answer}} props */
+function TopBar({ views, shown, session, report }) {
   const link = ({ path, title }) => html`
     <a href="#/${path}" aria-current=${path === shown ? "page" : null}>${title}</a>`;
   return html`
     <header class="top">
       <div class="row"><img src="assets/logo.svg" alt="" width="26" /><strong>Curve</strong></div>
-      <nav aria-label="Views">${VIEWS.map(link)}</nav>
+      <nav aria-label="Views">${views.map(link)}</nav>
       <div class="row">
         <span aria-live="polite"><${Verdict} report=${report} /></span>
+        ${session && html`<${SignedIn} ...${session} />`}
         <${ThemeChoice} />
         <button onClick=${signOut}>Sign out</button>
       </div>
     </header>`;
+}
+
+/** @param {api.Answer} session */
+function SignedIn({ user, key_name, role, pool }) {
+  const rights = `${role}${pool && ` in pool ${pool}`}`;
+  return html`
+    <p class="signed-in" title="Signed in">
+      ${user}<br /><span class="muted">${key_name ? `key ${key_name}` : "cluster secret"}, ${rights}</span>
+    </p>`;
 }
 
 /** @param {{reason?: string}} props */

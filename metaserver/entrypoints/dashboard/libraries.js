@@ -3,6 +3,6 @@
 // Invariant: every element is built with `html`, which inserts values as text and never as markup.
 
 export const html = window.htm.bind(window.preact.h);
-export const { render } = window.preact;
-export const { useEffect, useLayoutEffect, useRef, useState } = window.preactHooks;
+export const { createContext, render } = window.preact;
+export const { useContext, useEffect, useLayoutEffect, useRef, useState } = window.preactHooks;
 export const { uPlot } = window;

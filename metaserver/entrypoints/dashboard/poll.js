@@ -1,6 +1,7 @@
 // Keeps an answer of the API up to date. Invariants: a poll waits for its answer before it asks
 // again, a hidden tab asks nothing, and an answer to an outdated question is dropped.
 
+import { useActions } from "./actions.js";
 import { useLayoutEffect, useState } from "./libraries.js";
 
 const INTERVAL_MS = 2000;
@@ -16,11 +17,12 @@ const INTERVAL_MS = 2000;
 /**
  * @template T
  * @param {() => Promise<T>} load
- * @param {unknown[]} [inputs] A change of one of these starts a request at once.
- * @param {{once?: boolean}} [options] With `once`, only such a change repeats the request.
+ * @param {unknown[]} [inputs] A change of one of these starts a request at once, as does an action.
+ * @param {{once?: boolean, intervalMs?: number}} [options] With `once`, only such a change repeats the request.
  * @returns {Polled<T>}
  */
-export function usePoll(load, inputs = [], { once = false } = {}) {
+export function usePoll(load, inputs = [], { once = false, intervalMs = INTERVAL_MS } = {}) {
+  const { doneCount } = useActions();
   const [polled, setPolled] = useState({});
   useLayoutEffect(() => {
     let isCurrent = true;
@@ -34,7 +36,7 @@ export function usePoll(load, inputs = [], { once = false } = {}) {
           if (error.status === 401) return;
         }
         if (once) return;
-        await new Promise((resume) => setTimeout(resume, INTERVAL_MS));
+        await new Promise((resume) => setTimeout(resume, intervalMs));
         await new Promise(requestAnimationFrame); // A hidden tab gets no frames.
       }
     }
@@ -42,6 +44,6 @@ export function usePoll(load, inputs = [], { once = false } = {}) {
     return () => {
       isCurrent = false;
     };
-  }, inputs);
+  }, [...inputs, doneCount]);
   return polled;
 }

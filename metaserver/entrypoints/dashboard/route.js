@@ -1,5 +1,5 @@
 // The URL's fragment says what the page shows, so that links, reloads and the back button work:
-// `#/overview`, `#/topology`, `#/volumes?search=TEXT`, `#/volumes?name=NAME` and `#/events`.
+// `#/VIEW` for each view of app.js, `#/volumes?search=TEXT` and `#/volumes?name=NAME`.
 
 import { useLayoutEffect, useState } from "./libraries.js";
 

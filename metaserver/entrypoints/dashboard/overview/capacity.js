@@ -1,21 +1,21 @@
 // The space that the disks have, and the space that thin volumes were promised.
 
-import { count, percent, size } from "../format.js";
+import { percent, size } from "../format.js";
 import { html } from "../libraries.js";
 import { Badge, Fill } from "../widgets/indicators.js";
-import { Card, Table } from "../widgets/layout.js";
+import { Card, countColumn, nameColumn, Table } from "../widgets/layout.js";
 
 /** @typedef {import("../api.js").Answer} Answer */
 
 const POOL_COLUMNS = [
-  { title: "Pool", kind: "name", cell: (pool) => pool.name },
+  nameColumn("Pool", "name"),
   {
     title: "State",
     cell: ({ state }) => html`<${Badge} tone=${state === "ready" ? "ok" : "warn"}>${state}<//>`,
   },
-  { title: "Replicas", kind: "number", cell: (pool) => pool.replica_count },
-  { title: "Copysets", kind: "number", cell: (pool) => count(pool.copyset_count) },
-  { title: "Volumes", kind: "number", cell: (pool) => count(pool.volume_count) },
+  countColumn("Replicas", "replica_count"),
+  countColumn("Copysets", "copyset_count"),
+  countColumn("Volumes", "volume_count"),
 ];
 
 /** @param {{status: Answer}} props */

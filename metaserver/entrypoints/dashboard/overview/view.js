@@ -13,6 +13,7 @@ const BUSIEST_COLUMNS = [
   {
     title: "Volume",
     kind: "name",
+    value: ({ name }) => name,
     cell: ({ name }) => html`<a href=${volumeLink(name.split("@")[0])}>${name}</a>`,
   },
   ...ioColumns((volume) => volume.rates),

@@ -5,7 +5,7 @@ import { count, counted, duration, size, throughput } from "../format.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { Problem, Remedy } from "../widgets/indicators.js";
-import { Card, Table } from "../widgets/layout.js";
+import { Card, Table, textColumn } from "../widgets/layout.js";
 
 const STEPS = {
   join: "Adding the replica",
@@ -15,9 +15,9 @@ const STEPS = {
 };
 
 const COLUMNS = [
-  { title: "Copyset", cell: (task) => task.copyset },
-  { title: "From", cell: (task) => task.source_address },
-  { title: "To", cell: (task) => task.target_address },
+  textColumn("Copyset", "copyset"),
+  textColumn("From", "source_address"),
+  textColumn("To", "target_address"),
   { title: "Reason", cell: (task) => html`<span title=${task.why}>${task.reason}</span>` },
   {
     title: "Step",

@@ -1,5 +1,6 @@
 // The view Topology: zones, their hosts, and each host's disks. A disk is one chunkserver.
 
+import { Action } from "../actions.js";
 import {
   compareNames,
   count,
@@ -14,6 +15,8 @@ import { html } from "../libraries.js";
 import { combined } from "../rates.js";
 import { Badge, Fill } from "../widgets/indicators.js";
 import { Card } from "../widgets/layout.js";
+import * as forms from "./forms.js";
+import { Metaservers } from "./metaservers.js";
 import { Recovery } from "./recovery.js";
 
 /** @typedef {import("../api.js").Answer} Answer */
@@ -31,7 +34,8 @@ export function Topology({ status, activity }) {
   return html`
     <h1>Topology</h1>
     <${Recovery} status=${status} />
-    ${disks.length ? grouped(disks, "zone").map(zone) : none}`;
+    ${disks.length ? grouped(disks, "zone").map(zone) : none}
+    <${Metaservers} />`;
 }
 
 /** @type {(disks: Answer[], field: string) => [string, Answer[]][]} */
@@ -58,13 +62,30 @@ function zone([name, disks]) {
 function host([name, disks]) {
   return html`
     <div class="host" key=${name}>
-      <div><h3>${name}</h3><p class="muted">${fillText(disks)}</p></div>
+      <div>
+        <h3>${name}</h3>
+        <p class="muted">${fillText(disks)}</p>
+        ${disks.length > 1 && maintenance(name, disks)}
+      </div>
       <ul class="disks">${disks.map(disk)}</ul>
     </div>`;
 }
 
+/** @type {(called: string, disks: Answer[]) => unknown} */
+function maintenance(called, disks) {
+  const ids = disks.map((each) => each.store_id);
+  return disks.every((each) => each.maintenance_until_ms)
+    ? html`<${Action} of=${called} form=${forms.endMaintenance(called, ids)}>End maintenance<//>`
+    : html`<${Action} of=${called} form=${forms.beginMaintenance(called, ids)}>Maintenance<//>`;
+}
+
 /** @param {Answer} store */
 function disk(store) {
+  const called = store.store_id.slice(0, 8);
+  const draining =
+    store.life === "draining"
+      ? html`<${Action} of=${called} form=${forms.undrain(called, store.store_id)}>Undrain<//>`
+      : html`<${Action} of=${called} form=${forms.drain(called, store.store_id)}>Drain<//>`;
   const isUp = store.state === "up";
   const until = store.maintenance_until_ms;
   const tone = until && store.state === "down" ? "warn" : TONES[store.state];
@@ -72,7 +93,7 @@ function disk(store) {
   return html`
     <li key=${store.store_id} class="disk ${isUp ? "" : tone}">
       <div class="row spread">
-        <p><strong>${store.store_id.slice(0, 8)}</strong> <span class="muted">${store.data_address}</span></p>
+        <p><strong>${called}</strong> <span class="muted">${store.data_address}</span></p>
         ${store.life === "draining" && html`<${Badge} tone="warn">${drain}<//>`}
         <${Badge} tone=${tone}>${store.state}<//>
       </div>
@@ -83,6 +104,7 @@ function disk(store) {
       </div>
       <p class="muted">${store.failure || activityText(store)}</p>
       ${until > 0 && html`<p><${Badge} tone="warn">maintenance<//> until ${date(until)}</p>`}
+      <div class="row">${maintenance(called, [store])}${draining}</div>
     </li>`;
 }
 

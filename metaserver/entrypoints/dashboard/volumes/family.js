@@ -1,6 +1,8 @@
 // The tree around a volume: each snapshot is below its volume, and each clone below its source.
 
+import { Action } from "../actions.js";
 import * as api from "../api.js";
+import * as backupForms from "../backups/forms.js";
 import { date } from "../format.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
@@ -9,16 +11,14 @@ import { Badge, Problem } from "../widgets/indicators.js";
 import { Card } from "../widgets/layout.js";
 import * as forms from "./forms.js";
 
-/** @typedef {import("./view.js").Actions} Actions */
-
-/** @param {{volume: api.Answer, actions: Actions}} props */
-export function Family({ volume, actions }) {
-  const { data, error } = usePoll(() => api.family(volume.name), [actions.doneCount]);
+/** @param {{volume: api.Answer}} props */
+export function Family({ volume }) {
+  const { data, error } = usePoll(() => api.family(volume.name));
   const members = data?.members ?? [];
   const children = Map.groupBy(members, (member) => member.parent_id);
   const branch = (member) => html`
     <li key=${member.id}>
-      <${Member} member=${member} isShown=${member.id === volume.volume_id} actions=${actions} />
+      <${Member} member=${member} isShown=${member.id === volume.volume_id} volume=${volume} />
       ${children.has(member.id) && html`<ul class="tree">${children.get(member.id).map(branch)}</ul>`}
     </li>`;
   const tree = html`<ul>${children.get(0)?.map(branch)}</ul>`;
@@ -30,8 +30,8 @@ export function Family({ volume, actions }) {
     <//>`;
 }
 
-/** @param {{member: api.Answer, isShown: boolean, actions: Actions}} props */
-function Member({ member, isShown, actions: { open } }) {
+/** @param {{member: api.Answer, isShown: boolean, volume: api.Answer}} props */
+function Member({ member, isShown, volume }) {
   const { name } = member;
   if (member.deleted) return html`<div class="row muted">${name}<${Badge}>deleted<//></div>`;
   if (member.kind === "volume") {
@@ -45,9 +45,9 @@ function Member({ member, isShown, actions: { open } }) {
     <div class="row">
       <span>${name.slice(name.indexOf("@"))}</span>
       <span class="muted">${date(member.created_at_ms)}</span>
-      <button class="small" aria-label="Clone ${name}"
-          onClick=${() => open(forms.clone(name))}>Clone</button>
-      <button class="small danger" aria-label="Delete ${name}"
-          onClick=${() => open(forms.deleteSnapshot(name))}>Delete</button>
+      <${Action} of=${name} form=${forms.clone(name)}>Clone<//>
+      <${Action} of=${name} form=${backupForms.backUp(name, volume)}>Back up<//>
+      <${Action} of=${name} form=${forms.rollBack(name, member.created_at_ms)}>Roll back<//>
+      <${Action} of=${name} form=${forms.deleteSnapshot(name)}>Delete<//>
     </div>`;
 }

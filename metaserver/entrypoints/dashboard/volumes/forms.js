@@ -1,38 +1,38 @@
-// The forms that create, resize, snapshot, clone and delete. The cluster validates names and sizes,
-// so the dashboard accepts exactly what the command line accepts.
+// The forms that change volumes and snapshots. The cluster validates names and sizes, so
+// the dashboard accepts exactly what the command line accepts.
 
 import * as api from "../api.js";
 import * as format from "../format.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { volumeLink } from "../route.js";
-import { Field } from "../widgets/dialog.js";
+import { Field, PoolField } from "../widgets/dialog.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
 /** @type {(pools: string[]) => Form} */
 export const create = (pools) => ({
+  needs: "create_volume",
   title: "Create a volume",
   explanation: "A volume is thin: it takes space only when data is written.",
   fields: html`
     <${Field} label="Name" name="name" />
     <${Field} label="Size" name="size" placeholder="such as 10GiB" />
-    <label>Pool<select name="pool">
-      ${pools.map((pool) => html`<option defaultSelected=${pool === "default"}>${pool}</option>`)}
-    </select></label>`,
+    <${PoolField} pools=${pools} />`,
   verb: "Create",
   async submit({ name, size, pool }) {
-    await api.createVolume(name, size, pool);
+    const created = await api.createVolume(name, size, pool);
     location.assign(volumeLink(name));
-    return `Created ${name}.`;
+    return `Created ${name} with ${format.size(created.size_bytes)}.`;
   },
 });
 
 /** @type {(volume: api.Answer) => Form} */
 export const resize = ({ name, size_bytes }) => ({
+  needs: "resize_volume",
   title: `Resize ${name}`,
   explanation: `The volume has ${format.size(size_bytes)}. It can grow while in use, but not shrink.`,
-  fields: html`<${Field} label="New size" name="size" placeholder="such as 20GiB" />`,
+  fields: html`<${Field} label="New size" name="size" placeholder="such as 20GiB, or +5GiB" />`,
   verb: "Resize",
   async submit({ size }) {
     const resized = await api.resize(name, size);
@@ -42,6 +42,7 @@ export const resize = ({ name, size_bytes }) => ({
 
 /** @type {(volume: string) => Form} */
 export const snapshot = (volume) => ({
+  needs: "create_snapshot",
   title: `Take a snapshot of ${volume}`,
   explanation: "A snapshot keeps the present content. The volume may be in use.",
   fields: html`<${Field} label="Name of the snapshot" name="name" />`,
@@ -54,6 +55,7 @@ export const snapshot = (volume) => ({
 
 /** @type {(source: string) => Form} The source is a volume or a snapshot. */
 export const clone = (source) => ({
+  needs: "clone_volume",
   title: `Clone ${source}`,
   explanation: "The clone is writable at once, and keeps its data when the source is deleted.",
   fields: html`<${Field} label="Name of the clone" name="name" />`,
@@ -65,16 +67,17 @@ export const clone = (source) => ({
 });
 
 /** @param {{pool: string}} props Promises the trash only once the pool is known to have one. */
-function Consequence({ pool }) {
+export function Consequence({ pool }) {
   const { data: pools } = usePoll(api.pools, []);
   const seconds = pools?.find(({ name }) => name === pool)?.trash_seconds;
   if (seconds === undefined) return "Unless its pool has a trash, this cannot be undone.";
   if (!seconds) return "This deletes the volume's data and cannot be undone.";
-  return html`The volume stays in the trash for ${format.duration(seconds)}, where <code>curve trash restore</code> can bring it back.`;
+  return `The volume stays in the trash for ${format.duration(seconds)}, from where it can be restored.`;
 }
 
 /** @type {(volume: api.Answer) => Form} */
 export const deleteVolume = ({ name, claim, pool }) => ({
+  needs: "delete_volume",
   title: `Delete ${name}`,
   explanation: html`<${Consequence} pool=${pool} /> Its snapshots and clones stay.`,
   fields: claim && html`<p class="problem warn">It holds the data of the claim ${claim}.</p>`,
@@ -89,6 +92,7 @@ export const deleteVolume = ({ name, claim, pool }) => ({
 
 /** @type {(name: string) => Form} */
 export const deleteSnapshot = (name) => ({
+  needs: "delete_snapshot",
   title: `Delete ${name}`,
   explanation: "This cannot be undone. The snapshot's clones keep their data.",
   fields: null,
@@ -97,5 +101,57 @@ export const deleteSnapshot = (name) => ({
   async submit() {
     await api.remove(name);
     return `Deleted ${name}.`;
+  },
+});
+
+/** @type {(name: string, takenAtMs: number) => Form} */
+export const rollBack = (name, takenAtMs) => ({
+  needs: "roll_back",
+  title: `Roll back to ${name}`,
+  explanation: `The volume gets its content of ${format.moment(takenAtMs)}. What was written since its last snapshot is lost. All snapshots stay.`,
+  confirmation: name.split("@")[0],
+  verb: "Roll back",
+  async submit() {
+    await api.rollBack(name);
+    return `Rolled back to ${name}.`;
+  },
+});
+
+const SCOPES = { "": "", read_: " for reads", write_: " for writes" };
+
+/** @type {(qos: api.Answer) => string} Empty if there is no limit. */
+export function limitsText(qos) {
+  const texts = Object.entries(SCOPES).flatMap(([prefix, scope]) => {
+    const [iops, bandwidth] = [qos[`${prefix}iops`], qos[`${prefix}bandwidth`]];
+    return [
+      iops && `${format.count(iops)} IOPS${scope}`,
+      bandwidth && `${format.throughput(bandwidth)}${scope}`,
+    ];
+  });
+  return texts.filter(Boolean).join(", ");
+}
+
+/** @type {(volume: api.Answer) => Form} */
+export const limits = ({ name, qos }) => ({
+  needs: "set_volume_qos",
+  title: `I/O limits of ${name}`,
+  explanation: "An empty field leaves its limit as it is, and 0 removes the limit.",
+  fields: html`
+    <div class="pairs">
+      ${Object.entries(SCOPES).map(([prefix, scope]) => {
+        const [iops, bandwidth] = [`${prefix}iops`, `${prefix}bandwidth`];
+        return html`
+          <${Field} label="IOPS${scope}" name=${iops} required=${false} pattern="[0-9]+"
+              placeholder=${qos[iops] || "no limit"} />
+          <${Field} label="Bandwidth${scope}" name=${bandwidth} required=${false}
+              placeholder=${qos[bandwidth] ? format.throughput(qos[bandwidth]) : "such as 100MiB"} />`;
+      })}
+    </div>`,
+  verb: "Set limits",
+  async submit(values) {
+    const given = Object.entries(values).filter(([, value]) => value);
+    const typed = given.map(([key, value]) => [key, key.endsWith("iops") ? Number(value) : value]);
+    const text = limitsText((await api.setLimits(name, Object.fromEntries(typed))).qos);
+    return text ? `Limited ${name} to ${text}.` : `${name} has no limits.`;
   },
 });

@@ -1,48 +1,61 @@
 // The list of volumes. The metaserver searches and pages, so the browser holds one page at a time.
 
+import { Action } from "../actions.js";
 import * as api from "../api.js";
-import { count, counted, size } from "../format.js";
+import { count, counted } from "../format.js";
 import { html, useState } from "../libraries.js";
 import { usePoll } from "../poll.js";
 import { searchLink, volumeLink } from "../route.js";
 import { Problem } from "../widgets/indicators.js";
 import { ioColumns } from "../widgets/io.js";
-import { Table } from "../widgets/layout.js";
+import { countColumn, nameColumn, sizeColumn, Table, textColumn } from "../widgets/layout.js";
 import { Search } from "../widgets/search.js";
 import * as forms from "./forms.js";
-import { stateOf } from "./state.js";
+import { healthOf, stateOf, useConditions, usedText } from "./state.js";
 
-const COLUMNS = [
+/** @param {(volume: api.Answer) => api.Answer | undefined} conditionOf */
+const columnsWith = (conditionOf) => [
   {
     title: "Name",
     kind: "name",
+    sort: "name",
     cell: ({ name }) => html`<a href=${volumeLink(name)}>${name}</a>`,
   },
-  { title: "State", cell: stateOf },
-  { title: "Claim", kind: "name", cell: (volume) => volume.claim },
+  { title: "Health", cell: (volume) => healthOf(conditionOf(volume)) },
+  { title: "State", cell: (volume) => stateOf(volume, conditionOf(volume)) },
+  { ...nameColumn("Claim", "claim"), sort: "claim" },
   { title: "Node", cell: (volume) => volume.nodes.join(", ") },
-  { title: "Pool", cell: (volume) => volume.pool },
-  { title: "Size", kind: "number", cell: (volume) => size(volume.size_bytes) },
-  { title: "Snapshots", kind: "number", cell: (volume) => count(volume.snapshot_count) },
+  { ...textColumn("Pool", "pool"), sort: "pool" },
+  { ...sizeColumn("Size", "size_bytes"), sort: "size" },
+  { title: "Used", kind: "number", cell: (volume) => usedText(conditionOf(volume)) },
+  countColumn("Snapshots", "snapshot_count"),
 ];
 
-/** @param {{search: string, pools: string[], actions: import("./view.js").Actions}} props */
-export function VolumeList({ search, pools, actions }) {
+/** @param {{search: string, pools: string[]}} props */
+export function VolumeList({ search, pools }) {
   // `cursors` has the API's `after` of each page up to the one shown. A new search starts over.
   const [paging, setPaging] = useState({});
+  const [order, setOrder] = useState({});
   const cursors = paging.search === search ? paging.cursors : [0];
   const after = cursors.at(-1);
-  const load = async () => ({ ...(await api.volumes(search, after)), search, cursors });
-  const { data: page, error } = usePoll(load, [search, after, actions.doneCount]);
-
+  const load = async () => ({ ...(await api.volumes(search, after, order)), search, cursors });
+  const { data: page, error } = usePoll(load, [search, after, order]);
+  function onSort(chosen) {
+    setOrder(chosen);
+    setPaging({});
+  }
   const ids = page?.volumes.map((volume) => volume.volume_id) ?? [];
   const rates = usePoll(() => api.ratesOf(ids), [ids.join()]).data;
-  const columns = [...COLUMNS, ...ioColumns((volume) => rates?.get(volume.volume_id))];
+  const conditions = useConditions(ids);
+  const columns = [
+    ...columnsWith((volume) => conditions?.get(volume.volume_id)),
+    ...ioColumns((volume) => rates?.get(volume.volume_id)),
+  ];
   const empty = page?.search ? `No volume matches "${page.search}".` : "There are no volumes here.";
   return html`
     <header>
       <h1>Volumes</h1>
-      <button class="primary" onClick=${() => actions.open(forms.create(pools))}>Create volume</button>
+      <${Action} primary form=${forms.create(pools)}>Create volume<//>
     </header>
     <${Problem} error=${error} />
     <div class="card">
@@ -51,7 +64,8 @@ export function VolumeList({ search, pools, actions }) {
             label="Search volumes" hint="Search by name, claim or node" />
         ${page && html`<${Pager} page=${page} onTurn=${setPaging} />`}
       </header>
-      <${Table} columns=${columns} rows=${page?.volumes} id="volume_id" empty=${empty} />
+      <${Table} columns=${columns} rows=${page?.volumes} id="volume_id" empty=${empty}
+          onSort=${onSort} />
     </div>`;
 }
 

@@ -7,6 +7,7 @@ import { Problem } from "./indicators.js";
 /**
  * @typedef {object} Form
  * @property {string} title
+ * @property {string} needs The operationId of its route.
  * @property {unknown} explanation
  * @property {unknown} fields
  * @property {string} verb The text of the button.
@@ -32,7 +33,7 @@ export function FormDialog({ form, onDone, onClose }) {
       onDone(message);
     } catch (error) {
       setRequest({ error });
-      dialog.current?.querySelector("input").focus();
+      dialog.current?.querySelector("input")?.focus();
     }
   }
 
@@ -61,4 +62,22 @@ export function FormDialog({ form, onDone, onClose }) {
 export function Field({ label, ...input }) {
   return html`
     <label>${label}<input required autocomplete="off" spellcheck=${false} ...${input} /></label>`;
+}
+
+/** @param {{label: string}} props All other properties go to the input. */
+export function Optional({ label, ...input }) {
+  return html`<${Field} label="${label} (optional)" required=${false} ...${input} />`;
+}
+
+/** @param {{label: string, name: string}} props The form has a value for it only if it is ticked. */
+export function Choice({ label, name }) {
+  return html`<label class="choice"><input type="checkbox" name=${name} />${label}</label>`;
+}
+
+/** @param {{pools: string[]}} props */
+export function PoolField({ pools }) {
+  return html`
+    <label>Pool<select name="pool">
+      ${pools.map((pool) => html`<option defaultSelected=${pool === "default"}>${pool}</option>`)}
+    </select></label>`;
 }

@@ -33,3 +33,8 @@ export function Problem({ error, children }) {
       ${children}
     </div>`;
 }
+
+/** @param {{tone?: string, state: string, why?: string}} props */
+export function State({ tone, state, why }) {
+  return html`<${Badge} tone=${tone}>${state}<//>${why && html`<${Remedy} text=${why} />`}`;
+}

@@ -33,6 +33,7 @@ export function ioColumns(ratesOf) {
   const column = (title, field, text) => ({
     title,
     kind: "number",
+    value: (row) => combined(ratesOf(row))[field],
     cell(row) {
       const rates = combined(ratesOf(row));
       return rates.iops ? text(rates[field]) : html`<span class="muted">–</span>`;

@@ -1,6 +1,7 @@
 // The containers that all views are built from: cards, tables and lists of facts.
 
-import { html } from "../libraries.js";
+import { compareNames, count, date, size } from "../format.js";
+import { html, useState } from "../libraries.js";
 
 /** @param {{title: string, aside?: unknown, children: unknown}} props */
 export function Card({ title, aside, children }) {
@@ -12,25 +13,76 @@ export function Card({ title, aside, children }) {
 }
 
 /**
- * @template Row
- * @param {object} props
- * @param {{title: string, cell: (row: Row) => unknown, kind?: "number" | "name"}[]} props.columns
- * @param {Row[]} [props.rows] Undefined until the first answer.
- * @param {keyof Row} props.id Identifies a row, so that the focus stays in it when rows move.
- * @param {unknown} props.empty Shown in place of a table without rows.
+ * @typedef {object} Column
+ * @property {string} title
+ * @property {(row: any) => unknown} cell
+ * @property {"number" | "name" | "actions"} [kind]
+ * @property {(row: any) => string | number} [value] What the table sorts by.
+ * @property {string} [sort] With `onSort`: the name by which the metaserver sorts.
  */
-export function Table({ columns, rows, id, empty }) {
+/** @typedef {{title: string, descending: boolean, sort?: string}} Order */
+
+/** @type {(text: Function, kind?: string) => (title: string, field: string) => Column} */
+const fieldColumn = (text, kind) => (title, field) => ({
+  title,
+  kind,
+  value: (row) => row[field],
+  cell: (row) => text(row[field]),
+});
+export const textColumn = fieldColumn(String);
+export const nameColumn = fieldColumn(String, "name");
+export const countColumn = fieldColumn(count, "number");
+export const sizeColumn = fieldColumn(size, "number");
+export const dateColumn = fieldColumn((atMs) => atMs > 0 && date(atMs));
+
+/** @type {(buttons: (row: any) => unknown) => Column} */
+export const actionColumn = (buttons) => ({
+  title: "",
+  kind: "actions",
+  cell: (row) => html`<div class="row">${buttons(row)}</div>`,
+});
+
+/**
+ * @param {object} props
+ * @param {Column[]} props.columns
+ * @param {object[]} [props.rows] Undefined until the first answer.
+ * @param {string} props.id Identifies a row, so that the focus stays in it when rows move.
+ * @param {unknown} props.empty Shown in place of a table without rows.
+ * @param {(order: Order) => void} [props.onSort] For rows that are one page of a longer list.
+ */
+export function Table({ columns, rows, id, empty, onSort }) {
+  const [order, setOrder] = useState({});
   if (!rows?.length) return html`<p class="empty">${rows ? empty : "Loading…"}</p>`;
-  const heads = columns.map(({ title, kind }) => html`<th scope="col" class=${kind}>${title}</th>`);
+  function head({ title, kind, value, sort }) {
+    if (!(onSort ? sort : value)) return html`<th scope="col" class=${kind}>${title}</th>`;
+    const isChosen = order.title === title;
+    const next = { title, sort, descending: isChosen && !order.descending };
+    const choose = () => {
+      setOrder(next);
+      onSort?.(next);
+    };
+    const direction = order.descending ? "descending" : "ascending";
+    return html`
+      <th scope="col" class=${kind} aria-sort=${isChosen ? direction : null}>
+        <button aria-label="Sort by ${title}" onClick=${choose}>${title}</button>
+      </th>`;
+  }
+  const value = !onSort && columns.find(({ title }) => title === order.title)?.value;
+  const sign = order.descending ? -1 : 1;
+  const shown = value ? rows.toSorted((a, b) => sign * compare(value(a), value(b))) : rows;
   const cells = (row) => columns.map(({ cell, kind }) => html`<td class=${kind}>${cell(row)}</td>`);
   return html`
     <div class="table">
       <table>
-        <thead><tr>${heads}</tr></thead>
-        <tbody>${rows.map((row) => html`<tr key=${row[id]}>${cells(row)}</tr>`)}</tbody>
+        <thead><tr>${columns.map(head)}</tr></thead>
+        <tbody>${shown.map((row) => html`<tr key=${row[id]}>${cells(row)}</tr>`)}</tbody>
       </table>
     </div>`;
 }
+
+/** @type {(first: string | number, second: string | number) => number} */
+const compare = (first, second) =>
+  typeof first === "number" ? first - second : compareNames(first, second);
 
 /** @param {{facts: Record<string, unknown>}} props A fact that is null is left out. */
 export function Facts({ facts }) {

@@ -1,0 +1,41 @@
+// The schedules of one volume.
+
+import { Action } from "../actions.js";
+import { duration } from "../format.js";
+import { html } from "../libraries.js";
+import { State } from "../widgets/indicators.js";
+import {
+  actionColumn,
+  Card,
+  countColumn,
+  dateColumn,
+  Table,
+  textColumn,
+} from "../widgets/layout.js";
+import * as forms from "./forms.js";
+
+const COLUMNS = [
+  { ...textColumn("Every", "every_seconds"), cell: (each) => duration(each.every_seconds) },
+  countColumn("Keeps", "keep"),
+  dateColumn("Next", "next_at_ms"),
+  {
+    title: "Backups",
+    kind: "name",
+    cell: ({ backup, failure }) => html`
+      ${backup?.url ?? "None"} ${backup?.paused && html`<${State} tone="warn" state="paused" />`}
+      ${failure && html`<${State} tone="error" state="failed" why=${failure} />`}`,
+  },
+];
+
+/** @param {{volume: import("../api.js").Answer}} props */
+export function Schedules({ volume: { name, schedules } }) {
+  const buttons = (each) => html`
+    <${Action} of=${each.name} form=${forms.schedule(name, each)}>Change<//>
+    <${Action} of=${each.name} form=${forms.unschedule(name, each.name)}>Remove<//>`;
+  const add = html`<${Action} of="schedule" form=${forms.schedule(name)}>Add<//>`;
+  return html`
+    <${Card} title="Schedules" aside=${add}>
+      <${Table} columns=${[...COLUMNS, actionColumn(buttons)]} rows=${schedules} id="name"
+          empty="This volume has no schedule." />
+    <//>`;
+}

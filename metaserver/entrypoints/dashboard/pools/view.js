@@ -1,0 +1,121 @@
+// The view Pools: the space that each uses and has promised, and its limits.
+
+import { Action } from "../actions.js";
+import * as api from "../api.js";
+import { duration, size } from "../format.js";
+import { html } from "../libraries.js";
+import { Field, Optional } from "../widgets/dialog.js";
+import { Fill, State } from "../widgets/indicators.js";
+import {
+  actionColumn,
+  countColumn,
+  nameColumn,
+  sizeColumn,
+  textColumn,
+} from "../widgets/layout.js";
+import { Listing } from "../widgets/listing.js";
+
+/** @typedef {import("../widgets/dialog.js").Form} Form */
+
+/** @param {api.Answer} pool */
+const limitsOf = ({ quota_bytes, overcommit_percent, trash_seconds }) => ({
+  quota: quota_bytes ? size(quota_bytes) : "none",
+  overcommit: overcommit_percent ? `${overcommit_percent}%` : "none",
+  trash_time: trash_seconds ? duration(trash_seconds) : "none",
+});
+
+/** @param {Record<string, string>} hints */
+const limitFields = (hints) => html`
+  <${Optional} label="Quota" name="quota" placeholder=${hints.quota} />
+  <${Optional} label="Overcommitment" name="overcommit" placeholder=${hints.overcommit} />
+  <${Optional} label="Trash time" name="trash_time" placeholder=${hints.trash_time} />`;
+
+/** @param {Record<string, string>} values */
+const filled = (values) => Object.fromEntries(Object.entries(values).filter(([, text]) => text));
+
+/** @param {api.Answer} pool */
+function summary(pool) {
+  const { quota, overcommit, trash_time } = limitsOf(pool);
+  return `Pool ${pool.name} has quota ${quota}, overcommitment ${overcommit}, trash time ${trash_time}.`;
+}
+
+/** @type {() => Form} */
+const create = () => ({
+  needs: "create_pool",
+  title: "Create a pool",
+  explanation: "It keeps three replicas of each volume.",
+  fields: html`
+    <${Field} label="Name" name="name" />
+    <${Optional} label="Disk class" name="disk_class" placeholder="such as nvme" />
+    ${limitFields({ quota: "such as 10TiB", overcommit: "such as 150%", trash_time: "such as 7d" })}`,
+  verb: "Create",
+  submit: async (values) => summary(await api.createPool(filled(values))),
+});
+
+/** @type {(pool: api.Answer) => Form} */
+const change = (pool) => ({
+  needs: "update_pool",
+  title: `Limits of ${pool.name}`,
+  explanation: 'An empty field leaves its setting as it is, and "none" removes the setting.',
+  fields: limitFields(limitsOf(pool)),
+  verb: "Save",
+  submit: async (values) => summary(await api.updatePool(pool.name, filled(values))),
+});
+
+/** @type {(pool: api.Answer) => Form} */
+const remove = ({ name }) => ({
+  needs: "delete_pool",
+  title: `Delete the pool ${name}`,
+  explanation: "It must have no volumes, snapshots or trash.",
+  confirmation: name,
+  verb: "Delete",
+  async submit() {
+    await api.deletePool(name);
+    return `Deleted the pool ${name}.`;
+  },
+});
+
+/** @param {api.Answer[]} chunkservers Pools can share disks, so the fill is that of the disks. */
+function fillColumn(chunkservers) {
+  const sum = (pool, field) =>
+    chunkservers
+      .filter(({ store_id }) => pool.store_ids.includes(store_id))
+      .reduce((total, store) => total + store[field], 0);
+  return {
+    title: "Its disks",
+    value: (pool) => sum(pool, "used_bytes") / (sum(pool, "capacity_bytes") || 1),
+    cell(pool) {
+      const [used, capacity] = [sum(pool, "used_bytes"), sum(pool, "capacity_bytes")];
+      return html`
+        <${Fill} used=${used} capacity=${capacity} />
+        <p class="muted">${size(used)} of ${size(capacity)} used</p>`;
+    },
+  };
+}
+
+const columnsWith = (chunkservers) => [
+  nameColumn("Name", "name"),
+  {
+    ...textColumn("State", "state"),
+    cell: ({ state, placement_warning: why }) =>
+      html`<${State} tone=${state === "ready" && !why ? "ok" : "warn"} state=${state} why=${why} />`,
+  },
+  countColumn("Replicas", "replica_count"),
+  countColumn("Volumes", "volume_count"),
+  fillColumn(chunkservers),
+  sizeColumn("Provisioned", "provisioned_bytes"),
+  { ...sizeColumn("Quota", "quota_bytes"), cell: (pool) => limitsOf(pool).quota },
+  { ...countColumn("Trash time", "trash_seconds"), cell: (pool) => limitsOf(pool).trash_time },
+  actionColumn(
+    (pool) => html`
+      <${Action} of=${pool.name} form=${change(pool)}>Limits<//>
+      <${Action} of=${pool.name} form=${remove(pool)}>Delete<//>`,
+  ),
+];
+
+/** @param {import("../app.js").ViewProps} props */
+export const Pools = ({ status }) => html`
+  <${Listing} title="Pools" load=${api.pools} columns=${columnsWith(status.chunkservers)}
+      id="pool_id" empty="There is no pool yet.">
+    <${Action} primary form=${create()}>Create pool<//>
+  <//>`;

@@ -1,0 +1,78 @@
+"""Headless Chromium, and the steps that tests of the dashboard take in it."""
+
+import contextlib
+import shutil
+
+import pytest
+from playwright.sync_api import expect, sync_playwright
+
+CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
+needs_chromium = pytest.mark.skipif(not CHROMIUM, reason="no chromium or google-chrome in PATH")
+
+# These keep the browser off the network.
+CHROMIUM_FLAGS = [
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+]
+PATIENCE_MS = 60_000
+
+
+@contextlib.contextmanager
+def chromium():
+    expect.set_options(timeout=PATIENCE_MS)
+    with sync_playwright() as playwright:
+        launched = playwright.chromium.launch(executable_path=CHROMIUM, args=CHROMIUM_FLAGS)
+        yield launched
+        launched.close()
+
+
+@contextlib.contextmanager
+def signed_in(browser, link):
+    """An exception, a breach of the policy or a request elsewhere fails the test."""
+    with browser.new_context(ignore_https_errors=True) as context:
+        context.set_default_timeout(PATIENCE_MS)
+        opened, errors, messages, urls = context.new_page(), [], [], []
+        opened.on("pageerror", lambda error: errors.append(error.stack))
+        opened.on("console", lambda message: messages.append(message.text))
+        opened.on("request", lambda request: urls.append(request.url))
+        opened.goto(link)
+        expect(opened.get_by_role("heading", name="Overview")).to_be_visible()
+        yield opened
+    assert errors == []
+    assert [text for text in messages if "Content Security Policy" in text] == []
+    assert [url for url in urls if not url.startswith(link.partition("#")[0])] == []
+
+
+def card(page, title):
+    return page.get_by_role("region", name=title)
+
+
+def figure(page, title, name):
+    return card(page, title).locator(f"dt:text-is('{name}') + dd")
+
+
+def button(within, name):
+    return within.get_by_role("button", name=name, exact=True)
+
+
+def follow(page, name):
+    page.get_by_role("link", name=name, exact=True).first.click()
+
+
+def submit(page, *values):
+    """Fills the open form's fields in order, and sends it."""
+    for index, value in enumerate(values):
+        page.get_by_role("dialog").get_by_role("textbox").nth(index).fill(value)
+    page.keyboard.press("Enter")
+
+
+def act(page, action, *values):
+    button(page, action).click()
+    submit(page, *values)
+    expect(page.locator("dialog")).to_have_count(0)
