@@ -87,8 +87,12 @@ def check_one_of(**given: object) -> None:
         )
 
 
-def seconds_option(*flags: str, meaning: str, least: int = 0, most: int = SECONDS_MAX) -> Any:
-    """An option for a duration, which may also be a plain number of seconds."""
+def seconds_option(
+    *flags: str, meaning: str, least: int | None = None, most: int = SECONDS_MAX
+) -> Any:
+    """An option for a duration, which may also be a plain number of seconds. Without `least`, the
+    verb checks its range.
+    """
 
     def parse(given: str | float) -> float:
         try:
@@ -100,7 +104,7 @@ def seconds_option(*flags: str, meaning: str, least: int = 0, most: int = SECOND
                 raise typer.BadParameter(f"{error.message} {error.remedy}") from None
         if not math.isfinite(seconds):
             raise InvalidError(f"'{seconds}' is no time.", "Write a number of seconds, like 10.")
-        if not least <= seconds <= most:
+        if least is not None and not least <= seconds <= most:
             raise typer.BadParameter(f"{given} is not from {least}s to {format_duration(most)}.")
         return seconds
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from curve_py.cli.output import Output
@@ -11,6 +11,14 @@ from curve_py.cli.tables import PROPERTIES
 from curve_py.durations import format_duration
 from curve_py.errors import NotFoundError
 from curve_py.sizes import format_size
+
+# The end of a field's name, what replaces it for people, and how its value is written.
+_UNITS: tuple[tuple[str, str, Callable[[int], str]], ...] = (
+    ("_at_ms", "", time_text),
+    ("_until_ms", " until", time_text),
+    ("_bytes", "", format_size),
+    ("_seconds", " time", format_duration),
+)
 
 
 def show_record(output: Output, field: str, record: Mapping[str, Any]) -> None:
@@ -30,15 +38,9 @@ def named(noun: str, name: str, records: Iterable[Mapping[str, Any]]) -> Mapping
 
 
 def _row(name: str, value: Any) -> tuple[str, str]:
-    for suffix, text_of in (
-        ("_at_ms", time_text),
-        ("_until_ms", time_text),
-        ("_bytes", format_size),
-        ("_seconds", format_duration),
-    ):
+    for suffix, word, text_of in _UNITS:
         if name.endswith(suffix):
-            title = name.removesuffix(suffix) + " until" * ("until" in suffix)
-            return title.replace("_", " "), text_of(value)
+            return name.removesuffix(suffix).replace("_", " ") + word, text_of(value)
     return name.replace("_", " "), _text(value)
 
 

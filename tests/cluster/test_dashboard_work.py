@@ -1,5 +1,6 @@
 """Routine work in the dashboard, with keys of several roles, against a real cluster."""
 
+import os
 import shutil
 import time
 
@@ -107,7 +108,7 @@ def test_a_volume_is_limited_scheduled_backed_up_restored_and_rolled_back(page, 
 def test_a_failed_load_says_so_and_is_retried(page, cluster, tmp_path):
     root, url = cluster.root, (tmp_path / "whole").as_uri()
     root.volumes().create("source", 64 * MIB)
-    write(root, "source", b"s" * MIB)
+    write(root, "source", os.urandom(8 * MIB))
     root.snapshots().create("source@1")
     root.transfers().wait(root.backups().create("source@1", url).task_id)
     shutil.copytree(tmp_path / "whole", tmp_path / "broken")

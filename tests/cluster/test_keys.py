@@ -253,7 +253,7 @@ def test_a_pool_limits_what_a_key_changes_and_sees(cluster, clients, tmp_path):
     tenant.snapshots().create("in@s")
     directory = {"url": f"file://{tmp_path}"}
     for method, fields in (
-        ("CreateVolume", {"name": "new", "size_bytes": MIB}),
+        ("CreateVolume", {"name": "new", "size_bytes": MIB, "pool_name": "default"}),
         ("DeleteVolume", {"name": "out", "volume_id": inside}),
         ("PublishVolume", {"volume_id": outside}),
         ("AttachVolume", {"name": "out@s"}),

@@ -32,7 +32,7 @@ def curve(cluster, capsys):
     """Returns both streams. With `key`, it is the user of that key on another machine."""
 
     def run(line, code=0, key=""):
-        where = ["--dir", str(cluster.directory)]
+        where = [] if "keygen" in line else ["--dir", str(cluster.directory)]
         if key:
             address = cluster.described.metaservers[0].grpc_address
             where = ["--metaservers", address, "--secret", str(cluster.key_file(key))]
@@ -81,6 +81,20 @@ def test_tables_fit_and_keep_names_whole(cluster, curve, on_terminal):
     assert "leader" in curve("metaserver show metaserver-1")
     assert "chunkserver-2" in curve("chunkserver show chunkserver-2")
     assert "guards" in curve("feature show guards")
+
+
+def test_show_finds_what_list_lists(cluster, curve, tmp_path):
+    cluster.client("shown", "viewer")
+    assert re.search("role +viewer", curve("key show shown"))
+    assert "curve key list" in curve("key show other", 1)
+    curve("volume create saved 1MiB")
+    curve("snapshot create saved@1")
+    task = json.loads(curve(f"backup create saved@1 --to {tmp_path}/r --wait --json"))["task"]
+    assert re.search("state +done", curve(f"task show {task['task_id']}"))
+    curve(f"backup keygen {tmp_path}/key")
+    made = curve(f"metadata backup --to {tmp_path}/r --key-file {tmp_path}/key --json")
+    name = json.loads(made)["backup"]["name"]
+    assert re.search("encrypted +yes", curve(f"metadata show {name} --from {tmp_path}/r"))
 
 
 def test_lists_filter_and_deletions_take_several_names(curve):
@@ -175,4 +189,4 @@ def test_health_and_space_follow_a_dead_chunkserver(cluster, curve):
     eventually(lambda: cluster.root.volumes().conditions([volume_id])[0].health == "at risk")
     assert re.search("used .* ~2 MiB +at risk", curve("volume list"))
     cluster.client("watcher", "viewer")
-    assert "Ask an admin" in curve("health", 1, key="watcher")
+    eventually(lambda: "Ask an admin" in curve("health", 1, key="watcher"))

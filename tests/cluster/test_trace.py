@@ -61,7 +61,7 @@ def test_every_stage_of_the_writes_is_there(cluster: RunningCluster) -> None:
     assert shown.returncode == 0
     assert "Traceback" not in shown.stderr
     for name in (*SEQUENCE, "log", "follower", "total"):
-        assert f" {name} " in shown.stdout
+        assert name in shown.stdout.split()
     cluster.curve("volume", "delete", "traced")
 
 

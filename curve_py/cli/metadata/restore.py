@@ -55,7 +55,7 @@ def run(
         bool, typer.Option("--allow-missing", help="Go on without chunkservers that are down.")
     ] = False,
     timeout: Annotated[
-        float, seconds_option(meaning="How long to wait for the chunkservers.", most=3600)
+        float, seconds_option(meaning="How long to wait for the chunkservers.", least=0, most=3600)
     ] = 30,
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -37,6 +37,9 @@ def test_a_store_is_taken_back_grows_and_leaves(second, other, tmp_path):
     join = ["join", token, "--no-metaserver", "--disk", disk]
     other.set_up(*join, "--size", "128MiB", "--zone", "rack 2")
     [store] = second.wait_for_stores(1)
+    [listed] = other.curve("disk", "list")["disks"]
+    assert (listed["store_id"], listed["path"]) == (store["store_id"], str(disk))
+    assert other.curve("disk", "show", "chunkserver-1")["disk"]["store_id"] == store["store_id"]
     second.curve("pool", "create", "--replicas", "1", "--copysets", "2")
     with connect(second) as cluster:
         cluster.volumes().create("data", "64MiB")
