@@ -18,7 +18,7 @@ from metaserver.domain.log_version import LOG_0_3, since
 from metaserver.domain.mirrors import need_token, place_of
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
-from metaserver.domain.touches import MIRROR
+from metaserver.domain.touches import MIRROR, NEW_VOLUME_INSIDE
 from metaserver.features.mirrors.commands import members
 from metaserver.features.mirrors.commands.roles import drop, refuse
 from metaserver.features.mirrors.records import Mirror, MirrorPlace, MirrorRole, Round
@@ -140,7 +140,7 @@ class PrepareStandby(Command[Done]):
     request_id: bytes = b""
 
 
-@handles(PrepareStandby, MIRROR, fates.MIRRORS, QUIET)
+@handles(PrepareStandby, replace(NEW_VOLUME_INSIDE, mirror="name"), fates.MIRRORS, QUIET)
 def prepare_standby(state: MetaState, command: PrepareStandby) -> Done:
     mirror, _ = need_round(state, command.name, command.token, sending=False)
     wanted = replace(command.volume, pool_name=mirror.pool_name)

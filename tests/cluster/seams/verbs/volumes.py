@@ -91,7 +91,7 @@ def publish(world):
     call("RegisterNode", pb.RegisterNodeRequest(node_id="node", zone="zone", volumes_max=1))
     to_node = {"volume_id": volume.id, "node_id": "node"}
     call("PublishVolume", pb.PublishVolumeRequest(**to_node, mode=pb.ATTACH_MODE_EXCLUSIVE))
-    with pytest.raises(ConflictError, match="published|is in mirror"):
+    with pytest.raises(ConflictError, match=r"published|is in mirror"):
         world.client.volumes().delete(volume.name)
     call("UnpublishVolume", pb.UnpublishVolumeRequest(**to_node))
 
