@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
+from fractions import Fraction
 
 from curve_py.backup import chains, documents
 from curve_py.backup.changes import Changes, Snapshot
@@ -34,7 +35,7 @@ from curve_py.types import BLOCK_BYTES
 _THREADS = 6
 _SAVE_SECONDS = 1.0  # and as much again for each thousand segments in the manifest
 _VERSIONED_FACTOR = 30  # where the bucket keeps each save
-_SPARSE_SHARE = 1 / 3  # a pack with fewer live blocks is worth replacing
+_SPARSE_SHARE = Fraction(1, 3)  # a pack with fewer live blocks is worth replacing
 
 
 @dataclass(slots=True)
@@ -214,17 +215,18 @@ def _without(frames: list[Frame], masks: dict[int, int]) -> Iterator[Frame]:
 
 
 def with_sparse_packs(
-    changed: dict[int, int], index: Index, share: float = _SPARSE_SHARE
+    changed: dict[int, int], index: Index, share: Fraction = _SPARSE_SHARE
 ) -> dict[int, int]:
-    """Adds the last live blocks of mostly outdated packs, at most half as many as have changed.
+    """Adds the last live blocks of mostly outdated packs, which would otherwise stay for ever.
 
-    Otherwise a single block would keep a whole pack in the repository for ever.
+    A pack is outdated once only `share` of it is live, and the added blocks are at most that share
+    of the result.
     """
     frames = list(_without(index.frames, changed))
     live: Counter[str] = Counter()
     for frame in frames:
         live[frame.pack] += frame.live.bit_count()
-    budget, chosen = _bytes_of(changed) // BLOCK_BYTES // 2, set()
+    budget, chosen = _bytes_of(changed) // BLOCK_BYTES * share // (1 - share), set()
     for pack, count in reversed(live.most_common()):
         if count <= min(budget, share * index.pack_blocks[pack]):
             chosen.add(pack)

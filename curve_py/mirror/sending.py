@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
+from fractions import Fraction
 from typing import Any, Protocol
 
 from curve_py.backup.changes import Changes, Snapshot
@@ -38,7 +39,7 @@ class Pass(Protocol):
 
 
 class _RoundWriter(BackupWriter):
-    sparse_share = 1 / 5  # so that a round sends at most a quarter more than has changed
+    sparse_share = Fraction(1, 5)  # so that a round sends at most a quarter more than has changed
     keeps_empty_indexes = True
     turn: Callable[[], AbstractContextManager[object]]
 
