@@ -49,9 +49,12 @@ def replace_disk(host: Host, old_name: str, new: NewDisk) -> DiskRecord:
     try:
         old = own_disks.find_disk(host, old_name)
     except NotFoundError:
-        if not any(is_same(disk, path) for disk in live):
+        # An earlier run has given the old number to the new disk. If that run ended before it had
+        # partitioned the disk, the disk is checked and planned again.
+        begun = next((disk for disk in live if not disk.initialized and disk.path == path), None)
+        if not (begun or any(is_same(disk, path) for disk in live)):
             raise
-        return _add(host, None, new)  # an earlier run has given the old number to the new disk
+        return _add(host, begun, new)
     store = own_disks.store_of(host, old)
     is_in_place = path == own_disks.present_path(host, old).resolve()
     is_gone = old not in live and (store is None or store.life == "removed")
