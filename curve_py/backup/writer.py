@@ -228,7 +228,7 @@ def with_sparse_packs(
         live[frame.pack] += frame.live.bit_count()
     budget, chosen = _bytes_of(changed) // BLOCK_BYTES * share // (1 - share), set()
     for pack, count in reversed(live.most_common()):
-        if count <= min(budget, share * index.pack_blocks[pack]):
+        if count <= budget and count <= share * index.pack_blocks[pack]:
             chosen.add(pack)
             budget -= count
     masks = dict(changed)
