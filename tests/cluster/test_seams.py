@@ -19,6 +19,10 @@ LEFT_OUT = {
     "volume unexport": "to the cluster, an export is an attachment",
     "volume headroom": "it matters only in a full pool",
     "volume trace": "it only measures",
+    **{
+        f"{noun} show": "it is one item of the list"
+        for noun in ("metadata", "task", "pool", "trash")
+    },
 }
 
 
