@@ -7,11 +7,17 @@ request. partx reads the table and tells the kernel. Blocks.
 from __future__ import annotations
 
 import contextlib
+import ctypes
+import fcntl
+import struct
 from pathlib import Path
 
-from curve_py.errors import UnavailableError
 from curve_py.programs import find_program
 from node_agent.programs import succeeds
+
+# From <linux/blkpg.h>.
+_BLKPG, _DELETE = 0x1269, 2
+_REQUEST, _PARTITION = struct.Struct("iiiP"), struct.Struct("qqi128x0q")
 
 
 def listed(device: str) -> dict[int, str]:
@@ -27,6 +33,12 @@ def show(device: str) -> None:
 
 
 def hide(device: str) -> None:
-    if listed(device):
-        with contextlib.suppress(UnavailableError):  # without partx, `show` has added none
-            succeeds(find_program("partx"), "--delete", device)
+    """For a device that is no longer served. A partition that is open stays.
+
+    partx would flush the device at its end, and the kernel would log that as an I/O error.
+    """
+    for number in listed(device):
+        partition = ctypes.create_string_buffer(_PARTITION.pack(0, 0, number))
+        request = _REQUEST.pack(_DELETE, 0, _PARTITION.size, ctypes.addressof(partition))
+        with contextlib.suppress(OSError), open(device, "rb", buffering=0) as opened:
+            fcntl.ioctl(opened, _BLKPG, request)
