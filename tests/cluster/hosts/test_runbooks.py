@@ -50,7 +50,9 @@ def metaservers(host):
 
 
 def grow_from_one_host_to_three(one, two, three, join):
-    assert "3 replicas need as many different" in one.run("curve pool update default --replicas 3", code=1)
+    assert "3 replicas need as many different" in one.run(
+        "curve pool update default --replicas 3", code=1
+    )
     for host in (two, three):
         host.curve(f"{join} --disk {host.disks[0]}")
     one.curve("pool update default --replicas 3")
