@@ -13,6 +13,7 @@ from curve_py.cli.backup.options import (
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
+from curve_py.cli.tables import PROPERTIES
 from curve_py.sizes import format_size
 
 
@@ -43,4 +44,4 @@ def run(
         ("group", backup.group),
         *(("label", f"{key}={value}") for key, value in sorted(backup.labels.items())),
     ]
-    Output(json).table({"backup": asdict(backup)}, ("property", "value"), [r for r in rows if r[1]])
+    Output(json).table({"backup": asdict(backup)}, PROPERTIES, [r for r in rows if r[1]])

@@ -10,6 +10,7 @@ from curve_py.cli.gateway.fields import (
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.tables import PROPERTIES
 from curve_py.client import Cluster, ExportHostInfo
 from curve_py.sizes import format_size
 
@@ -38,7 +39,7 @@ def run(
         rows.append(("  failure", path.failure))
         rows += [("  connected", nqn) for nqn in path.connected_hosts]
     rows = [(key, value) for key, value in rows if value]
-    output.table({"export": export_fields(export)}, ("property", "value"), rows)
+    output.table({"export": export_fields(export)}, PROPERTIES, rows)
     if not json:
         output.result({}, *connect_lines(export))
 

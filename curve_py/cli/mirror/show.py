@@ -11,6 +11,7 @@ from curve_py.cli.mirror.fields import (
 )
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.tables import PROPERTIES
 from curve_py.client import Cluster
 from curve_py.durations import format_duration
 from curve_py.sizes import format_size
@@ -28,7 +29,7 @@ def run(
     under_way = f"{format_size(mirror.done_bytes)} of {format_size(mirror.size_bytes)}"
     Output(json).table(
         {"mirror": asdict(mirror)},
-        ("property", "value"),
+        PROPERTIES,
         [
             ("name", mirror.name),
             ("role", mirror.role),

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.share.fields import access_line, mount_lines, share_fields, state_text
+from curve_py.cli.tables import PROPERTIES
+from curve_py.cli.volume.fields import CLAIM_LABEL
 from curve_py.client import Cluster, ShareDirectoryInfo, ShareInfo
 from curve_py.sizes import format_size
-
-_CLAIM_LABEL = "kubernetes.claim"  # the CSI controller sets it
 
 
 def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002
@@ -20,7 +20,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
         share = cluster.shares().get(name)
         servers = cluster.shares().list().servers
     rows = [(key, value) for key, value in _properties(share) if value]
-    output.table({"share": share_fields(share)}, ("property", "value"), rows)
+    output.table({"share": share_fields(share)}, PROPERTIES, rows)
     if json:
         return
     if share.directories:
@@ -61,7 +61,7 @@ def _directory_row(share: ShareInfo, directory: ShareDirectoryInfo) -> tuple[str
         enforced = "no: the server cannot"
     return (
         directory.name,
-        directory.labels.get(_CLAIM_LABEL, "-"),
+        directory.labels.get(CLAIM_LABEL, "-"),
         format_size(directory.size_bytes),
         "-" if directory.used_bytes is None else format_size(directory.used_bytes),
         enforced,

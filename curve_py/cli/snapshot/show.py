@@ -5,6 +5,7 @@ from __future__ import annotations
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument, freed_text, snapshot_fields, time_text
+from curve_py.cli.tables import PROPERTIES
 from curve_py.cli.volume.fields import attachment_fields
 from curve_py.client import Cluster
 from curve_py.sizes import format_size
@@ -23,7 +24,7 @@ def run(name: SnapshotArgument, dir: DirOption = None, json: JsonOption = False)
             "snapshot": snapshot_fields(snapshot),
             "attachments": [attachment_fields(each) for each in attachments],
         },
-        ("property", "value"),
+        PROPERTIES,
         [
             ("name", snapshot.name),
             *[("damaged", _DAMAGED)] * snapshot.damaged,

@@ -10,6 +10,7 @@ import typer
 
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.tables import PROPERTIES
 from curve_py.errors import ConfigError, NotFoundError
 from curve_py.sizes import format_size
 from curve_py.types import copyset_text
@@ -61,7 +62,7 @@ def run(
     log = found["wal"]
     output.table(
         found,
-        ("property", "value"),
+        PROPERTIES,
         [
             ("store", found["store"]),
             ("cluster", found["cluster"]),

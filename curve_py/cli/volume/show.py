@@ -9,6 +9,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import labels_text
 from curve_py.cli.snapshot.fields import schedule_text
+from curve_py.cli.tables import PROPERTIES
 from curve_py.cli.volume.fields import (
     CLAIM_LABEL,
     condition_fields,
@@ -43,7 +44,7 @@ def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # 
             "stores": [asdict(store) for store in usage.stores],
             "exports": [export_fields(export) for export in exports],
         },
-        ("property", "value"),
+        PROPERTIES,
         [
             ("name", volume.name),
             *[("share", f"see: curve share show {name}")] * volume.is_share,

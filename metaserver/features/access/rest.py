@@ -1,4 +1,4 @@
-"""The route that says who is signed in, and what they may do. Thread: the asyncio loop."""
+"""The route that names the signed-in user and their rights. Thread: the asyncio loop."""
 
 from __future__ import annotations
 
