@@ -151,6 +151,9 @@ def test_a_backup_outlives_its_server_its_worker_and_the_leader(cluster, client,
     name, transfers = filled(model, "tough", 96 * MIB), client.transfers()
     task_id = client.backups().create(name, url, rate="1MiB/s").task_id
     eventually(lambda: saved_bytes(url, name))
+    repository = Repository(url)
+    # The manifest learns of the first packs a moment after they are stored.
+    begun = eventually(lambda: repository.manifest(repository.find(name)).open_index)
     minio.kill()
     with pytest.raises(UnavailableError, match="does not answer"):
         transfers.wait(task_id, patience_seconds=0)
@@ -161,8 +164,6 @@ def test_a_backup_outlives_its_server_its_worker_and_the_leader(cluster, client,
         client.backups().restore(name, "early", url)
     with pytest.raises(ConflictError, match=f"task {task_id}"):
         client.snapshots().delete(name)
-    repository = Repository(url)
-    first_packs = repository.manifest(repository.find(name)).open_index.pack_blocks
     dead = kill_worker(client, task_id)
     eventually(lambda: transfers.get(task_id).worker not in ("", dead))
     leader = next(m.grpc_address for m in client.status().metaservers if m.state == "leader")
@@ -176,7 +177,7 @@ def test_a_backup_outlives_its_server_its_worker_and_the_leader(cluster, client,
         cluster.up()
     backup = repository.find(name)
     index = repository.index(backup, repository.manifest(backup).segments[0])
-    assert index.pack_blocks.keys() >= first_packs.keys()
+    assert index.pack_blocks.keys() >= begun.pack_blocks.keys()
     assert client.snapshots().get(name).attachment_count == 0
     restored(client, model, name, "tough-copy", url)
     model.verify("tough-copy")
