@@ -72,6 +72,7 @@ _COUNTERS = declare(
     refused="Client requests answered with an error, or with a redirect or a request to retry.",
     parked="Times that a request had to wait for the leader's lease.",
     waited_for_log="Writes that had to wait for free WAL space.",
+    waited_for_turn="Writes that had to wait, because their volume had its share of the queues.",
     merges="Writes of part of a sector, which the leader merged with the rest of the sector.",
     wal_appends="Appends to the WAL. One append holds all writes of a turn of the event loop.",
     checkpoints="Checkpoints written.",

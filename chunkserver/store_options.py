@@ -77,6 +77,11 @@ class StoreOptions(BaseModel):
         description="Rate at which the store copies data to merge deleted snapshots and to flatten "
         "clones, over all copysets that it leads.",
     )
+    fair_queues: bool = Field(
+        True,
+        description="While several volumes write, keep each from filling the queues that they "
+        "share. Turn it off if the rate of large writes matters more than the others' latency.",
+    )
     trim: bool = Field(
         True,
         description="Discard free blocks on a data device. Turn it off if the device is a thin "

@@ -54,6 +54,8 @@ inline bool store_option(copyset::ServerOptions& options, const std::string& nam
     options.scrub_interval_ns = value * 1'000'000'000;
   else if (name == "layer_bytes_per_second")
     options.layer_bytes_per_second = value;
+  else if (name == "fair_queues")
+    options.fair_queues = value != 0;
   else if (name == "trim")
     options.trim = value != 0;
   else if (name == "data_bytes")

@@ -97,6 +97,12 @@ def measure(observer: Observer, path: IoPath, runs: int, seconds: float) -> list
                 limited.append(loads.run(_QUIET)["p99_us"])
                 loads.limit("noisy", NO_LIMITS)
                 noisy.append(loads.run(_QUIET)["p99_us"])
+        observer.note("a noisy volume beside a quiet one")
+        unshared, shared = [], []
+        for _ in range(runs):
+            unshared.append(loads.run(_NOISE)["mib_per_second"])
+            with loads.noise(NO_LIMITS, _QUIET):
+                shared.append(loads.run(_NOISE)["mib_per_second"])
     return [
         accuracy("iops", "4k writes / their limit", "IOPS", iops, _IOPS.iops),
         accuracy(
@@ -105,6 +111,7 @@ def measure(observer: Observer, path: IoPath, runs: int, seconds: float) -> list
         _comparison("cost", "4k reads, limit out of reach / none", "IOPS", unreached, unlimited),
         _comparison("noisy", "p99 beside unlimited noise / alone", "us", noisy, alone),
         _comparison("limited", "p99 beside limited noise / alone", "us", limited, alone),
+        _comparison("yield", "noise beside a quiet volume / alone", "MiB/s", shared, unshared),
     ]
 
 
@@ -132,13 +139,13 @@ class _Loads:
         return done.measures
 
     @contextmanager
-    def noise(self, limits: QosLimits) -> Iterator[None]:
+    def noise(self, limits: QosLimits, job: Job = _NOISE) -> Iterator[None]:
         self.limit("noisy", limits)
         directory = self._system.directory / "noise"
         directory.mkdir(exist_ok=True)
         seconds = 2 * self._seconds + _NOISE_SPARE_SECONDS
         reached = self._reached["noisy"]
-        with fio.running(reached, _NOISE, _VOLUME_BYTES, seconds, directory) as goes_on:
+        with fio.running(reached, job, _VOLUME_BYTES, seconds, directory) as goes_on:
             while goes_on() and not self._volumes.get("noisy").attachments:
                 time.sleep(_POLL_SECONDS)
             yield

@@ -8,7 +8,7 @@ curve_library(copyset UNITY
           backfill/journal.cc backfill/plan.cc backfill/source.cc backfill/target.cc
           layers/description.cc layers/jobs.cc layers/mover.cc layers/usage.cc layers/write_holds.cc
           fitness/disk_gauge.cc fitness/fitness.cc
-          frontend/frontend.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
+          frontend/fair_queues.cc frontend/frontend.cc frontend/load_waits.cc frontend/merges.cc frontend/reads.cc frontend/sessions.cc frontend/trace.cc frontend/writes.cc
           scrub/comparisons.cc scrub/reconciler.cc scrub/restorer.cc scrub/scrubber.cc scrub/volume_checks.cc
           control/fencing.cc control/layer_orders.cc control/membership.cc
           server/device_watchdog.cc server/listener.cc server/parts.cc server/recovery.cc server/server.cc server/status.cc
@@ -27,7 +27,7 @@ curve_test(fill_test SOURCES backfill/fill_test.cc DEPS copyset client io_sim)
 curve_test(background_test SOURCES flush/background_test.cc DEPS copyset client io_sim)
 curve_test(links_test SOURCES server/links_test.cc DEPS copyset client io_sim)
 curve_test(revert_test SOURCES server/revert_test.cc frontend/rounds_test.cc DEPS copyset client io_sim)
-curve_test(log_room_test SOURCES space/log_room_test.cc DEPS copyset client io_sim)
+curve_test(log_room_test SOURCES space/log_room_test.cc frontend/fair_queues_test.cc DEPS copyset client io_sim)
 curve_test(silent_device_test SOURCES server/silent_device_test.cc DEPS copyset client io_sim)
 curve_test(fitness_test SOURCES fitness/fitness_test.cc DEPS copyset client io_sim)
 curve_test(log_damage_test SOURCES server/log_damage_test.cc DEPS copyset client io_sim)

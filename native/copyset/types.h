@@ -59,6 +59,7 @@ struct ServerOptions {
   // frontend/load_waits.cc derives its own limits from these.
   uint64_t waiting_bytes_max = 64u << 20;
   uint32_t waiting_requests_max = 4096;
+  bool fair_queues = true;  // frontend/fair_queues.h
   uint32_t unauthenticated_max = 256;
   // A leader hands over when its device has been silent for so long (server/device_watchdog.h).
   // Disks stall for a quarter of a second and go on; to hand over takes some milliseconds.
@@ -96,7 +97,7 @@ struct CopysetStatus {
 
 struct ServerCounters {
   uint64_t reads = 0, writes = 0, zeroes = 0, read_bytes = 0, written_bytes = 0, refused = 0,
-           parked = 0, waited = 0,
+           parked = 0, waited = 0, waited_for_turn = 0,
            bounced = 0,  // for the lease; for room in the log; told to come again
       resignations = 0,  // R8: of leaders whose followers were full
       handed_over = 0;   // copysets, by a store that was unfit or whose device was silent

@@ -363,6 +363,7 @@ void StoreNodes::count(size_t number, const copyset::ServerCounters& now) {
   add("load_misses", &copyset::ServerCounters::load_misses);
   add("direct_bytes", &copyset::ServerCounters::direct_bytes);
   add("waited_for_log", &copyset::ServerCounters::waited);
+  add("waited_for_turn", &copyset::ServerCounters::waited_for_turn);
   before = now;
 }
 

@@ -83,5 +83,12 @@ def test_limits_stay_with_the_volume(client: Cluster) -> None:
 def test_limits_are_measured(tmp_path: Path) -> None:
     options = ("--runs=1", "--seconds=1", "--through=nbd")
     figures = RunningCluster(tmp_path).curve("bench", "qos", *options)["figures"]
-    assert [each["name"] for each in figures] == ["iops", "bandwidth", "cost", "noisy", "limited"]
+    assert [each["name"] for each in figures] == [
+        "iops",
+        "bandwidth",
+        "cost",
+        "noisy",
+        "limited",
+        "yield",
+    ]
     assert all(each["measured"] > 0 < each["baseline"] for each in figures)

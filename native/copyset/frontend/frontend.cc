@@ -59,7 +59,9 @@ Frontend::Frontend(const Store& store, const Copysets& copysets, SectorReader& r
       load_waits_(store, *this, sessions_),
       reads_(store, *this, sessions_, load_waits_, reader, repair),
       merges_(store, *this, sessions_, load_waits_, reads_, reader, repair),
-      writes_(store, {*this, sessions_, reads_, merges_, trace_, queue, admission, holds, jobs}) {}
+      fair_queues_(store, *this),
+      writes_(store, {*this, sessions_, reads_, merges_, trace_, fair_queues_, queue, admission,
+                      holds, jobs}) {}
 
 // The client's old session is closed before the new one is admitted (R13).
 bool Frontend::opened(wire::Connection* connection) {
@@ -95,7 +97,11 @@ void Frontend::closed(wire::Connection* connection) {
   if (!connection->user) return;
   for (Request* request : sessions_.close(static_cast<Session*>(connection->user))) {
     if (request->session) continue;  // released meanwhile, and in use again
-    if (request->parked) {
+    const bool awaits_turn = request->turn.is_waiting;
+    if (!request->proposed) fair_queues_.leave(request);
+    if (awaits_turn) {
+      sessions_.release(request);
+    } else if (request->parked) {
       reads_.remove_parked(request);
       sessions_.release(request);
     } else if (request->load_wait != 0) {
@@ -224,6 +230,7 @@ void Frontend::resume(Request* request) {
 
 void Frontend::answer(Request* request, Code code) {
   if (request->merging) merges_.end(request);
+  fair_queues_.leave(request);
   const uint64_t now = store_.now_ns();
   if (code == Code::kOk && request->proposed) {
     latency_.write.record_ns(now - request->received_ns);

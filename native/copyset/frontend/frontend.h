@@ -46,6 +46,7 @@ class Frontend final : private RequestRouter {
 
   const Sessions& sessions() const { return sessions_; }
   LoadWaits& load_waits() { return load_waits_; }
+  FairQueues& fair_queues() { return fair_queues_; }
   const Merges& merges() const { return merges_; }
   const ServerLatency& latency() const { return latency_; }
   IoCounters take_io_counters() { return meter_.take(store_.now_ns()); }
@@ -71,6 +72,7 @@ class Frontend final : private RequestRouter {
   LoadWaits load_waits_;
   Reads reads_;
   Merges merges_;
+  FairQueues fair_queues_;
   Writes writes_;
   ServerLatency latency_;
   IoMeter meter_;

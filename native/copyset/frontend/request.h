@@ -43,6 +43,12 @@ struct RequestTimes {
   uint64_t proposed_ns = 0, durable_ns = 0, followed_ns = 0, committed_ns = 0;
 };
 
+// Where a write is in the FairQueues.
+struct WriteTurn {
+  bool has_entered = false, is_waiting = false;
+  uint64_t passed_ns = 0;  // 0: it occupies no window
+};
+
 struct RequestRead : SectorRead {
   explicit RequestRead(Request* of) : request(of) { of_view = true; }
   Request* const request;
@@ -92,6 +98,7 @@ struct Request : base::ListHook, Proposal, WaitingWrite {
   bool traced = false;
   Index index = 0;  // of a traced write's entry
   RequestTimes times;
+  WriteTurn turn;
 };
 
 }  // namespace curve::copyset

@@ -86,6 +86,7 @@ void Sessions::release(Request* request) {
   request->read.buffer = {};
   request->crcs.clear();
   request->miss = {};
+  request->turn = {};
   request->round = 0;
   request->parked = request->verified = request->merging = request->proposed = false;
   free_requests_.push_back(request);

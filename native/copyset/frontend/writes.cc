@@ -30,6 +30,7 @@ void Writes::start(Request* request) {
     if (!payload_is_intact(*request)) return uses_.router.answer(request, Code::kBadChecksum);
     request->verified = true;
   }
+  if (!uses_.fair_queues.enter(request)) return;
   if (uses_.queue.must_queue(*request->copyset, *request)) return wait(request);
   if (uses_.merges.is_locked(*request->copyset, request->chunk())) {
     if (uses_.sessions.too_many_orphans()) return uses_.router.answer(request, Code::kBusy);

@@ -3,6 +3,7 @@
 // admission. The request is answered when its entry is applied or dropped.
 #pragma once
 
+#include "native/copyset/frontend/fair_queues.h"
 #include "native/copyset/frontend/merges.h"
 #include "native/copyset/frontend/trace.h"
 #include "native/copyset/layers/jobs.h"
@@ -17,6 +18,7 @@ class Writes {
     Reads& reads;
     Merges& merges;
     const std::unique_ptr<Trace>& trace;  // null while no trace runs
+    FairQueues& fair_queues;
     WaitQueue& queue;
     Admission& admission;
     const WriteHolds& holds;

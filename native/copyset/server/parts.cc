@@ -198,6 +198,7 @@ void StoreServer::Parts::apply(replica::ReplicaGroup& group,
         break;
     }
     copyset.applied = entry->index;
+    if (applied.writer != 0) frontend.fair_queues().note_writer(applied.writer);
     frontend.load_waits().applied(copyset, *entry);
     if (auto* proposal = static_cast<Proposal*>(std::exchange(entry->context, nullptr)))
       proposal->finished(proposal, applied.code);

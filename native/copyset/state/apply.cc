@@ -52,8 +52,8 @@ Applied apply_range(Copyset& copyset, const replica::Entry& entry) {
   if (range->upper != 0 && !copyset.is_dropped(range->upper))
     copyset.overlay.zero(range->upper_key(), range->first_sector, range->sectors, entry.index);
   copyset.layer_moves += range->upper != 0 || range->restores;
-  return {Code::kOk,
-          write && range->upper == 0 ? Applied::Effect::kNone : Applied::Effect::kZeroed};
+  return {Code::kOk, write && range->upper == 0 ? Applied::Effect::kNone : Applied::Effect::kZeroed,
+          write && !range->restores ? range->volume : 0};
 }
 
 // Follows each change of the table.

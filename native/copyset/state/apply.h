@@ -17,6 +17,7 @@ struct Applied {
   enum class Effect : uint8_t { kNone, kZeroed, kLayersDropped, kDigestWanted, kUnknown };
   Code code = Code::kOk;  // the answer for the entry's proposer
   Effect effect = Effect::kNone;
+  VolumeId writer = 0;  // not 0: the entry was a write of this volume
 };
 
 // The caller advances copyset.applied.
