@@ -2,7 +2,8 @@
 
 Each host is a network namespace. This process moves into another one, which routes between them
 and has the metaservers and the clients. A bad link is a detour through two TUN devices and a thread
-of this process, so it needs no optional part of the kernel. Nothing outlives the processes. Blocks.
+of this process, so it needs no optional part of the kernel. A delay between all hosts is such a
+detour too, through a child process. Nothing outlives the processes. Blocks.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import fcntl
+import multiprocessing
 import os
 import select
 import socket
@@ -22,15 +24,19 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 
 from curve_py.client.directory import LocalChunkserver, LocalMetaserver
-from curve_py.errors import UnsupportedError
+from curve_py.errors import InvalidError, UnsupportedError
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import Processes
 from curve_py.programs import run_program
 from curve_py.volume_map import split_address
 
+ROUND_TRIP_SECONDS_MAX = 0.05
 _ROUTER = "198.18.0.1"  # of the range for benchmarks (RFC 2544)
 _CLONE_NEWNET, _TUNSETIFF, _IFF_TUN_WITHOUT_HEADER = 0x40000000, 0x400454CA, 0x1001
-_MTU_BYTES = 1500
+# Large packets do for a delayed network what segmentation offload does for a real one.
+_PACKET_BYTES_MAX = 65535
+_QUEUED_PACKETS_MAX = 10000
+_PR_SET_TIMERSLACK = 29
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,14 +75,14 @@ class Network:
 
     def __init__(self) -> None:
         self._tun = _enter_new_namespace()
-        self._hosts: dict[str, _Host] = {}
+        self._hosts: list[_Host] = []
         _ip("link set lo up", f"address add {_ROUTER}/32 dev lo", "link set tun0 up")
 
     def place(self, local: LocalCluster) -> None:
         """Gives the services of a new cluster their addresses and hosts."""
         description = local.directory.load()
-        for number, chunkserver in enumerate(description.chunkservers, start=2):
-            self._hosts[chunkserver.name] = self._add_host(number)
+        names = [chunkserver.name for chunkserver in description.chunkservers]
+        hosts = dict(zip(names, self._first_hosts(len(names)), strict=True))
         servers: list[LocalMetaserver | LocalChunkserver] = [
             *description.metaservers,
             *description.chunkservers,
@@ -85,20 +91,55 @@ class Network:
         for file in (*files, local.directory.description_file):
             text = file.read_text()
             for server in servers:
-                host = self._hosts[server.name].address if server.name in self._hosts else _ROUTER
+                host = hosts[server.name].address if server.name in hosts else _ROUTER
                 for old in (v for key, v in asdict(server).items() if key.endswith("_address")):
                     text = text.replace(f'"{old}"', f'"{host}:{split_address(old)[1]}"')
             file.write_text(text)
-        local.processes = _HostProcesses(local, self._hosts)
+        local.processes = _HostProcesses(local, hosts)
+
+    def namespaces(self, count: int) -> dict[str, str]:
+        """Returns the paths of the first hosts' namespaces, by the hosts' addresses."""
+        return {host.address: host.namespace for host in self._first_hosts(count)}
+
+    @contextlib.contextmanager
+    def delayed(self, host_count: int, round_trip_seconds: float) -> Iterator[None]:
+        """Puts that distance between any two of the first hosts and this process. Enter it before
+        the process has threads, and before a service starts.
+        """
+        hosts = self._first_hosts(host_count)
+        widen = f"link set tun0 mtu {_PACKET_BYTES_MAX} txqueuelen {_QUEUED_PACKETS_MAX}"
+        _ip(widen, *(f"route add {_route_to(host)} metric 1" for host in hosts))
+        for host in hosts:
+            host.ip(widen, f"route add {_route_from(host)} metric 1")
+        parent = os.getpid()
+
+        def relay() -> None:
+            ctypes.CDLL(None).prctl(_PR_SET_TIMERSLACK, 1, 0, 0, 0)
+            _relay(
+                self._tun, hosts, lambda _: round_trip_seconds / 2, lambda: os.getppid() == parent
+            )
+
+        child = multiprocessing.get_context("fork").Process(target=_until_killed, args=(relay,))
+        child.start()
+        try:
+            yield
+        finally:
+            child.kill()
+            child.join()
 
     @contextlib.contextmanager
     def bad_link(self, data_address: str, fate: Fate) -> Iterator[None]:
         """All packets to and from that chunkserver's host meet `fate` meanwhile."""
         address, port = split_address(data_address)
-        host = next(each for each in self._hosts.values() if each.address == address)
+        host = next(each for each in self._hosts if each.address == address)
         stop = threading.Event()
-        relay = threading.Thread(target=_relay, args=(self._tun, host.tun, port, fate, stop))
-        there, back = f"{address} dev tun0 src {_ROUTER}", f"default dev tun0 src {address}"
+
+        def delay_of(packet: bytes) -> float | None:
+            return fate(Packet(len(packet), _is_of_client(packet, port)))
+
+        arguments = (self._tun, [host], delay_of, lambda: not stop.is_set())
+        relay = threading.Thread(target=_relay, args=arguments)
+        there, back = _route_to(host), _route_from(host)
         relay.start()
         try:
             _ip(f"route add {there} metric 1")
@@ -109,6 +150,11 @@ class Network:
         finally:
             stop.set()
             relay.join()
+
+    def _first_hosts(self, count: int) -> list[_Host]:
+        while len(self._hosts) < count:
+            self._hosts.append(self._add_host(len(self._hosts) + 2))
+        return self._hosts[:count]
 
     def _add_host(self, number: int) -> _Host:
         def create() -> _Host:
@@ -157,15 +203,38 @@ def _lines(commands: Sequence[str]) -> str:
     return "".join(f"{command}\n" for command in commands)
 
 
-def _relay(one: int, other: int, data_port: int, fate: Fate, stop: threading.Event) -> None:
+def _route_to(host: _Host) -> str:
+    return f"{host.address} dev tun0 src {_ROUTER}"
+
+
+def _route_from(host: _Host) -> str:
+    return f"default dev tun0 src {host.address}"
+
+
+def _until_killed(work: Callable[[], None]) -> None:
+    """The parent needs the network while it cleans up after a signal from the terminal."""
+    os.setsid()
+    work()
+
+
+def _relay(
+    router: int,
+    hosts: Sequence[_Host],
+    delay_of: Callable[[bytes], float | None],
+    goes_on: Callable[[], bool],
+) -> None:
+    """Takes packets from the TUN devices of the router and the hosts to their destinations."""
+    devices = {socket.inet_aton(host.address): host.tun for host in hosts}
+    sources = [router, *devices.values()]
     waiting: deque[tuple[float, int, bytes]] = deque()
-    while not stop.is_set():
+    while goes_on():
         seconds = max(0.0, waiting[0][0] - time.monotonic()) if waiting else 0.05
-        for device in select.select([one, other], [], [], seconds)[0]:
-            packet = os.read(device, _MTU_BYTES)
-            delay = fate(Packet(len(packet), _is_of_client(packet, data_port)))
-            if delay is not None:
-                waiting.append((time.monotonic() + delay, other if device == one else one, packet))
+        for device in select.select(sources, [], [], seconds)[0]:
+            packet = os.read(device, _PACKET_BYTES_MAX)
+            if (delay := delay_of(packet)) is not None:
+                waiting.append(
+                    (time.monotonic() + delay, devices.get(packet[16:20], router), packet)
+                )
         while waiting and waiting[0][0] <= time.monotonic():
             os.write(*waiting.popleft()[1:])
 
@@ -173,3 +242,19 @@ def _relay(one: int, other: int, data_port: int, fate: Fate, stop: threading.Eve
 def _is_of_client(packet: bytes, data_port: int) -> bool:
     addresses, ports = struct.unpack_from("4s4s", packet, 12), struct.unpack_from("!HH", packet, 20)
     return socket.inet_aton(_ROUTER) in addresses and data_port in ports
+
+
+@contextlib.contextmanager
+def delayed_network(host_count: int, round_trip_seconds: float | None) -> Iterator[Network | None]:
+    """None without a round trip: the benchmark stays on loopback. Raises CurveError."""
+    if round_trip_seconds is None:
+        yield None
+        return
+    if not 0 < round_trip_seconds <= ROUND_TRIP_SECONDS_MAX:
+        raise InvalidError(
+            f"A round trip of {round_trip_seconds:g} s is out of range.",
+            f"Give a time like 1ms, of at most {1000 * ROUND_TRIP_SECONDS_MAX:g}ms.",
+        )
+    network = Network()
+    with network.delayed(host_count, round_trip_seconds):
+        yield network

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from curve_py.bench.ending import run_program
@@ -26,7 +26,15 @@ def file_mib(operation: str, working_set_bytes: int) -> int:
 class Floor:
     """The program, and a directory in which its files stay between runs."""
 
-    def __init__(self, program: Path, directory: Path, working_set_bytes: int) -> None:
+    def __init__(
+        self,
+        program: Path,
+        directory: Path,
+        working_set_bytes: int,
+        namespaces: Mapping[str, str] | None = None,
+    ) -> None:
+        """`namespaces`: of the three stores, by their addresses. By default they use loopback."""
+        self._namespaces = namespaces or {}
         self._program = program
         self._directory = directory
         self._working_set_bytes = working_set_bytes
@@ -41,6 +49,7 @@ class Floor:
         command += ["--op", job.floor, "--depth", str(max(job.depth, FILES if alone else 1))]
         command += ["--block-size", str(job.block_bytes), "--working-set-mib", str(mib)]
         command += ["--seconds", str(max(round(seconds), 1))]
+        command += [f"--host={address}={path}" for address, path in self._namespaces.items()]
         done = run_program(command, seconds + _FILL_SECONDS, started)
         if done.returncode != 0:
             raise CurveError(f"The floor ended with {done.returncode}: {done.stderr.strip()}")

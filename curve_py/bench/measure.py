@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from curve_py.bench import fio
+from curve_py.bench.bad_link import Network
 from curve_py.bench.budget import Recorder
 from curve_py.bench.file_system import filled_file, mounted_ext4
 from curve_py.bench.floor import Floor
@@ -53,6 +54,7 @@ class Settings:
     limits: list[tuple[str, Limit]] = field(default_factory=list)  # given by the caller
     path: IoPath = IoPath.ENGINE  # of every job that names no export
     against: Path | None = None  # the checkout of another version
+    network: Network | None = None  # that has the hosts of the stores; None: loopback
 
     def volume_of(self, suite: Suite) -> int:
         return self.volume_bytes or suite.volume_bytes

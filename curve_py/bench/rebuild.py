@@ -20,6 +20,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
 
+from curve_py.bench.bad_link import Network
 from curve_py.bench.failover import wait_caught_up
 from curve_py.bench.load import Ledger, Reader, Writer
 from curve_py.bench.observer import Observer
@@ -30,7 +31,7 @@ from curve_py.local.cluster import LocalCluster
 from curve_py.placement import CHUNK_BYTES
 
 _MIB = 1024**2
-_CHUNKSERVERS, _REPLICAS = 4, 3
+CHUNKSERVERS, _REPLICAS = 4, 3
 PIECE_BYTES = _MIB
 _FILLERS = 4
 _LOADS, _LOAD_SLOTS, _LOAD_BYTES = 4, 256, 64 * CHUNK_BYTES
@@ -102,11 +103,15 @@ def limits_kept(figures: dict[str, Any]) -> dict[str, bool]:
 # --- One run --------------------------------------------------------------------------------------
 
 
-def run_once(observer: Observer, pieces: int, seconds: float) -> Run:
+def run_once(
+    observer: Observer, pieces: int, seconds: float, network: Network | None = None
+) -> Run:
     # Room for all of it on three stores, with what the scheduler keeps free.
     store_bytes = 2 * pieces * PIECE_BYTES + 1024 * _MIB
     with (
-        temporary_cluster(observer, _CHUNKSERVERS, store_bytes) as local,
+        temporary_cluster(
+            observer, CHUNKSERVERS, store_bytes, place=network.place if network else None
+        ) as local,
         Cluster.connect(local.directory.path) as cluster,
     ):
         # On all stores and with all for leaders, as many volumes would be.

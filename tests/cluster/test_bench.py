@@ -174,6 +174,28 @@ def test_stores_in_memory_write_to_no_disk(tmp_path: Path) -> None:
     assert "disk_bytes_per_byte" not in result["median"]
 
 
+@needs_fio
+@pytest.mark.long
+@pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")
+@pytest.mark.usefixtures("programs")
+def test_a_suite_and_its_floor_run_across_a_network(tmp_path: Path) -> None:
+    words = ["network", "--job", "*randwrite-4k-1", "--floor", "--round-trip", "2ms"]
+    _, [result] = measured(tmp_path, *words)
+    assert result["title"].endswith("(round trip of 2 ms)")
+    assert result["verdicts"][0]["value"] > 0
+
+
+@pytest.mark.parametrize(
+    ("words", "reason"),
+    [
+        (["run", "scenario:idle", "--round-trip", "1ms"], "Leave out scenarios"),
+        (["rebuild", "--round-trip", "1"], "at most 50ms"),
+    ],
+)
+def test_a_round_trip_is_checked(tmp_path: Path, words: list[str], reason: str) -> None:
+    assert reason in RunningCluster(tmp_path).run("bench", *words, json=False).stderr
+
+
 # Below nohup, which these tests may run under, nobody is ended by SIGHUP.
 HEARS = ["env", "--default-signal=HUP", sys.executable]
 

@@ -15,6 +15,14 @@ from curve_py.cli.output import Output
 
 RunsOption = Annotated[int, typer.Option(min=1, max=50, help="Runs of each measurement.")]
 SecondsOption = Annotated[float, seconds_option(meaning="Length of each run of fio.", least=1)]
+RoundTripOption = Annotated[
+    float | None,
+    seconds_option(
+        "--round-trip",
+        meaning="Give each chunkserver a host in a private network with this round trip, like 1ms. "
+        "It needs root.",
+    ),
+]
 ThroughOption = Annotated[
     IoPath | None,
     typer.Option(

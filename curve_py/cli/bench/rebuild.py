@@ -7,8 +7,10 @@ from typing import Annotated, Any
 
 import typer
 
+from curve_py.bench.bad_link import delayed_network
 from curve_py.bench.ending import ended_in_order
 from curve_py.bench.rebuild import (
+    CHUNKSERVERS,
     LONGEST_MS_MAX,
     PIECE_BYTES,
     REBUILD_MIB_MIN,
@@ -17,6 +19,7 @@ from curve_py.bench.rebuild import (
     run_once,
     summarise,
 )
+from curve_py.cli.bench.figures import RoundTripOption
 from curve_py.cli.options import JsonOption, seconds_option
 from curve_py.cli.output import Output
 from curve_py.sizes import format_size, parse_size
@@ -33,6 +36,7 @@ def run(
     check: Annotated[
         bool, typer.Option("--check", help="Exit with 1 when a median misses its limit.")
     ] = False,
+    round_trip: RoundTripOption = None,
     json: JsonOption = False,
 ) -> None:
     """Measure how fast a chunkserver that is gone is replaced, and what clients feel of it.
@@ -42,14 +46,15 @@ def run(
     output = Output(json)
     pieces = max(parse_size(data) // PIECE_BYTES, 1)
     done = []
-    for number in range(runs):
-        one = run_once(output, pieces, seconds)
-        done.append(one)
-        output.note(
-            f"run {number + 1} of {runs}: {one.rebuilt_mib:.0f} MiB in {one.rebuild_seconds:.1f} s,"
-            f" clients at {100 * one.share:.0f} % of {one.before_iops:.0f} I/Os per second,"
-            f" longest I/O {one.longest_ms:.0f} ms"
-        )
+    with delayed_network(CHUNKSERVERS, round_trip) as network:
+        for number in range(runs):
+            one = run_once(output, pieces, seconds, network)
+            done.append(one)
+            output.note(
+                f"run {number + 1} of {runs}: {one.rebuilt_mib:.0f} MiB in "
+                f"{one.rebuild_seconds:.1f} s, clients at {100 * one.share:.0f} % of "
+                f"{one.before_iops:.0f} I/Os per second, longest I/O {one.longest_ms:.0f} ms"
+            )
     figures = summarise(done)
     output.table(
         {"runs": [asdict(r) for r in done], "data_bytes": pieces * PIECE_BYTES, **figures},

@@ -17,6 +17,7 @@ from typing import Annotated
 import typer
 
 from curve_py.bench import scenarios
+from curve_py.bench.bad_link import delayed_network
 from curve_py.bench.ending import ended_in_order
 from curve_py.bench.floor import Floor
 from curve_py.bench.host import describe
@@ -56,6 +57,7 @@ from curve_py.bench.suites import (
 )
 from curve_py.bench.systems import CurveSystem, OtherSystem, System
 from curve_py.bench.temporary import MEMORY_DIRECTORY, check_memory, check_space, temporary_cluster
+from curve_py.cli.bench.figures import RoundTripOption
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 from curve_py.client.directory import ClusterDirectory
@@ -158,6 +160,7 @@ def run(
             "too, in a cluster of its own and in alternating runs.",
         ),
     ] = None,
+    round_trip: RoundTripOption = None,
 ) -> None:
     """Measure with fio: rates, latencies, processor time and bytes written per I/O, what is left to
     drain, and the limits of the suite.
@@ -197,7 +200,7 @@ def run(
     own_clusters = not (other or dir)
     if own_clusters:
         _check_space(plan, floor, settings)
-        _label_jobs(plan, settings)
+        _label_jobs(plan, settings, round_trip)
     if other and through not in (None, IoPath.ENGINE):
         raise InvalidError(
             f"{other.name} is measured with the fio options in its file.", "Leave out --through."
@@ -209,26 +212,29 @@ def run(
         settings.path = choose_path(through, parallel_jobs=parallel_jobs)
     if against:
         _check_against(against, plan, own_clusters, settings.path)
+    if round_trip is not None:
+        _check_round_trip(plan, own_clusters and not against)
     floor_program = _find_floor() if floor else None
     report = _new_report(other, settings.path if uses_fio else "")
-    for step in plan:
-        done = len(report.results)
-        try:
-            if own_clusters:  # others may have filled the disk meanwhile
-                _check_space([step], floor, settings)
-            if isinstance(step, str):
-                scenario = scenarios.measure if own_clusters else scenarios.left_out
-                _add(report, scenario(step, output, settings), json)
-            else:
-                _measure(step, other, dir, floor_program, settings, report, json, output)
-        except (CurveError, OSError) as error:
-            if _is_end(error):
-                raise
-            name = step if isinstance(step, str) else step.name
-            report.errors.append(f"{name}: {error}")
-            output.note(f"{name} was ended. {error}")
-            for result in _without_runs(step, settings)[len(report.results) - done :]:
-                _add(report, result, json)
+    with delayed_network(CHUNKSERVERS, round_trip) as settings.network:
+        for step in plan:
+            done = len(report.results)
+            try:
+                if own_clusters:  # others may have filled the disk meanwhile
+                    _check_space([step], floor, settings)
+                if isinstance(step, str):
+                    scenario = scenarios.measure if own_clusters else scenarios.left_out
+                    _add(report, scenario(step, output, settings), json)
+                else:
+                    _measure(step, other, dir, floor_program, settings, report, json, output)
+            except (CurveError, OSError) as error:
+                if _is_end(error):
+                    raise
+                name = step if isinstance(step, str) else step.name
+                report.errors.append(f"{name}: {error}")
+                output.note(f"{name} was ended. {error}")
+                for result in _without_runs(step, settings)[len(report.results) - done :]:
+                    _add(report, result, json)
     report.host["load_at_end"] = os.getloadavg()[0]
     _print(output, report)
     for sentence in disturbances(report.results):
@@ -271,12 +277,21 @@ def _select_jobs(plan: list[Suite | str], patterns: list[str]) -> list[Suite | s
     return [step for step in plan if isinstance(step, str) or step.jobs]
 
 
-def _label_jobs(plan: list[Suite | str], settings: Settings) -> None:
+def _label_jobs(plan: list[Suite | str], settings: Settings, round_trip: float | None) -> None:
     """A figure from stores without default settings says so wherever it appears."""
-    for step in plan:
-        if isinstance(step, Suite) and (remarks := store_remarks(step, settings.volume_of(step))):
-            for job in step.jobs:
+    distance = [] if round_trip is None else [f"round trip of {1000 * round_trip:g} ms"]
+    for suite in (step for step in plan if isinstance(step, Suite)):
+        if remarks := [*store_remarks(suite, settings.volume_of(suite)), *distance]:
+            for job in suite.jobs:
                 job.title += f" ({', '.join(remarks)})"
+
+
+def _check_round_trip(plan: list[Suite | str], has_one_cluster: bool) -> None:
+    if not (has_one_cluster and all(isinstance(step, Suite) for step in plan)):
+        raise InvalidError(
+            "--round-trip runs the jobs of a suite on a new cluster in a private network.",
+            "Leave out scenarios, --dir, --system and --against.",
+        )
 
 
 def _check_against(
@@ -366,7 +381,8 @@ def _measure(
         stack.callback(shutil.rmtree, work, ignore_errors=True)
         floor = None
         if floor_program:
-            floor = Floor(floor_program, work, settings.volume_of(suite))
+            namespaces = settings.network.namespaces(CHUNKSERVERS) if settings.network else None
+            floor = Floor(floor_program, work, settings.volume_of(suite), namespaces)
         release = None
         if settings.against:
             size = store_bytes(suite, settings.volume_of(suite))
@@ -409,6 +425,7 @@ def _cluster(
         wal_bytes=suite.wal_bytes,
         preallocation=suite.preallocation,
         parent=MEMORY_DIRECTORY if suite.in_memory else None,
+        place=settings.network.place if settings.network else None,
     ) as local:
         yield CurveSystem(local, settings.path)
 

@@ -1,7 +1,9 @@
 // Options, files, processes and the report of the floor. See floor.h.
 //
 //   curve_floor --dir DIR --op write|read|readers|writers [--depth 1] [--seconds 5]
-//   [--block-size 4096] [--working-set-mib 1024] [--keep]
+//   [--block-size 4096] [--working-set-mib 1024] [--keep] [--host ADDRESS=NAMESPACE]...
+//
+// Three --host options put the stores into network namespaces, which are given by their paths.
 //
 // One JSON object on standard output: system, op, block_bytes, depth, working_set_mib, seconds,
 // operations, iops, mib_per_second, mean_us, p50_us, p90_us, p99_us, p999_us, max_us, cpu_us_per_io
@@ -9,6 +11,7 @@
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <getopt.h>
+#include <sched.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -38,7 +41,8 @@ constexpr size_t kFillBytes = 4u << 20;
   std::fprintf(
       stderr,
       "curve_floor: %s\nusage: curve_floor --dir DIR --op write|read|readers|writers [--depth N] "
-      "[--seconds S] [--block-size BYTES] [--working-set-mib M] [--keep]\n",
+      "[--seconds S] [--block-size BYTES] [--working-set-mib M] [--keep] "
+      "[--host ADDRESS=NAMESPACE]...\n",
       why.c_str());
   std::exit(2);
 }
@@ -54,6 +58,12 @@ uint64_t number(const char* name, const char* text, uint64_t least, uint64_t mos
   return value;
 }
 
+Host host_from(const std::string& text) {
+  const size_t equals = text.find('=');
+  if (equals == std::string::npos) usage("--host is ADDRESS=NAMESPACE");
+  return {text.substr(equals + 1), text.substr(0, equals)};
+}
+
 Options parse(int count, char** arguments) {
   static const option kOptions[] = {{"dir", required_argument, nullptr, 'd'},
                                     {"op", required_argument, nullptr, 'o'},
@@ -62,6 +72,7 @@ Options parse(int count, char** arguments) {
                                     {"block-size", required_argument, nullptr, 'b'},
                                     {"working-set-mib", required_argument, nullptr, 'w'},
                                     {"keep", no_argument, nullptr, 'k'},
+                                    {"host", required_argument, nullptr, 'h'},
                                     {nullptr, 0, nullptr, 0}};
   Options options;
   std::string op;
@@ -88,6 +99,9 @@ Options parse(int count, char** arguments) {
       case 'k':
         options.keep = true;
         break;
+      case 'h':
+        options.hosts.push_back(host_from(optarg));
+        break;
       default:
         usage("unknown option");
     }
@@ -97,6 +111,8 @@ Options parse(int count, char** arguments) {
   const auto named = std::find(names.begin(), names.end(), op);
   if (named == names.end()) usage("--op is write, read, readers or writers");
   if (options.block_bytes % 4096 != 0) usage("--block-size is a multiple of 4096");
+  if (options.hosts.empty()) options.hosts.resize(kStores);
+  if (options.hosts.size() != kStores) usage("--host is given three times, or not at all");
   options.op = static_cast<Op>(named - names.begin());
   return options;
 }
@@ -131,20 +147,35 @@ struct Link {
   int caller, served;
 };
 
-Link connected_pair() {
-  const int listening = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+// A socket stays in the namespace in which it was made.
+int socket_on(const Host& host) {
+  if (host.namespace_path.empty()) return socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  const int own = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
+  const int other = open(host.namespace_path.c_str(), O_RDONLY | O_CLOEXEC);
+  if (other < 0 || setns(other, CLONE_NEWNET) != 0) fail(host.namespace_path, errno);
+  const int made = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (setns(own, CLONE_NEWNET) != 0) fail("leaving " + host.namespace_path, errno);
+  close(own);
+  close(other);
+  return made;
+}
+
+Link connected_pair(const Host& from, const Host& to) {
+  const int listening = socket_on(to);
   sockaddr_in name{};
   name.sin_family = AF_INET;
-  name.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  if (inet_pton(AF_INET, to.address.c_str(), &name.sin_addr) != 1)
+    usage(to.address + " is no IPv4 address");
   socklen_t bytes = sizeof name;
   auto* address = reinterpret_cast<sockaddr*>(&name);
-  if (bind(listening, address, bytes) || listen(listening, 1)) fail("listen on loopback", errno);
+  if (bind(listening, address, bytes) || listen(listening, 1))
+    fail("listen on " + to.address, errno);
   getsockname(listening, address, &bytes);
   Link link{};
-  link.caller = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (connect(link.caller, address, bytes) != 0) fail("connect on loopback", errno);
+  link.caller = socket_on(from);
+  if (connect(link.caller, address, bytes) != 0) fail("connect to " + to.address, errno);
   link.served = accept4(listening, nullptr, nullptr, SOCK_CLOEXEC);
-  if (link.served < 0) fail("accept on loopback", errno);
+  if (link.served < 0) fail("accept on " + to.address, errno);
   close(listening);
   return link;
 }
@@ -180,7 +211,9 @@ double cpu_seconds(int who) {
 
 // Client, leader and followers.
 Measured replicated(const Options& options) {
-  const Link client = connected_pair(), first = connected_pair(), second = connected_pair();
+  const std::vector<Host>& hosts = options.hosts;
+  const Link client = connected_pair({}, hosts[0]), first = connected_pair(hosts[0], hosts[1]),
+             second = connected_pair(hosts[0], hosts[2]);
   start_stores(options, client, first, second);
   const Measured measured = run_client(options, client.caller);
   close(client.caller);

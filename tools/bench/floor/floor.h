@@ -28,6 +28,12 @@ namespace curve::floor {
 
 enum class Op { kWrite, kRead, kReaders, kWriters };
 
+// Where a store runs: a network namespace, and its IPv4 address there.
+struct Host {
+  std::string namespace_path;  // empty: that of the caller
+  std::string address = "127.0.0.1";
+};
+
 struct Options {
   std::string directory;
   Op op = Op::kWrite;
@@ -35,6 +41,7 @@ struct Options {
   uint32_t seconds = 5;
   uint32_t block_bytes = 4096;
   uint64_t working_set_bytes = uint64_t{1} << 30;  // of each store's file
+  std::vector<Host> hosts;                         // of the three stores
   bool keep = false;                               // leave the files for the next run
 };
 
