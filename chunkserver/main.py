@@ -160,6 +160,7 @@ async def serve(
             http_address=http_address,
             zone=settings.zone,
             server=settings.server,
+            shared_disk=settings.shared_disk,
             disk_class=settings.disk_class or detect_disk_class(settings.data),
             capacity_bytes=int(native.status().get("capacity_bytes", 0)),
         )

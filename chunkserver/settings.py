@@ -74,6 +74,12 @@ class ChunkserverSettings(ServiceSettings):
         max_length=NODE_CHARACTERS_MAX,
         description="The narrower failure domain: the machine.",
     )
+    shared_disk: str = Field(
+        "",
+        max_length=NODE_CHARACTERS_MAX,
+        description="A name for the disk, if other stores of this server are on it too. A copyset "
+        "never has two replicas on stores that give the same name.",
+    )
     disk_class: str = Field(
         "",
         description="Class of the disk, to which a pool can be limited: nvme, ssd, hdd or a name "

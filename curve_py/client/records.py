@@ -170,6 +170,7 @@ class ChunkserverInfo:
     maintenance_until_ms: int = 0  # 0: it is not in maintenance
     unfit: str = ""  # why it avoids leading: link, disk or deposed; "": it is fit
     growth_obstacle: str = ""  # why its store is smaller than its device or its settings allow
+    shared_disk: str = ""  # the stores of a server that have the same name here are on one disk
 
     @property
     def name(self) -> str:
@@ -444,6 +445,7 @@ def chunkserver_info(message: pb.Chunkserver) -> ChunkserverInfo:
         features_supported=feature_names(message.features.supported),
         features_enabled=feature_names(message.features.enabled),
         disk_class=message.disk_class,
+        shared_disk=message.shared_disk,
         maintenance_until_ms=message.maintenance_until_ms,
         unfit=message.unfitness.cause if is_up else "",
         growth_obstacle=message.growth_obstacle,

@@ -39,12 +39,18 @@ class Sharing:
 
 
 def domain_of(chunkserver: Chunkserver, level: FailureDomain) -> _Domain:
-    """A server's name counts within its zone, a chunkserver within its server."""
+    """A server's name counts within its zone, and a disk's within its server. Chunkservers that
+    share a disk are one domain.
+    """
     if level is FailureDomain.ZONE:
         return (chunkserver.zone,)
     if level is FailureDomain.SERVER:
         return (chunkserver.zone, chunkserver.server)
-    return (chunkserver.zone, chunkserver.server, chunkserver.store_id.hex())
+    return (
+        chunkserver.zone,
+        chunkserver.server,
+        chunkserver.shared_disk or chunkserver.store_id.hex(),
+    )
 
 
 def choose_domain(
@@ -58,8 +64,10 @@ def choose_domain(
     level = levels[-1]
     found = {domain_of(c, level): _domain_name(c, level) for c in chunkservers}
     names = f": {', '.join(sorted(found.values()))}" if found else ""
+    is_by_disk = level is FailureDomain.CHUNKSERVER and len(found) < len(chunkservers)
+    what = "disk" if is_by_disk else level.value
     raise ImpossiblePlacementError(
-        f"{replica_count} replicas need as many different {level.value}s and there "
+        f"{replica_count} replicas need as many different {what}s and there "
         f"{'is' if len(found) == 1 else 'are'} {len(found)}{names}."
     )
 

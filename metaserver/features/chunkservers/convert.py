@@ -49,6 +49,7 @@ def chunkserver_message(
         assigned_count=assigned,
         disk_class=health.disk_classes.get(chunkserver.store_id, chunkserver.disk_class),
         maintenance_until_ms=chunkserver.maintenance_until_ms,
+        shared_disk=chunkserver.shared_disk,
         endangered_count=len(health.reverted.get(chunkserver.store_id, ())),
     )
     heartbeat = health.heartbeat(chunkserver.store_id)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from metaserver.domain.log_version import LOG_0_3, since
+
 
 class ChunkserverLife(StrEnum):
     """What the operator wants of it; whether it answers is soft and not in the state."""
@@ -14,6 +16,7 @@ class ChunkserverLife(StrEnum):
     REMOVED = "removed"  # for good: its store id is never let in again (R1)
 
 
+@since(LOG_0_3, "shared_disk")
 @dataclass(frozen=True, slots=True)
 class Chunkserver:
     store_id: bytes
@@ -27,6 +30,7 @@ class Chunkserver:
     life: ChunkserverLife = ChunkserverLife.IN_SERVICE
     disk_class: str = ""  # empty: unknown
     maintenance_until_ms: int = 0  # not 0: it is in maintenance
+    shared_disk: str = ""  # stores of one server with the same name here are on one disk
 
     @property
     def is_removed(self) -> bool:

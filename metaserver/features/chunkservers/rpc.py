@@ -60,6 +60,10 @@ def check_chunkserver(chunkserver: Chunkserver) -> None:
             raise InvalidError(
                 f"A chunkserver's {what} is a name of 1 to {NODE_CHARACTERS_MAX} characters."
             )
+    if len(chunkserver.shared_disk) > NODE_CHARACTERS_MAX:
+        raise InvalidError(
+            f"The name of a shared disk has at most {NODE_CHARACTERS_MAX} characters."
+        )
 
 
 @dataclass
@@ -83,6 +87,7 @@ class ChunkserverCalls(Calls):
             server=request.server,
             capacity_bytes=request.capacity_bytes,
             registered_at_ms=0,
+            shared_disk=request.shared_disk,
         )
         if self._replicator.awaits_restore:
             check_chunkserver(offered)
@@ -135,6 +140,7 @@ class ChunkserverCalls(Calls):
                 server=chunkserver.server,
                 capacity_bytes=chunkserver.capacity_bytes,
                 at_ms=now_ms(),
+                shared_disk=chunkserver.shared_disk,
             )
         )
 

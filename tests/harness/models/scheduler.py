@@ -47,14 +47,27 @@ class Model:
     filling_since: dict[int, int] = field(default_factory=dict)  # by move of a lazy target
 
     def add(
-        self, zone: str = "z", server: str = "", capacity: int = 100 * GIB, number: int = 0
+        self,
+        zone: str = "z",
+        server: str = "",
+        capacity: int = 100 * GIB,
+        number: int = 0,
+        disk: str = "",
     ) -> bytes:
         number = number or len(self.state.chunkservers) + 1
         store_id = bytes([number]) * 16
         address = f"10.0.0.{number}:1"
         self.run(
             RegisterChunkserver(
-                store_id, address, address, "", zone, server or f"s{number}", capacity, 1
+                store_id,
+                address,
+                address,
+                "",
+                zone,
+                server or f"s{number}",
+                capacity,
+                1,
+                shared_disk=disk,
             )
         )
         self.conditions[store_id] = StoreState.UP
@@ -173,6 +186,9 @@ class Model:
         for copyset in self.state.copysets.values():
             pool = self.state.pools[copyset.copyset_id >> 32]
             assert len(set(copyset.replicas)) == len(copyset.replicas) == pool.replica_count
+            stores = [self.state.chunkservers[store_id] for store_id in copyset.replicas]
+            disks = [(store.server, store.shared_disk) for store in stores if store.shared_disk]
+            assert len(set(disks)) == len(disks)
             assert copyset.preferred_leader in copyset.replicas
             assert set(copyset.replicas) <= set(self.state.members_of(copyset))
         for move in self.state.moves.values():

@@ -24,9 +24,10 @@ from metaserver.features.chunkservers.records import (
     Silence,
     StoreMark,
 )
-from metaserver.features.pools.records import Copyset, Pool
+from metaserver.features.pools.records import Copyset, FailureDomain, Pool
 
 
+@since(LOG_0_3, "shared_disk")
 @dataclass(frozen=True, slots=True)
 class RegisterChunkserver(Command[Chunkserver]):
     store_id: bytes
@@ -38,6 +39,7 @@ class RegisterChunkserver(Command[Chunkserver]):
     capacity_bytes: int
     at_ms: int
     request_id: bytes = b""
+    shared_disk: str = ""
 
 
 def _registered(_: MetaState, command: RegisterChunkserver) -> Text:
@@ -68,6 +70,7 @@ def register_chunkserver(state: MetaState, command: RegisterChunkserver) -> Chun
         life=known.life if known else ChunkserverLife.IN_SERVICE,
         disk_class=known.disk_class if known else "",
         maintenance_until_ms=known.maintenance_until_ms if known else 0,
+        shared_disk=command.shared_disk,
     )
     if chunkserver != known:
         state.chunkservers[command.store_id] = chunkserver
@@ -136,9 +139,9 @@ def drain_risk(state: MetaState, chunkserver: Chunkserver) -> str:
         disks, level = state.disks_for(pool), pool.failure_domain
         others = [disk for disk in disks if disk.store_id != chunkserver.store_id]
         left = count_domains(others, level)
-        if left < min(pool.replica_count, count_domains(disks, level)) and (
-            len(others) >= pool.replica_count  # otherwise the command refuses it
-        ):
+        # With fewer disks than replicas, the command refuses the drain.
+        has_disks = count_domains(others, FailureDomain.CHUNKSERVER) >= pool.replica_count
+        if has_disks and left < min(pool.replica_count, count_domains(disks, level)):
             return (
                 f"Pool '{pool.name}' keeps its {pool.replica_count} replicas in different "
                 f"{level}s, and only {left} would be left. After this drain, the loss of one "
@@ -148,9 +151,10 @@ def drain_risk(state: MetaState, chunkserver: Chunkserver) -> str:
 
 
 def _check_others_suffice(state: MetaState, chunkserver: Chunkserver) -> None:
-    """Without it there must be a chunkserver for each replica of a copyset."""
+    """Without it there must be a disk for each replica of a copyset."""
     for pool in _pools_on(state, chunkserver):
-        others = sum(disk.store_id != chunkserver.store_id for disk in state.disks_for(pool))
+        staying = [disk for disk in state.disks_for(pool) if disk.store_id != chunkserver.store_id]
+        others = count_domains(staying, FailureDomain.CHUNKSERVER)
         if others < pool.replica_count:
             disk_class = pool.settings.disk_class
             of_class = f" of class '{disk_class}'" if disk_class else ""

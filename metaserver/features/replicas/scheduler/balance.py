@@ -83,7 +83,7 @@ class Balance:
             return None
         for copyset_id in self._movable(source, target):
             self._looks += 1
-            if not self._may_go(copyset_id, target):
+            if not self._may_go(copyset_id, source, target):
                 continue
             sender = self._board.sender(copyset_id)
             if sender is None or sender.sending < self._at_once:
@@ -114,13 +114,14 @@ class Balance:
             )
         return found
 
-    def _may_go(self, copyset_id: int, target: Store) -> bool:
+    def _may_go(self, copyset_id: int, source: Store, target: Store) -> bool:
         board = self._board
         return (
             copyset_id not in board.moving
             and target.store_id not in board.members[copyset_id]
             and copyset_id not in target.view.reported
             and board.is_whole(copyset_id)
+            and board.fits_disk(copyset_id, source.store_id, target)
             and target.percent_with(board.size_of(copyset_id)) <= self._fill_percent
         )
 

@@ -245,6 +245,14 @@ class Board:
         taken = {domain_of(store.chunkserver, level) for store in rest}
         return [store for store in stores if domain_of(store.chunkserver, level) not in taken]
 
+    def fits_disk(self, copyset_id: int, source: bytes, store: Store) -> bool:
+        """No replica of the copyset but that of `source` is on the store's disk. Unlike a pool's
+        failure domain, this holds even if a lost replica then has nowhere to go.
+        """
+        return not store.chunkserver.shared_disk or bool(
+            self.apart(copyset_id, source, [store], FailureDomain.CHUNKSERVER)
+        )
+
     def candidates(self, copyset_id: int, percent_max: float) -> list[Store]:
         """Who could get a replica: usable, no member, nothing left of an earlier one, has room, was
         not given up as a target of this copyset lately.
@@ -272,7 +280,7 @@ class Board:
         rest = [self.stores[store_id] for store_id in self._rest(copyset_id, source)]
         zones, servers = {store.zone for store in rest}, {store.server for store in rest}
         return min(
-            candidates,
+            (store for store in candidates if self.fits_disk(copyset_id, source, store)),
             key=lambda store: (
                 store.doubted,
                 store.zone in zones,

@@ -115,10 +115,13 @@ def _rebuild(draft: Draft, copyset_id: int, source: Store, reason: MoveReason, w
     draft.looks += len(draft.board.usable)
     unformed = set(draft.tables.unformed_for(copyset_id))
     candidates = draft.board.candidates(copyset_id, draft.limits.replace_percent)
+    candidates = [s for s in candidates if draft.board.fits_disk(copyset_id, source.store_id, s)]
     formed = [store for store in candidates if store.store_id not in unformed]
     target = draft.board.best_target(copyset_id, source.store_id, formed, draft.limits.full_percent)
     if target is None:
-        rest = "the pool is not formed yet" if candidates else _why_nowhere(draft, copyset_id)
+        rest = (
+            "the pool is not formed yet" if candidates else _why_nowhere(draft, copyset_id, source)
+        )
         draft.note(f"{why}, and {rest}", copyset_id)
         return
     if reason is MoveReason.DRAIN and _should_wait(draft, copyset_id, source, target):
@@ -150,12 +153,15 @@ def _should_wait(draft: Draft, copyset_id: int, source: Store, target: Store) ->
     return bool(was_apart and board.apart(copyset_id, source.store_id, in_service, level))
 
 
-def _why_nowhere(draft: Draft, copyset_id: int) -> str:
+def _why_nowhere(draft: Draft, copyset_id: int, source: Store) -> str:
     members = draft.board.members[copyset_id]
     if all(store.store_id in members for store in draft.board.usable_for(copyset_id >> 32)):
         if disk_class := draft.board.classes.get(copyset_id >> 32):
             return f"there is no other chunkserver of class '{disk_class}': add one"
         return f"there is no other chunkserver for one of {len(members)} replicas: add one"
+    others = (s for s in draft.board.usable_for(copyset_id >> 32) if s.store_id not in members)
+    if not any(draft.board.fits_disk(copyset_id, source.store_id, store) for store in others):
+        return "every other chunkserver is on a disk that has a replica already: add a disk"
     barred = [s for s in draft.board.usable if draft.board.is_barred(copyset_id, s)]
     if barred:
         return (
