@@ -1,4 +1,4 @@
-"""Gives a chunkserver to each node that matches a selector and has none.
+"""Gives chunkservers to each node that matches a selector and has too few.
 
 These chunkservers have a StatefulSet of their own, whose size the chart leaves open. Its Pods wait
 behind a scheduling gate until the operator has given a new one its node. Invariant: the
@@ -9,6 +9,7 @@ errors.
 from __future__ import annotations
 
 import logging
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 
@@ -27,6 +28,7 @@ _log = logging.getLogger(__name__)
 class AutoSet:
     name: str
     labels: Mapping[str, str]  # of its nodes
+    per_node: int = 1  # the chunkservers that each of them is to have
 
     def ordinals(self, claims: Iterable[str]) -> set[int]:
         """Of those claims, given by name, that belong to this set."""
@@ -34,18 +36,19 @@ class AutoSet:
         return {int(last) for rest, _, last in parts if rest == f"data-{self.name}"}
 
 
-def free_nodes(
-    labels: Mapping[str, str], nodes: Mapping[str, NodeState], places: Sequence[Place]
-) -> list[str]:
-    """None while another chunkserver has yet to be scheduled, because that may take one."""
+def free_nodes(auto: AutoSet, nodes: Mapping[str, NodeState], places: Sequence[Place]) -> list[str]:
+    """Each node once for every chunkserver that it lacks. None while another chunkserver has yet
+    to be scheduled, because that may take one.
+    """
     stores = [place for place in places if not place.is_metaserver]
     if any(place.pod and not place.node and _is_placed(place) for place in stores):
         return []
-    taken = {place.node for place in stores}
+    taken = Counter(place.node for place in stores)
     return sorted(
         name
         for name, state in nodes.items()
-        if labels.items() <= state.labels.items() and state.is_usable and name not in taken
+        if auto.labels.items() <= state.labels.items() and state.is_usable
+        for _ in range(auto.per_node - taken[name])
     )
 
 
@@ -67,7 +70,7 @@ def tend(
         if name == auto.name
     }
     # The nodes of the earlier stores look free until their Pods are there.
-    free = [] if earlier else free_nodes(auto.labels, nodes, places)
+    free = [] if earlier else free_nodes(auto, nodes, places)
     settled = {ordinal for ordinal, place in own.items() if place.node or _is_placed(place)}
     placed = settled | earlier
     wanted = max(len(placed) + len(free), max(placed, default=-1) + 1)

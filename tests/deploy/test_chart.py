@@ -589,3 +589,18 @@ def test_network_policies_cover_every_port_and_admit_nodes_only_as_clients():
     assert {port for port in admitted if "10.0.0.0/24" in admitted[port]} == {4420, 7101, 7401}
     assert {port for port in admitted if "metaserver" in admitted[port]} == {7201, 7501}
     assert {port for port in admitted if admitted[port] == "null"} == {50051}
+
+
+def test_several_stores_share_the_disk_of_a_node():
+    values = {"chunkserver": {"storesPerDisk": 4, "autoNodeSelector": {"disks": "local"}}}
+    objects = render(values)
+    assert objects["StatefulSet", "curve-chunkserver"]["spec"]["replicas"] == 12
+    for name in ("curve-chunkserver", "curve-chunkserver-auto"):
+        [container] = pods(objects)[name]["containers"]
+        assert {"name": "CURVE_SHARED_DISK", "value": "node"} in container["env"]
+    assert "--chunkservers=12" in pods(objects)["curve-pool"]["containers"][0]["args"]
+    assert any(
+        '"per_node":4' in arg for arg in pods(objects)["curve-operator"]["containers"][0]["args"]
+    )
+    assert "CURVE_SHARED_DISK" not in template({}).stdout
+    assert "a node for each replica" in template(values | {"allowSharedNodes": True}).stderr

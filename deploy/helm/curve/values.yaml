@@ -90,9 +90,12 @@ metaserver:
   tolerations: []
 
 chunkserver:
-  # Chunkservers in each zone that has no `replicas` of its own. Each Pod has one store on one disk.
+  # Disks in each zone that has no `replicas` of its own. Each gets `storesPerDisk` chunkservers.
   replicas: 3
-  # Each node with these labels that has no chunkserver gets one by itself, in addition to `replicas`.
+  # Chunkservers for each disk, from 1 to 16. Each is a Pod with one store, one claim and one I/O thread.
+  # Above 1, all stores of a node count as one disk, which never gets two replicas of a copyset.
+  storesPerDisk: 1
+  # Each node with these labels gets `storesPerDisk` chunkservers by itself, in addition to `replicas`.
   # The value cannot be taken back once such chunkservers exist.
   autoNodeSelector: {}
   # Set it if nodes with chunkservers also use volumes. The chunkserver then runs as root with only

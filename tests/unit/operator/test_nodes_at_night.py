@@ -4,6 +4,7 @@ import pytest
 from lightkube.models.core_v1 import PodSpec
 from lightkube.resources.core_v1 import Node, PersistentVolumeClaim, Pod
 
+from csi_driver.operator.auto_stores import AutoSet, free_nodes
 from csi_driver.operator.drains import Group, exempt_pods
 from csi_driver.operator.failover import Tenant, movable, silent_nodes, wants_to_move
 from csi_driver.operator.nodes import NodeState, admits
@@ -54,6 +55,12 @@ def test_a_drain_stops_only_what_no_group_needs(stopped, cordoned, groups, exemp
 @pytest.mark.parametrize(("silent", "expected"), [("a", ["a"]), ("ab", []), ("abc", [])])
 def test_nothing_is_released_when_half_of_the_nodes_are_silent(silent, expected):
     assert silent_nodes({name: NodeState(name in silent, False) for name in "abcd"}) == expected
+
+
+@pytest.mark.parametrize(("per_node", "expected"), [(1, "d"), (2, "dd"), (3, "abcddd")])
+def test_a_node_gets_the_stores_that_it_lacks(per_node, expected):
+    nodes = {name: NodeState(False, False, True) for name in "abcd"}
+    assert free_nodes(AutoSet("auto", {}, per_node), nodes, places()) == list(expected)
 
 
 def test_a_pod_stays_with_those_that_share_its_volumes():

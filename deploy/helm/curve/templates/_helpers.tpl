@@ -83,8 +83,13 @@ curve.storage/zone: {{ .zone.name }}
 {{- end }}
 {{- end -}}
 
+{{- define "curve.storesPerDisk" -}}
+{{- .Values.chunkserver.storesPerDisk | default 1 | int -}}
+{{- end -}}
+
 {{- define "curve.zoneReplicas" -}}
-{{- if hasKey .zone "replicas" }}{{ int .zone.replicas }}{{ else }}{{ int .root.Values.chunkserver.replicas }}{{ end -}}
+{{- $disks := hasKey .zone "replicas" | ternary .zone.replicas .root.Values.chunkserver.replicas -}}
+{{- mul (int $disks) (include "curve.storesPerDisk" .root) -}}
 {{- end -}}
 
 {{/* No node in two zones: two drivers there would take each other's socket. */}}
@@ -110,7 +115,11 @@ curve.storage/zone: {{ .zone.name }}
 {{- with .root.Values.chunkserver.autoNodeSelector -}}
 {{- $set := printf "%s-chunkserver%s-auto" (include "curve.name" $.root) (include "curve.zoneSuffix" $.zone) -}}
 {{- if gt (len $set) 52 }}{{ fail (printf "%s is longer than 52 characters: a shorter name of the release or the zone is needed" $set) }}{{ end -}}
-{{- dict "name" $set "labels" (merge (dict) (default dict $.zone.nodeSelector) . $.root.Values.chunkserver.nodeSelector) | toJson -}}
+{{- $labels := merge (dict) (default dict $.zone.nodeSelector) . $.root.Values.chunkserver.nodeSelector -}}
+{{- $fields := dict "name" $set "labels" $labels -}}
+{{- $perNode := int (include "curve.storesPerDisk" $.root) -}}
+{{- if gt $perNode 1 }}{{ $_ := set $fields "per_node" $perNode }}{{ end -}}
+{{- toJson $fields -}}
 {{- end -}}
 {{- end -}}
 

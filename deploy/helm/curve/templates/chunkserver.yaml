@@ -1,5 +1,9 @@
 {{- $name := include "curve.name" . -}}
 {{- include "curve.checkZones" . -}}
+{{- $sharesDisks := ne (include "curve.storesPerDisk" .) "1" -}}
+{{- if and $sharesDisks (include "curve.sharedNodes" .) -}}
+{{- fail "chunkserver.storesPerDisk is above 1, which needs a node for each replica, but this release lets replicas share a node. Set it to 1, or add nodes and set allowSharedNodes to false." -}}
+{{- end -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -128,6 +132,9 @@ spec:
             # ConfigMap: a pod of an earlier version that restarts would not know it.)
             - { name: CURVE_FORMAT_ONCE, value: "true" }
             - { name: FORMAT_PERMIT, value: /etc/curve/permit/may-format }
+            {{- if $sharesDisks }}
+            - { name: CURVE_SHARED_DISK, value: node }
+            {{- end }}
             {{- with $.Values.chunkserver.diskClass }}
             - { name: CURVE_DISK_CLASS, value: {{ quote . }} }
             {{- end }}

@@ -107,7 +107,7 @@ data:
       {{- $stores := max 1 (include "curve.chunkserverCount" .) }}
       {{- $nodes := include "curve.nodeCount" . | int | default 3 }}
       # The new stores of a node share half of its free space, each between 256 MiB and 80 GiB.
-      mib=$(( $(df --output=avail --block-size=1M /data | tail -n 1) / 2 / {{ div (add $stores $nodes -1) $nodes }} ))
+      mib=$(( $(df --output=avail --block-size=1M /data | tail -n 1) / 2 / {{ max (div (add $stores $nodes -1) $nodes) (include "curve.storesPerDisk" .) }} ))
       [ -e /data/store/identity.json ] || echo "data_bytes = \"$(( mib < 256 ? 256 : mib > 81920 ? 81920 : mib / 64 * 64 ))MiB\""
       {{- end }}
     } > /run/curve/chunkserver.toml
