@@ -5,14 +5,15 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+from curve_py.features import GUARDS
 from curve_py.host.disks import check_blank, store_path
 from curve_py.host.host import Host
 from curve_py.host.layout import chunkserver_ports
 from curve_py.host.network import listen_addresses
-from curve_py.host.partitions import find_partitions, write_table
+from curve_py.host.partitions import erase_headers, find_partitions, write_table
 from curve_py.host.record import DiskRecord
 from curve_py.host.services import unit_word
-from curve_py.signatures import partition_table_id
+from curve_py.signatures import holds_store, partition_table_id
 
 _FORMAT_SECONDS = 3600  # a slow disk writes a WAL of 16 GiB
 
@@ -22,6 +23,8 @@ def set_up_chunkserver(host: Host, disk: DiskRecord, disk_class: str) -> None:
     store = store_path(host.layout, disk)
     identity_file = store / "identity.json"
     if not disk.initialized:
+        if disk.store_count > 1:  # older metaservers would not keep the replicas apart
+            host.cluster.enable_feature(GUARDS.name)
         verb = "Taking back the store on" if disk.taken_back else "Formatting"
         host.note(f"{verb} {disk.path} for {disk.service}.")
         others = [other for other in host.record.disks if other.number != disk.number]
@@ -58,6 +61,7 @@ def _write_files(host: Host, disk: DiskRecord, store: Path, disk_class: str) -> 
         "server": host.record.name,
         "zone": host.record.zone,
         **({"disk_class": disk_class} if disk_class else {}),
+        **({"shared_disk": disk.table_id} if disk.store_count > 1 else {}),
         "store_path": store,
         **devices,
         **({} if devices else {"data_bytes": disk.size_bytes}),
@@ -77,5 +81,7 @@ def _prepare_devices(host: Host, disk: DiskRecord) -> dict[str, Path]:
     if partition_table_id(disk.path) != disk.table_id:
         check_blank(disk.path)  # again: two names may be two paths to one disk
         write_table(disk)
-    wal, data = find_partitions(host.layout, disk.path)
+    wal, data = find_partitions(host.layout, disk.path, disk)
+    if disk.store_count > 1 and not (disk.taken_back or holds_store(data)):
+        erase_headers(wal)  # it may be that of a store which was erased alone
     return {"wal_device": wal, "data_device": data}

@@ -12,14 +12,14 @@ import os
 import shlex
 import shutil
 import uuid
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
-from curve_py.host.layout import DISKS_MAX, Layout
+from curve_py.host.layout import DISKS_MAX, STORES_PER_DISK_MAX, Layout
 from curve_py.host.partitions import (
     can_be_partitioned,
-    data_offset,
+    data_offsets,
     device_bytes,
     stable_name,
     sysfs_dir,
@@ -50,8 +50,15 @@ def plan_disks(
     given: Sequence[Path],
     size_bytes: int | None,
     cluster_id: str = "",
+    stores_per_disk: int | None = None,
 ) -> list[DiskRecord]:
-    """Returns a record for each given path: one of `known`, or a new one. Raises CurveError."""
+    """Returns a record for each store on the given paths: one of `known`, or a new one. A disk that
+    is divided already keeps its number of stores. Raises CurveError.
+    """
+    if stores_per_disk is not None and not 1 <= stores_per_disk <= STORES_PER_DISK_MAX:
+        raise InvalidError(
+            f"A disk cannot have {stores_per_disk} stores.", f"Give 1 to {STORES_PER_DISK_MAX}."
+        )
     paths = [resolved(path) for path in given]
     if size_bytes is not None and not any(path.is_dir() for path in paths):
         raise InvalidError("--size is for a directory; a device is used whole.", "Leave it out.")
@@ -67,18 +74,21 @@ def plan_disks(
     for path in paths:
         if paths.count(path) > 1:
             raise InvalidError(f"{path} is given twice.", "Name each disk once.")
-        disk = next((disk for disk in live if is_same(disk, path)), None)
-        if disk is not None:
+        disks = [disk for disk in live if is_same(disk, path)]
+        for disk in disks:
             _check_known(disk, path, size_bytes)
-        elif (number := next(numbers, None)) is None:
-            raise InvalidError(f"A host has at most {DISKS_MAX} disks.", "Use another host.")
-        elif (found := find_store(path)) and found.cluster_id == cluster_id:
-            disk = _plan_taking_back(layout, number, path, found)
-        elif path.is_dir():
-            disk = _plan_directory(number, path, size_bytes)
-        else:
-            disk = _plan_device(layout, number, path)
-        planned.append(disk)
+        found = [] if disks and len(disks) == disks[0].store_count else find_stores(path)
+        own = [each for each in found if each and each.cluster_id == cluster_id]
+        if (disks or own) and is_partitioned(path):
+            disks = _plan_divided(path, disks, found, cluster_id, numbers)
+        elif own:
+            disks = [_plan_taking_back(layout, _next(numbers), path, own[0])]
+        elif not disks and path.is_dir():
+            disks = [_plan_directory(_next(numbers), path, size_bytes)]
+        elif not disks:
+            disks = _plan_device(layout, numbers, path, stores_per_disk or 1)
+        _check_store_count(disks[0], path, stores_per_disk)
+        planned += disks
     _check_space(layout, [disk for disk in planned if disk not in live and not disk.taken_back])
     return planned
 
@@ -92,12 +102,15 @@ def store_path(layout: Layout, disk: DiskRecord) -> Path:
     return disk.path if disk.kind == "directory" else layout.store_dir(disk.number)
 
 
-def find_store(path: Path) -> FoundStore | None:
-    """The store on a disk of any kind. Raises CurveError, OSError."""
+def is_partitioned(path: Path) -> bool:
+    return path.is_block_device() and can_be_partitioned(path) and bool(partition_table_id(path))
+
+
+def find_stores(path: Path) -> list[FoundStore | None]:
+    """The stores on a disk of any kind, by position. Raises CurveError, OSError."""
     if path.is_dir():
-        return read_store(path / "data") if (path / "data").is_file() else None
-    offset = data_offset(path) if can_be_partitioned(path) and partition_table_id(path) else 0
-    return None if offset is None else read_store(path, offset)
+        return [read_store(path / "data")] if (path / "data").is_file() else []
+    return [read_store(path, at) for at in (data_offsets(path) if is_partitioned(path) else [0])]
 
 
 def directory_bytes(directory: Path, held_bytes: int = 0, wal_bytes: int = 0) -> int:
@@ -173,6 +186,58 @@ def _check_known(disk: DiskRecord, path: Path, size_bytes: int | None) -> None:
         )
 
 
+def _next(numbers: Iterator[int]) -> int:
+    if (number := next(numbers, None)) is None:
+        raise InvalidError(f"A host has at most {DISKS_MAX} stores.", "Use another host.")
+    return number
+
+
+def _check_store_count(disk: DiskRecord, path: Path, wanted: int | None) -> None:
+    if wanted in (None, disk.store_count):
+        return
+    if disk.kind != "disk":
+        raise InvalidError(
+            f"Only a whole disk can be divided into several stores, and {path} is not one.",
+            "Name the whole disk, or give --stores-per-disk 1.",
+        )
+    raise ConflictError(
+        f"{path} is divided already, and its number of stores is {disk.store_count}.",
+        "Leave out --stores-per-disk, or first empty the disk with `curve disk remove`.",
+    )
+
+
+def _plan_divided(
+    path: Path,
+    known: list[DiskRecord],
+    found: Sequence[FoundStore | None],
+    cluster_id: str,
+    numbers: Iterator[int],
+) -> list[DiskRecord]:
+    """A position that is not known has a store to take back, or gets a new one."""
+    disks = list(known)
+    for position, store in enumerate(found):
+        if any(disk.position == position for disk in known):
+            continue
+        if store and store.cluster_id != cluster_id:
+            raise ExistsError(f"{path} also holds a store of another cluster.", _RIGHT_DISK)
+        disk = _share_of(path, _next(numbers), partition_table_id(path), len(found), position)
+        disk.taken_back = store.store_id if store else ""
+        disks.append(disk)
+    return disks
+
+
+def _share_of(path: Path, number: int, table_id: str, count: int, position: int) -> DiskRecord:
+    return DiskRecord(
+        number=number,
+        kind="disk",
+        path=path,
+        size_bytes=device_bytes(path) // count,
+        table_id=table_id,
+        store_count=count,
+        position=position,
+    )
+
+
 def _plan_taking_back(layout: Layout, number: int, path: Path, found: FoundStore) -> DiskRecord:
     disk = DiskRecord(
         number=number,
@@ -183,9 +248,6 @@ def _plan_taking_back(layout: Layout, number: int, path: Path, found: FoundStore
     )
     if path.is_dir():
         logs = {number: path / "wal"}
-    elif table_id := partition_table_id(path):
-        disk.kind, disk.table_id, disk.size_bytes = "disk", table_id, device_bytes(path)
-        return disk
     else:
         disk.kind, disk.path = "device", stable_name(layout, path)
         logs = {each: layout.store_dir(each) / "wal" for each in range(1, DISKS_MAX + 1)}
@@ -200,23 +262,24 @@ def _plan_taking_back(layout: Layout, number: int, path: Path, found: FoundStore
     )
 
 
-def _plan_device(layout: Layout, number: int, path: Path) -> DiskRecord:
+def _plan_device(
+    layout: Layout, numbers: Iterator[int], path: Path, count: int
+) -> list[DiskRecord]:
     check_blank(path)
     if int((sysfs_dir(path) / "ro").read_text()):
         raise InvalidError(f"{path} is read-only.", _RIGHT_DISK)
     size_bytes = device_bytes(path)
-    if size_bytes < _DEVICE_BYTES_MIN:
+    if size_bytes < count * _DEVICE_BYTES_MIN:
         raise InvalidError(
             f"{path} is too small: {format_size(size_bytes)}.",
-            f"A disk needs at least {format_size(_DEVICE_BYTES_MIN)}.",
+            f"A disk needs at least {format_size(_DEVICE_BYTES_MIN)} for each store.",
         )
     if not can_be_partitioned(path):
         name = stable_name(layout, path)
-        return DiskRecord(number=number, kind="device", path=name, size_bytes=size_bytes)
+        return [DiskRecord(number=_next(numbers), kind="device", path=name, size_bytes=size_bytes)]
     find_program("sfdisk")
-    return DiskRecord(
-        number=number, kind="disk", path=path, size_bytes=size_bytes, table_id=str(uuid.uuid4())
-    )
+    table_id = str(uuid.uuid4())
+    return [_share_of(path, _next(numbers), table_id, count, at) for at in range(count)]
 
 
 def _plan_directory(number: int, path: Path, size_bytes: int | None) -> DiskRecord:

@@ -53,7 +53,7 @@ def grow_disk(host: Host, disk: DiskRecord, size_bytes: int | None) -> Growth:
     with _standing_by(host, disk):
         host.note(f"Growing the store of {disk.service} to {format_size(to_bytes)}.")
         if disk.kind == "disk":
-            extend_data_partition(own_disks.present_path(host, disk))
+            extend_data_partition(own_disks.present_path(host, disk), disk.position)
         if disk.kind == "directory" or "data_bytes" in settings:
             set_key(settings_file, "data_bytes", to_bytes if disk.kind == "directory" else 0)
         disk.size_bytes = max(disk.size_bytes, to_bytes)
@@ -85,6 +85,8 @@ def _possible_bytes(
         raise InvalidError("--size is for a directory; a device is used whole.", "Leave it out.")
     if disk.kind == "device":
         return device_bytes(data)
+    if not disk.is_last:
+        return had_bytes
     if disk.kind == "disk":  # the table's second copy takes the end
         start = 512 * int((sysfs_dir(data) / "start").read_text())
         return device_bytes(own_disks.present_path(host, disk)) - start - _MIB

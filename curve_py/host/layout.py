@@ -13,6 +13,7 @@ from curve_py.user_files import expand_home
 ENV_ROOT = "CURVE_ROOT"
 METASERVER_PORTS = {"grpc_listen": 7101, "peer_listen": 7201, "http_listen": 7301}
 DISKS_MAX = 99  # the ports of a further one would be those of the first
+STORES_PER_DISK_MAX = 16
 
 
 def chunkserver_ports(number: int) -> dict[str, int]:

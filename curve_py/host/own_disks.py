@@ -10,15 +10,16 @@ import json
 import os
 import shutil
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 from curve_py.client import ChunkserverInfo
 from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
-from curve_py.host.disks import find_store, is_same, live_disks, store_path
+from curve_py.host.disks import find_stores, is_same, live_disks, store_path
 from curve_py.host.host import Host
 from curve_py.host.layout import chunkserver_ports
 from curve_py.host.network import check_ports, listen_addresses
-from curve_py.host.partitions import whole_disk
+from curve_py.host.partitions import erase_headers, find_partitions, whole_disk
 from curve_py.host.record import DiskRecord
 from curve_py.programs import run_program
 from curve_py.user_files import expand_home, read_toml
@@ -29,20 +30,36 @@ _STORE_FILES = ("peers.json", "instance.json", "metadata-progress", "wal", "iden
 
 
 def find_disk(host: Host, text: str) -> DiskRecord:
-    """Retired disks count too, so that a command can be repeated. Raises CurveError."""
+    """One store. Raises CurveError."""
+    found = find_disks(host, text)
+    if len(found) > 1:
+        raise _ambiguous(text, found)
+    return found[0]
+
+
+def find_disks(host: Host, text: str) -> list[DiskRecord]:
+    """One store, or all of a disk that `text` names by its path. Retired ones count too, so that
+    a command can be repeated. Raises CurveError.
+    """
     live = live_disks(host.layout, host.record.disks)
     for disks in (live, host.record.disks):
         found = [disk for disk in disks if _is_named(host, disk, text)]
-        if len(found) > 1 and disks is live:
-            services = " and ".join(disk.service for disk in found)
-            raise InvalidError(f"'{text}' means {services}.", "Name one of them.")
+        on_one_disk = [disk for disk in found if disk.shares_disk_with(found[-1])]
+        if on_one_disk != found and disks is live:
+            raise _ambiguous(text, found)
         if found:
-            return found[-1]
+            return on_one_disk
     listed = ", ".join(f"{disk.service} on {disk.path}" for disk in live) or "none"
     raise NotFoundError(
         f"This host has no disk '{text}'. It has: {listed}.",
         "Run the command on the disk's host; `curve chunkserver list` names that as its server.",
     )
+
+
+def whole_disk_of(host: Host, named: Sequence[DiskRecord]) -> list[DiskRecord]:
+    """Adds the live stores that are on the disk of the named ones."""
+    live = live_disks(host.layout, host.record.disks)
+    return [*named, *(d for d in live if d not in named and d.shares_disk_with(named[0]))]
 
 
 def store_of(host: Host, disk: DiskRecord) -> ChunkserverInfo | None:
@@ -69,8 +86,7 @@ def present_path(host: Host, disk: DiskRecord) -> Path:
 def holds(path: Path, store: ChunkserverInfo | None) -> bool:
     """Whether this store is there and can be read."""
     with contextlib.suppress(OSError):
-        found = find_store(path)
-        return bool(found and store and found.store_id == store.store_id)
+        return any(each and store and each.store_id == store.store_id for each in find_stores(path))
     return False
 
 
@@ -83,12 +99,17 @@ def take_off(host: Host, disk: DiskRecord, *, erase: bool = False) -> None:
     host.services.disable(disk.service)
     _await_exit(host, disk)
     if store and (erase or not store.assigned_count) and holds(path, store):
-        _erase(path, disk)
+        _erase(host, path, disk)
     if disk.kind != "directory":
         shutil.rmtree(host.layout.store_dir(disk.number), ignore_errors=True)
     host.services.remove(disk.service)
     disk.initialized = True  # and so retired, even if its setup was interrupted
     host.save()
+
+
+def _ambiguous(text: str, found: Sequence[DiskRecord]) -> InvalidError:
+    services = " and ".join(disk.service for disk in found)
+    return InvalidError(f"'{text}' means {services}.", "Name one of them.")
 
 
 def _is_named(host: Host, disk: DiskRecord, text: str) -> bool:
@@ -119,12 +140,13 @@ def _await_exit(host: Host, disk: DiskRecord) -> None:
             time.sleep(0.2)
 
 
-def _erase(path: Path, disk: DiskRecord) -> None:
+def _erase(host: Host, path: Path, disk: DiskRecord) -> None:
     if disk.kind == "directory":
         for name in _STORE_FILES:  # the data is last, because it identifies the store
             (path / name).unlink(missing_ok=True)
-    elif disk.kind == "disk":
-        run_program("wipefs", "--all", "--quiet", path)
+    elif disk.kind == "device":
+        erase_headers(path)
+    elif any(each for at, each in enumerate(find_stores(path)) if at != disk.position):
+        erase_headers(find_partitions(host.layout, path, disk)[1])
     else:
-        with open(os.open(path, os.O_WRONLY | os.O_EXCL | os.O_DSYNC), "wb") as device:
-            device.write(bytes(1 << 20))
+        run_program("wipefs", "--all", "--quiet", path)

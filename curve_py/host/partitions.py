@@ -1,4 +1,4 @@
-"""Divides a whole disk into a WAL and a data partition, and finds names that survive a reboot.
+"""Divides a whole disk into a WAL and a data partition for each store, and finds them again.
 
 The partition table also shows other programs that the disk is taken. Blocks (device).
 """
@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Sequence
 from pathlib import Path
 
 from curve_py.errors import UnavailableError
@@ -40,28 +41,35 @@ def stable_name(layout: Layout, device: Path) -> Path:
 
 def write_table(disk: DiskRecord) -> None:
     """The caller has checked that the disk is blank. Raises CurveError, OSError."""
-    wal_mib = log_bytes(disk.size_bytes) // _MIB
-    # wipefs erases only the table of a used disk. The same table would bring the old store back.
-    with open(os.open(disk.path, os.O_WRONLY | os.O_EXCL | os.O_DSYNC), "wb") as device:
-        for start_mib in (1, 1 + wal_mib):
-            device.seek(start_mib * _MIB)
-            device.write(bytes(_MIB))
-    table = (
-        f"label: gpt\nlabel-id: {disk.table_id}\n"
-        f"start=1MiB, size={wal_mib}MiB, name=curve-wal\n"
-        f"start={1 + wal_mib}MiB, name=curve-data\n"
-    )
+    wal_mib, share_mib = log_bytes(disk.size_bytes) // _MIB, disk.size_bytes // _MIB
+    starts_mib = [1 + position * share_mib for position in range(disk.store_count)]
+    # wipefs erases only the table of a used disk. The same table would bring the old stores back.
+    erase_headers(disk.path, [start + offset for start in starts_mib for offset in (0, wal_mib)])
+    table = f"label: gpt\nlabel-id: {disk.table_id}\n"
+    for start_mib in starts_mib:
+        size = "" if start_mib == starts_mib[-1] else f"size={share_mib - wal_mib}MiB, "
+        table += f"start={start_mib}MiB, size={wal_mib}MiB, name=curve-wal\n"
+        table += f"start={start_mib + wal_mib}MiB, {size}name=curve-data\n"
     run_program("sfdisk", "--quiet", "--lock", "--wipe-partitions=always", disk.path, stdin=table)
 
 
-def data_offset(device: Path) -> int | None:
-    """Where the data partition begins, if `write_table` has divided the disk. Raises CurveError."""
+def erase_headers(device: Path, starts_mib: Sequence[int] = (0,)) -> None:
+    """Writes a MiB of zeros at each of these places. Raises OSError if the device is in use."""
+    with open(os.open(device, os.O_WRONLY | os.O_EXCL | os.O_DSYNC), "wb") as opened:
+        for start_mib in starts_mib:
+            opened.seek(start_mib * _MIB)
+            opened.write(bytes(_MIB))
+
+
+def data_offsets(device: Path) -> list[int]:
+    """Where the data partitions begin, if `write_table` divided the disk. Raises CurveError."""
     listed = run_program("sfdisk", "--json", device, check=False)
     table = json.loads(listed.stdout)["partitiontable"] if listed.returncode == 0 else {}
     partitions = table.get("partitions", [])
-    if [each.get("name") for each in partitions] != ["curve-wal", "curve-data"]:
-        return None
-    return int(partitions[1]["start"] * table["sectorsize"])
+    names = [each.get("name") for each in partitions]
+    if names != ["curve-wal", "curve-data"] * (len(names) // 2):
+        return []
+    return [int(each["start"] * table["sectorsize"]) for each in partitions[1::2]]
 
 
 def whole_disk(partition: Path) -> Path:
@@ -72,32 +80,37 @@ def device_bytes(device: Path) -> int:
     return 512 * int((sysfs_dir(device) / "size").read_text())
 
 
-def extend_data_partition(device: Path) -> None:
-    """Moves its end to that of the disk, which may be in use. Raises CurveError, OSError."""
+def extend_data_partition(device: Path, position: int) -> None:
+    """Moves the last store's end to that of the disk, which may be in use. Raises CurveError,
+    OSError.
+    """
+    number = str(2 * position + 2)
     options = ("--quiet", "--lock", "--no-reread", "--no-tell-kernel")
     run_program("sfdisk", *options, "--relocate", "gpt-bak-std", device)
-    run_program("sfdisk", *options, "--wipe-partitions=never", "-N", "2", device, stdin=", +\n")
-    run_program("partx", "--update", "--nr", "2", device)
+    run_program("sfdisk", *options, "--wipe-partitions=never", "-N", number, device, stdin=", +\n")
+    run_program("partx", "--update", "--nr", number, device)
     _wait_for_udev()
 
 
-def find_partitions(layout: Layout, device: Path) -> tuple[Path, Path]:
-    """Returns the stable names of the WAL and the data partition. Raises CurveError."""
+def find_partitions(layout: Layout, device: Path, disk: DiskRecord) -> tuple[Path, Path]:
+    """Returns the stable names of the store's WAL and data partition. Raises CurveError."""
     _wait_for_udev()
-    if len(_partitions(device)) != 2:
+    if len(_partitions(device)) != 2 * disk.store_count:
         run_program("partx", "--update", device)
         _wait_for_udev()
     found = _partitions(device)
-    if len(found) != 2 or not all(path.is_block_device() for path in found):
+    if len(found) != 2 * disk.store_count or not all(path.is_block_device() for path in found):
         raise UnavailableError(
-            f"The two partitions of {device} have not appeared in /dev.",
+            f"The partitions of {device} have not appeared in /dev.",
             f"Check `lsblk {device}`, and repeat the command.",
         )
-    return stable_name(layout, found[0]), stable_name(layout, found[1])
+    wal, data = found[2 * disk.position :][:2]
+    return stable_name(layout, wal), stable_name(layout, data)
 
 
 def _partitions(device: Path) -> list[Path]:
-    return sorted(Path("/dev", each.parent.name) for each in sysfs_dir(device).glob("*/partition"))
+    numbers = sorted(sysfs_dir(device).glob("*/partition"), key=lambda file: int(file.read_text()))
+    return [Path("/dev", file.parent.name) for file in numbers]
 
 
 def _wait_for_udev() -> None:

@@ -16,12 +16,16 @@ from curve_py.files import write_durably
 
 
 class DiskRecord(BaseModel):
+    """One store and its disk. A whole disk with several stores has a record for each."""
+
     number: int
     # A whole disk is partitioned. A device is any other block device, and its WAL is a file.
     kind: Literal["disk", "device", "directory"]
     path: Path
-    size_bytes: int  # of the block device, or of the data file in a directory
+    size_bytes: int  # its share of the block device, or the data file in a directory
     table_id: str = ""  # UUID of a whole disk's partition table
+    store_count: int = 1  # for which a whole disk is divided
+    position: int = 0  # of this store's two partitions among those of the others
     initialized: bool = False
     is_standing_by: bool = False  # `curve disk grow` has begun a maintenance, and is to end it
     taken_back: str = ""  # the id of the store that was on it already; it is never formatted
@@ -29,6 +33,15 @@ class DiskRecord(BaseModel):
     @property
     def service(self) -> str:
         return f"chunkserver-{self.number}"
+
+    @property
+    def is_last(self) -> bool:
+        """Whether the free space of a disk that has grown lies behind this store."""
+        return self.position == self.store_count - 1
+
+    def shares_disk_with(self, other: DiskRecord) -> bool:
+        """Also true for itself."""
+        return self is other or (self.store_count > 1 and self.table_id == other.table_id)
 
 
 class MetaserverRecord(BaseModel):

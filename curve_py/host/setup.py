@@ -53,6 +53,7 @@ class Options:
     name: str
     zone: str
     start: bool
+    stores_per_disk: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,7 +251,12 @@ class Setup:
     def _plan_disks(self, record: HostRecord) -> list[DiskRecord]:
         options = self._options
         disks = plan_disks(
-            self._layout, record.disks, options.disks, options.size_bytes, record.cluster_id
+            self._layout,
+            record.disks,
+            options.disks,
+            options.size_bytes,
+            record.cluster_id,
+            options.stores_per_disk,
         )
         for disk in disks:
             if not disk.initialized:

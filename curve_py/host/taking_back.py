@@ -38,6 +38,13 @@ def check_taken_back(cluster: Cluster, disks: Sequence[DiskRecord]) -> dict[int,
 
 def _known(cluster: Cluster, disk: DiskRecord) -> ChunkserverInfo | None:
     store = next((s for s in cluster.chunkservers() if s.store_id == disk.taken_back), None)
+    if store and store.life == "removed" and disk.store_count > 1:
+        raise ConflictError(
+            f"Partition {2 * disk.position + 2} of {disk.path} holds the store {store.store_id}, "
+            "which was removed from the cluster.",
+            "To use it for a new store, erase that partition alone, which `lsblk` names: "
+            "dd if=/dev/zero of=PARTITION bs=1M count=1 conv=fsync",
+        )
     if store and store.life == "removed":
         raise ConflictError(
             f"{disk.path} holds the store {store.store_id}, which was removed from the cluster.",

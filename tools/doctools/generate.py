@@ -10,7 +10,7 @@ stand on exactly one page, so a new command or service cannot be left out of the
 
 A sentence or a table cell states a limit between two markers, any number of times:
 
-    A host takes up to <!--limit:host_disks-->99<!--/--> disks.
+    A host takes up to <!--limit:host_disks-->99<!--/--> stores.
 
 limit_values.py has these values. A marker must not begin a line or a list item, because Markdown
 would then take the rest of the line for HTML.

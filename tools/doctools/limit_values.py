@@ -22,7 +22,7 @@ from curve_py.cli.cluster.dashboard import _VALID_SECONDS_MAX as TOKEN_SECONDS_M
 from curve_py.cli.metadata.restore import _BACKUP_BYTES_MAX as COMPRESSED_BYTES_MAX
 from curve_py.client.findings import NEARLY_FULL_PERCENT
 from curve_py.host.disks import _DEVICE_BYTES_MIN
-from curve_py.host.layout import DISKS_MAX
+from curve_py.host.layout import DISKS_MAX, STORES_PER_DISK_MAX
 from curve_py.host.memory_check import RESERVED_BYTES
 from curve_py.luks import header, passphrase
 from curve_py.service.auth import WINDOW_MS
@@ -73,6 +73,7 @@ def _stores() -> dict[str, str]:
         "fence_bytes": count(constant("copyset/state/fences.h", "kEncodedBytes")),
         "fence_space": format_size(share_bytes * constant(fences, "kAdmittedShares")),
         "host_disks": count(DISKS_MAX),
+        "stores_per_disk": count(STORES_PER_DISK_MAX),
         "nearly_full": f"{NEARLY_FULL_PERCENT} %",
         "region": format_size(types.REGION_CHUNKS * types.CHUNK_BYTES),
         "repair_attempts": count(constant(reconciler, "kReconcileAttemptsMax")),

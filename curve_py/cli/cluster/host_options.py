@@ -30,6 +30,10 @@ MoreDisks = Annotated[list[Path] | None, typer.Argument(hidden=True, metavar="PA
 SizeOption = Annotated[
     str, _option("--size", "S", "Size of a store in a directory. Default: its own file system.")
 ]
+StoresPerDiskOption = Annotated[
+    int | None,
+    _option("--stores-per-disk", "N", "Divide a whole disk into N stores, each with a thread."),
+]
 DiskClassOption = Annotated[
     str, _option("--disk-class", "C", "Class of these disks. Default: nvme, ssd or hdd, detected.")
 ]

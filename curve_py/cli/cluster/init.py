@@ -23,6 +23,7 @@ def run(
     disk: shared.DiskOption = None,
     size: shared.SizeOption = "",
     disk_class: shared.DiskClassOption = "",
+    stores_per_disk: shared.StoresPerDiskOption = None,
     address: shared.AddressOption = "",
     name: shared.NameOption = "",
     zone: shared.ZoneOption = "",
@@ -49,7 +50,16 @@ def run(
     authority = read_authority(ca_cert, ca_key)
     output, layout, seconds = Output(json), Layout(root), shared.valid_seconds(valid_for)
     disks, size_bytes = shared.all_disks(disk, more_disks), parse_size(size) if size else None
-    options = Options(disks, size_bytes, disk_class, address, name, zone, start=not no_start)
+    options = Options(
+        disks,
+        size_bytes,
+        disk_class,
+        address,
+        name,
+        zone,
+        start=not no_start,
+        stores_per_disk=stores_per_disk,
+    )
     outcome = Setup(layout, options, output.note).init(
         strict=not is_open, data_tls=data_tls, authority=authority
     )

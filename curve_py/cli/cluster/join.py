@@ -28,6 +28,7 @@ def run(
     disk: shared.DiskOption = None,
     size: shared.SizeOption = "",
     disk_class: shared.DiskClassOption = "",
+    stores_per_disk: shared.StoresPerDiskOption = None,
     address: shared.AddressOption = "",
     name: shared.NameOption = "",
     zone: shared.ZoneOption = "",
@@ -67,7 +68,16 @@ def run(
     parsed = None if token is None else JoinToken.parse(token)
     output = Output(json)
     disks, size_bytes = shared.all_disks(disk, more_disks), parse_size(size) if size else None
-    options = Options(disks, size_bytes, disk_class, address, name, zone, start=not no_start)
+    options = Options(
+        disks,
+        size_bytes,
+        disk_class,
+        address,
+        name,
+        zone,
+        start=not no_start,
+        stores_per_disk=stores_per_disk,
+    )
     outcome = Setup(Layout(root), options, output.note).join(
         parsed, metaserver=metaserver, replaces=replace_metaserver, pool=not no_pool
     )

@@ -27,16 +27,20 @@ def run(
 ) -> None:
     """Let a store use the space that its disk, partition or file system has gained.
 
-    Its chunkserver restarts for that, while the other replicas serve.
+    Its chunkserver restarts for that, while the other replicas serve. Of several stores on one
+    disk, the last one grows.
     """
     from curve_py.host.disks import live_disks  # too slow for a --help
     from curve_py.host.growing import grow_disk
     from curve_py.host.host import open_host
-    from curve_py.host.own_disks import find_disk
+    from curve_py.host.own_disks import find_disks, whole_disk_of
 
     output, size_bytes = Output(json), parse_size(size) if size else None
     with open_host(Layout(root), output.note, start=not no_start) as host:
-        disks = [find_disk(host, disk)] if disk else live_disks(host.layout, host.record.disks)
+        disks = live_disks(host.layout, host.record.disks)
+        if disk:
+            disks = whole_disk_of(host, find_disks(host, disk))
+        disks = [each for each in disks if each.is_last] or disks
         if size_bytes is not None and len(disks) > 1:
             raise InvalidError("--size is for one store.", "Name its directory.")
         grown = [grow_disk(host, each, size_bytes) for each in disks]

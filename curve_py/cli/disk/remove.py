@@ -20,17 +20,21 @@ def run(
     root: shared.RootOption = None,
     json: JsonOption = False,
 ) -> None:
-    """Move the replicas off a disk of this host, and end its chunkserver for good."""
+    """Move the replicas off a disk of this host, and end its chunkserver for good.
+
+    Of several stores on one disk, a name removes one, and the path removes all.
+    """
     from curve_py.host.host import open_host  # too slow for a --help
-    from curve_py.host.own_disks import find_disk
-    from curve_py.host.replacing import remove_disk
+    from curve_py.host.own_disks import find_disks
+    from curve_py.host.replacing import remove_disks
     from curve_py.host.retiring import Consent
 
     output = Output(json)
     with open_host(Layout(root), output.note, start=not no_start) as host:
-        found = find_disk(host, disk)
-        remove_disk(host, found, Consent(lost, accept_risk))
+        found = find_disks(host, disk)
+        remove_disks(host, found, Consent(lost, accept_risk))
+    services, path = [each.service for each in found], found[0].path
     output.result(
-        {"service": found.service, "path": str(found.path)},
-        f"{found.service} is removed, and Curve no longer uses {found.path}.",
+        {"service": services[0], "services": services, "path": str(path)},
+        *(f"{service} is removed, and no longer uses {path}." for service in services),
     )

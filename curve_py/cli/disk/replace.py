@@ -22,6 +22,7 @@ def run(
     ],
     size: shared.SizeOption = "",
     disk_class: shared.DiskClassOption = "",
+    stores_per_disk: shared.StoresPerDiskOption = None,
     erase: Annotated[
         bool, typer.Option("--erase", help="NEW holds the broken store of OLD: destroy that.")
     ] = False,
@@ -39,18 +40,25 @@ def run(
 
     output = Output(json)
     size_bytes = parse_size(size) if size else None
-    wanted = NewDisk(new, size_bytes, disk_class and parse_disk_class(disk_class), erase)
+    wanted = NewDisk(
+        new, size_bytes, disk_class and parse_disk_class(disk_class), erase, stores_per_disk
+    )
     with open_host(Layout(root), output.note, start=not no_start) as host:
-        disk = replace_disk(host, old, wanted)
+        disks = replace_disk(host, old, wanted)
+        services, path = [disk.service for disk in disks], disks[0].path
+        names = " and ".join(services)
         is_started = host.services.uses_systemd
         if not is_started:
-            sentence = (
-                f"Start {disk.service}, and then repeat this command if the old one still runs."
-            )
+            sentence = f"Start {names}, and then repeat this command if the old one still runs."
         elif wait:
             await_rebuild(host)
-            sentence = f"{disk.service} runs on {disk.path}, and has replaced the old disk."
+            sentence = f"{path} has replaced the old disk, and runs {names}."
         else:
-            sentence = f"{disk.service} runs on {disk.path}. See: curve task list --follow"
-    fields = {"service": disk.service, "path": str(disk.path), "started": is_started}
-    output.result({**fields, "command": host.services.command(disk.service)}, sentence)
+            sentence = f"{path} runs {names}. See: curve task list --follow"
+    fields = {
+        "service": services[0],
+        "services": services,
+        "path": str(path),
+        "started": is_started,
+    }
+    output.result({**fields, "command": host.services.command(services[0])}, sentence)

@@ -116,8 +116,9 @@ def test_a_host_joins_with_a_whole_disk_and_adds_a_partition(first, new_disk, se
     with pytest.raises(CurveError, match="holds a Curve store"):
         plan_disks(first.layout, [], [link], None)
     run_program("wipefs", "--all", disk)
-    write_table(*plan_disks(first.layout, [], [Path(disk)], None))
-    assert not any(map(holds_store, find_partitions(first.layout, Path(disk))))
+    [planned] = plan_disks(first.layout, [], [Path(disk)], None)
+    write_table(planned)
+    assert not any(map(holds_store, find_partitions(first.layout, Path(disk), planned)))
 
 
 def test_one_bad_disk_leaves_all_disks_and_the_host_unchanged(refused, new_disk, tmp_path):
