@@ -60,6 +60,7 @@ class Share:
         self._step: asyncio.Task[Any] | None = None
         self._is_device_slow = False  # a read has been waiting for a moment
         self._is_stalled = False  # and for SILENCE_SECONDS
+        self._probed_at = 0.0  # when the last read began that the device has answered
         self._faults = 0
 
     async def run(self) -> None:
@@ -128,21 +129,30 @@ class Share:
             await self._start_and_watch()
 
     async def _keep_address(self, address: str) -> None:
-        """It is left to expire while the device is silent: another server may have the share."""
+        """It is left to expire while the device is silent: another server may have the share.
+
+        Once it has expired, as it also does while this process is frozen, it returns only after a
+        new read has shown that the device is not fenced. Otherwise this node would draw the clients
+        away from its successor, and they would lose their locks.
+        """
         held_at = time.monotonic()
         announce_until = held_at + _ANNOUNCE_SECONDS
         while True:
             await asyncio.sleep(_PROBE_SECONDS)
-            now = time.monotonic()
-            if self._is_stalled:
+            now, expires_at = time.monotonic(), held_at + floating.LIFETIME_SECONDS
+            if self._is_stalled or self._probed_at < expires_at <= now:
                 announce_until = now + _ANNOUNCE_SECONDS
                 continue
             try:
-                index, held_at = await floating.hold(address), now
+                index = await floating.hold(address)
             except CurveError:  # for example while the node's other addresses change
-                if now < held_at + floating.LIFETIME_SECONDS:
+                if now < expires_at:
                     continue
                 raise
+            if time.monotonic() > now + floating.LIFETIME_SECONDS:  # frozen during the renewal
+                await floating.release(address)
+                continue
+            held_at = now
             if now < min(announce_until, self._record.confirmed_at + 2 * _PROBE_SECONDS):
                 floating.announce(address, index)
 
@@ -281,7 +291,9 @@ class Share:
             self._record.tell(failure=failure)
             await asyncio.Future()
 
+        began = time.monotonic()
         await first_of(probe, report_silence())
+        self._probed_at = began
         if self._is_stalled:
             _log.info("the volume answers again", extra={"share": self._record.name})
             self._record.tell(failure="")

@@ -12,6 +12,7 @@ import os
 import signal
 import subprocess
 import threading
+import time
 from pathlib import Path
 
 import pytest
@@ -133,6 +134,15 @@ def assert_nothing_is_left(node, share):
     assert share.floating_address not in node.addresses()
 
 
+def assert_address_stays_away(shares, share, node):
+    """Lets a frozen server go on before it can learn that it has lost the share."""
+    eventually(lambda: share.floating_address not in node.addresses())
+    shares.networks.cut([node.node_id], [SERVERS])
+    send(node.processes(), signal.SIGCONT)
+    time.sleep(2)  # two of its renewals
+    assert share.floating_address not in node.addresses()
+
+
 def test_a_mounted_share_is_not_deleted(shares, share):
     stranger = shares.mount(share, SERVERS)
     stranger.renew()  # has a lease, but is not admitted
@@ -227,6 +237,8 @@ def test_a_server_that_is_only_cut_off_or_frozen_is_fenced(shares, share, fault)
             stale.stdin.close()
             outside.advances()
             assert_locked(shares, share, outside)
+            if fault == "frozen":
+                assert_address_stays_away(shares, share, first)
         finally:
             send(frozen, signal.SIGCONT)
             shares.networks.heal()
