@@ -132,6 +132,7 @@ def test_the_suites_are_installed(installed):
 
 
 @pytest.mark.parametrize(("path", "jobs"), [("nbd", 1), ("device", 2)])
+@pytest.mark.long
 def test_the_benchmark_runs_with_the_fio_of_the_distribution(installed, path, jobs):
     done = installed.bench(f"{SUITE}numjobs={jobs}\n", "--json", "a.json", "--html", "a.html")
     assert f"(path: {path})" in done.stdout
