@@ -25,11 +25,14 @@ def other(tmp_path):
     machine.stop()
 
 
-def stop(machine, disk, *numbers):
-    """A killed server's ring holds its partitions a moment longer."""
+def stop(machine, *numbers):
     machine.stop(*(f"chunkserver-{number}" for number in numbers))
-    for number in numbers:
-        for path in (f"{disk}p{2 * number - 1}", f"{disk}p{2 * number}"):
+
+
+def await_release(disk, *positions):
+    """A killed server's ring holds its partitions a moment longer."""
+    for position in positions:
+        for path in (f"{disk}p{2 * position + 1}", f"{disk}p{2 * position + 2}"):
             eventually(
                 lambda path=path: os.close(os.open(path, os.O_RDONLY | os.O_EXCL)) is None,
                 retry_on=OSError,
@@ -78,7 +81,8 @@ def test_stores_share_a_disk_and_never_a_copyset(second, other, new_disk, tmp_pa
     first_ids = store_ids(other)
 
     # A reinstalled host takes both stores back, and the last one grows with the disk.
-    stop(other, disk, 1, 2)
+    stop(other, 1, 2)
+    await_release(disk, 0, 1)
     shutil.rmtree(other.layout.root)
     os.truncate(tmp_path / "disk-0.img", 1536 << 20)
     run_program("losetup", "--set-capacity", disk)
@@ -98,7 +102,8 @@ def test_stores_share_a_disk_and_never_a_copyset(second, other, new_disk, tmp_pa
 
         # One store is removed and made anew, while the other serves from the same disk.
         assert other.curve("disk", "remove", "chunkserver-1")["services"] == ["chunkserver-1"]
-        stop(other, disk, 1)
+        stop(other, 1)
+        await_release(disk, 0)
         assert [bool(each) for each in find_stores(Path(disk))] == [False, True]
         other.set_up("join", "--disk", disk)
         second.wait_for_stores(2)
@@ -117,7 +122,20 @@ def test_stores_share_a_disk_and_never_a_copyset(second, other, new_disk, tmp_pa
         with cluster.volumes().open("data") as volume:
             assert volume.read(0, 4096) == b"1" * 4096
 
-        # Stores that are only stopped are not taken for a dead disk.
-        other.stop("chunkserver-3", "chunkserver-4")
+        # Both stores break. With one replica, they can be given up only if they hold nothing.
+        cluster.volumes().delete("data")
+        eventually(lambda: cluster.delete_pool("default") or True, retry_on=CurveError)
+        stop(other, 1, 2, 3, 4)
+        await_release(successor, 0, 1)
         eventually(lambda: all(store.state != "up" for store in cluster.chunkservers()))
-        assert "--erase" in other.refusal("disk", "replace", successor, successor)
+
+        # One of them is made anew on the same disk.
+        before = store_ids(other)
+        other.curve("disk", "replace", "chunkserver-4", successor, "--erase")
+        assert [each in before for each in store_ids(other)] == [True, False]
+
+        # The disk dies, and a blank one appears at its path.
+        run_program("wipefs", "--all", successor)
+        assert len(other.curve("disk", "replace", successor, successor)["services"]) == 2
+        other.set_up("join")
+        assert not {store["store_id"] for store in second.wait_for_stores(2)} & set(before)
