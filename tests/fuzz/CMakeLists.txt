@@ -6,7 +6,7 @@ function(curve_fuzz name)
   target_link_options(${name} PRIVATE -fsanitize=fuzzer)
 endfunction()
 
-curve_fuzz(frame_fuzz DEPS wire base)
+curve_fuzz(frame_fuzz DEPS wire io_sim base)
 curve_fuzz(access_fuzz DEPS client wire io_sim base)
 curve_fuzz(decoders_fuzz DEPS copyset replica client wal raft base io_sim)
 curve_fuzz(requests_fuzz DEPS copyset replica chunkstore raft wal wire io_sim base)
