@@ -253,9 +253,10 @@ class Board:
             self.apart(copyset_id, source, [store], FailureDomain.CHUNKSERVER)
         )
 
-    def candidates(self, copyset_id: int, percent_max: float) -> list[Store]:
-        """Who could get a replica: usable, no member, nothing left of an earlier one, has room, was
-        not given up as a target of this copyset lately.
+    def candidates(self, copyset_id: int, source: bytes, percent_max: float) -> list[Store]:
+        """Who could get the replica of `source`, or a further one: usable, no member, on no other
+        member's disk, nothing left of an earlier one, has room, was not given up as a target of
+        this copyset lately.
         """
         size = self.size_of(copyset_id)
         no_more = {*self.members[copyset_id], *self._barred.get(copyset_id, ())}
@@ -265,6 +266,7 @@ class Board:
             if 100 * (store.used_bytes + size) <= percent_max * store.capacity_bytes
             and store.chunkserver.store_id not in no_more
             and copyset_id not in store.view.reported
+            and self.fits_disk(copyset_id, source, store)
         ]
 
     def is_barred(self, copyset_id: int, store: Store) -> bool:
@@ -280,7 +282,7 @@ class Board:
         rest = [self.stores[store_id] for store_id in self._rest(copyset_id, source)]
         zones, servers = {store.zone for store in rest}, {store.server for store in rest}
         return min(
-            (store for store in candidates if self.fits_disk(copyset_id, source, store)),
+            candidates,
             key=lambda store: (
                 store.doubted,
                 store.zone in zones,

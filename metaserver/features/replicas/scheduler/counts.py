@@ -39,7 +39,7 @@ def _add_one(draft: Draft, copyset_id: int) -> None:
     board, level = draft.board, draft.tables.pools[copyset_id >> 32].failure_domain
     draft.looks += len(board.usable)
     missing, full = draft.missing(copyset_id), draft.limits.full_percent
-    fitting = board.apart(copyset_id, b"", board.candidates(copyset_id, full), level)
+    fitting = board.apart(copyset_id, b"", board.candidates(copyset_id, b"", full), level)
     why = _why(draft, copyset_id)
     if len({domain_of(store.chunkserver, level) for store in fitting}) < missing:
         lack = f"too few other {level}s have a chunkserver that is up and has free space"

@@ -114,8 +114,7 @@ def _rebuild(draft: Draft, copyset_id: int, source: Store, reason: MoveReason, w
         return
     draft.looks += len(draft.board.usable)
     unformed = set(draft.tables.unformed_for(copyset_id))
-    candidates = draft.board.candidates(copyset_id, draft.limits.replace_percent)
-    candidates = [s for s in candidates if draft.board.fits_disk(copyset_id, source.store_id, s)]
+    candidates = draft.board.candidates(copyset_id, source.store_id, draft.limits.replace_percent)
     formed = [store for store in candidates if store.store_id not in unformed]
     target = draft.board.best_target(copyset_id, source.store_id, formed, draft.limits.full_percent)
     if target is None:

@@ -68,9 +68,8 @@ def _roomier(
     spread = draft.board.spread_of(draft.board.members[copyset_id])
     fitting = [
         store
-        for store in draft.board.candidates(copyset_id, limit)
+        for store in draft.board.candidates(copyset_id, source.store_id, limit)
         if draft.board.spread_with(copyset_id, source.store_id, store.store_id) >= spread
         and not store.doubted
-        and draft.board.fits_disk(copyset_id, source.store_id, store)
     ]
     return min(fitting, key=lambda s: (s.percent_with(size), s.store_id), default=None)

@@ -41,7 +41,8 @@ def _move_to_class(draft: Draft, copyset_id: int, source: Store) -> None:
     """The replica is intact, so it waits rather than share a failure domain with another."""
     board, pool = draft.board, draft.tables.pools[copyset_id >> 32]
     draft.looks += len(board.usable)
-    trusted = (s for s in board.candidates(copyset_id, draft.limits.full_percent) if not s.doubted)
+    candidates = board.candidates(copyset_id, source.store_id, draft.limits.full_percent)
+    trusted = (store for store in candidates if not store.doubted)
     fitting = board.apart(copyset_id, source.store_id, trusted, pool.failure_domain)
     target = board.best_target(copyset_id, source.store_id, fitting, draft.limits.full_percent)
     why = f"pool '{pool.name}' is limited to the disk class '{pool.settings.disk_class}'"
@@ -115,7 +116,7 @@ def _widen_one(draft: Draft, copyset_id: int) -> bool:
     best = draft.board.spread_of(draft.board.members[copyset_id])
     found: tuple[Store, Store] | None = None
     for store_id in draft.board.members[copyset_id]:
-        candidates = draft.board.candidates(copyset_id, draft.limits.fill_percent)
+        candidates = draft.board.candidates(copyset_id, store_id, draft.limits.fill_percent)
         trusted = (store for store in candidates if not store.doubted)
         full = draft.limits.full_percent
         target = draft.board.best_target(copyset_id, store_id, trusted, full)
