@@ -114,12 +114,13 @@ class Network:
         parent = os.getpid()
 
         def relay() -> None:
+            os.setsid()  # the parent needs the network while it cleans up after Ctrl-C
             ctypes.CDLL(None).prctl(_PR_SET_TIMERSLACK, 1, 0, 0, 0)
             _relay(
                 self._tun, hosts, lambda _: round_trip_seconds / 2, lambda: os.getppid() == parent
             )
 
-        child = multiprocessing.get_context("fork").Process(target=_until_killed, args=(relay,))
+        child = multiprocessing.get_context("fork").Process(target=relay)
         child.start()
         try:
             yield
@@ -209,12 +210,6 @@ def _route_to(host: _Host) -> str:
 
 def _route_from(host: _Host) -> str:
     return f"default dev tun0 src {host.address}"
-
-
-def _until_killed(work: Callable[[], None]) -> None:
-    """The parent needs the network while it cleans up after a signal from the terminal."""
-    os.setsid()
-    work()
 
 
 def _relay(
