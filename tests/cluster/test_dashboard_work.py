@@ -1,5 +1,6 @@
 """Routine work in the dashboard, with keys of several roles, against a real cluster."""
 
+import contextlib
 import os
 import shutil
 import time
@@ -19,6 +20,7 @@ from harness.keyed_cluster import keyed_cluster
 from harness.mirror_sites import Site, sync
 from playwright.sync_api import expect
 
+from curve_py.errors import CorruptError
 from curve_py.service.tokens import issue_token
 
 pytestmark = needs_chromium
@@ -115,7 +117,9 @@ def test_a_failed_load_says_so_and_is_retried(page, cluster, tmp_path):
     for path in (tmp_path / "broken/data").rglob("*"):
         if path.is_file() and path.suffix != ".index":
             path.unlink()
-    task_id = root.backups().restore("source@1", "stuck", (tmp_path / "broken").as_uri()).load_id
+    with contextlib.suppress(CorruptError):  # the call reports a load that fails at once
+        root.backups().restore("source@1", "stuck", (tmp_path / "broken").as_uri())
+    task_id = root.volumes().get("stuck").load_id
     follow(page, "Volumes")
     expect(row(page, "stuck")).to_contain_text("load failed")
     expect(row(page, "stuck")).not_to_contain_text("loading")
