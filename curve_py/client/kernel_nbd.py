@@ -129,9 +129,12 @@ def free_numbers() -> list[int]:
 def connect(number: int, uuid: str, size: int, flags: int, sector_bytes: int) -> int:
     """Makes the device; our end of its connection. `flags`: the protocol's transmission flags.
     Raises BusyError when somebody has it, CurveIoError, UnsupportedError.
+
+    The device gets its size last. udev reads it from then on, and the kernel would not change the
+    time limit until that read is answered, which happens only after this call.
     """
     fields = {
-        "NBD_ATTR_SIZE_BYTES": size,
+        "NBD_ATTR_SIZE_BYTES": 0,
         "NBD_ATTR_BLOCK_SIZE_BYTES": sector_bytes,
         "NBD_ATTR_SERVER_FLAGS": flags,
         "NBD_ATTR_CLIENT_FLAGS": 0,
@@ -143,6 +146,7 @@ def connect(number: int, uuid: str, size: int, flags: int, sector_bytes: int) ->
             _ask(_CONNECT, _named(number, uuid) | fields, theirs.fileno())
             _look_again_after(number, _LOOK_AGAIN_MS)
             _make_node(number)
+            resize(number, uuid, size)
         except BaseException:
             ours.close()
             raise

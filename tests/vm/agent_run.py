@@ -26,7 +26,7 @@ GUEST_SECONDS = 2400
 STEPS_MIN = {
     "agent": 13,
     "nbd": 13,
-    "limits": 9,
+    "limits": 10,
     "ext4_growth": 1,
     "passthrough": 12,
     "ublk": 25,

@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness.wait import eventually
@@ -26,6 +27,7 @@ from curve_py.client.agent import AgentClient
 from curve_py.proto import agent_pb2 as pb
 
 DEAD_SECONDS = 2  # in place of ten minutes
+NBD_REQUEST_MAGIC = bytes.fromhex("25609513")
 
 
 def number_of(device: pb.Device) -> int:
@@ -48,6 +50,26 @@ def start_unanswered_read(device: pb.Device) -> subprocess.Popen[bytes]:
         pause_seconds=0.5,
     )
     return reader
+
+
+def connect_under_an_eager_reader() -> None:
+    """udev reads a device as soon as it has a size, which may be before the agent serves it."""
+    number = kernel_nbd.free_numbers()[0]
+    script = """echo
+        until read sectors </sys/block/$0/size && ((sectors)); do read -t 0.005; done
+        read -n 1 </dev/$0"""
+    command = ["chrt", "--fifo", "1", "bash", "-c", script, f"nbd{number}"]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
+    with subprocess.Popen(command, **pipes) as reader, ThreadPoolExecutor() as pool:
+        reader.stdout.readline()
+        try:
+            connecting = pool.submit(kernel_nbd.connect, number, "eager", MIB, 1, 4096)
+            eventually(connecting.done, "the connect waits for the read", seconds=60)
+            with open(connecting.result(), "rb", buffering=0) as connection:
+                assert connection.read(4) == NBD_REQUEST_MAGIC
+        finally:
+            kernel_nbd.disconnect(number)
+            reader.kill()
 
 
 def waits_for_requests(pid: int) -> bool:
@@ -198,6 +220,7 @@ def main() -> None:
     os.chdir("/")
     say(f"NOTE kernel {os.uname().release}")
     step("the module is loaded", load_module)
+    step("a device that is read at once is still made", connect_under_an_eager_reader)
     step("cluster", lambda: start_cluster("128MiB"))
     agent = step("agent", start_agent)
     holder = holder_pid()
