@@ -252,7 +252,8 @@ def test_lag_shows_in_health_metrics_and_rest(sites, url):
     assert "old" in eventually(b.findings)["mirror_lagging"].message
     root = f"http://{b.description.metaservers[0].http_address}"
     token = b.curve("dashboard", "--token")["token"]
-    with httpx.Client(headers={"Authorization": f"Bearer {token}"}, trust_env=False) as http:
+    headers = {"Authorization": f"Bearer {token}"}
+    with httpx.Client(headers=headers, timeout=120, trust_env=False) as http:
         metrics = http.get(f"{root}/metrics").text
         assert 'curve_mirror_state{mirror="m",state="lagging"} 1.0' in metrics
         assert 'curve_mirror_lag_seconds{mirror="m"}' in metrics

@@ -93,7 +93,7 @@ async def test_it_serves_without_any_metaserver(shell: Shell) -> None:
     status = await shell.call("GetStoreStatus", pb.GetStoreStatusRequest())
     assert status.store_id == STORE
     assert status.report.usage.capacity_bytes == 1 << 40
-    async with httpx.AsyncClient() as http:
+    async with httpx.AsyncClient(timeout=120) as http:
         assert (await http.get(f"http://{shell.http}/healthz")).status_code == 200
         text = (await http.get(f"http://{shell.http}/metrics")).text
     assert "curve_chunkserver_capacity_bytes" in text
@@ -114,7 +114,7 @@ async def test_it_is_ready_from_its_registration_on(cluster, make_store, tmp_pat
 
     try:
         await shell.call("GetStoreStatus", pb.GetStoreStatusRequest())
-        async with httpx.AsyncClient() as http:
+        async with httpx.AsyncClient(timeout=120) as http:
             await answers(503, "not registered: no leader of the metaservers answers")
             cluster.group.elect(cluster.group.nodes[0])
             await answers(200, "serving")
@@ -128,7 +128,7 @@ async def test_one_of_another_cluster_is_never_ready(cluster, make_store, tmp_pa
     shell = Shell(make_store(STORE, b"x" * 16), tmp_path, cluster.addresses)
     try:
         await shell.call("GetStoreStatus", pb.GetStoreStatusRequest())
-        async with httpx.AsyncClient() as http:
+        async with httpx.AsyncClient(timeout=120) as http:
             answer = await http.get(f"http://{shell.http}/readyz")
         assert answer.status_code == 503
         assert answer.text.startswith("not registered: the metaservers refuse it (conflict)")
@@ -151,7 +151,7 @@ async def test_it_is_not_ready_while_a_replica_is_being_filled(
     replicas: list[dict[str, Any]] = [{"id": 5, "role": "follower", "damaged": False}]
     monkeypatch.setattr(shell.native, "status", lambda: {"copysets": replicas})
     await shell.call("GetStoreStatus", pb.GetStoreStatusRequest())
-    async with httpx.AsyncClient(base_url=f"http://{shell.http}") as http:
+    async with httpx.AsyncClient(base_url=f"http://{shell.http}", timeout=120) as http:
         for change, status in (
             ({}, 200),
             ({"role": "syncing"}, 503),

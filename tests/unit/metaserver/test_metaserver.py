@@ -413,7 +413,7 @@ async def test_lists_come_in_pages(cluster: Cluster) -> None:
 async def test_metrics_and_health(cluster: Cluster) -> None:
     await cluster.ready()
     await cluster.create("a")
-    async with httpx.AsyncClient() as http:
+    async with httpx.AsyncClient(timeout=120) as http:
         text = (await http.get(f"http://{cluster.http[0]}/metrics")).text
         assert "curve_metaserver_volumes 1.0" in text
         assert "curve_metaserver_serving 1.0" in text

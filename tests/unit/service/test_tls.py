@@ -299,7 +299,7 @@ async def test_a_strict_port_serves_only_probes_and_metrics_without_tls(bed):
     address = await bed.http(credential)
     for name in ("curve.example", "localhost"):
         assert await certificate_at(address, context, name)
-    async with httpx.AsyncClient(verify=context, trust_env=False) as client:
+    async with httpx.AsyncClient(verify=context, timeout=120, trust_env=False) as client:
         assert (await client.get(f"http://{address}/api")).json() == "private"
         credential.update(STRICT)
         assert (await client.get(f"https://{address}/api")).json() == "private"

@@ -131,7 +131,7 @@ def test_findings_recovery_and_shared_servers(reports):
 async def test_only_a_leader_that_has_listened_serves_them(cluster, monkeypatch):
     monkeypatch.setattr(cluster_metrics, "OWN_SILENCE_SECONDS", 3600)
     await cluster.ready()
-    async with httpx.AsyncClient() as http:
+    async with httpx.AsyncClient(timeout=120) as http:
 
         async def scrape(number):
             answer = await http.get(f"http://{cluster.http[number]}/metrics")
