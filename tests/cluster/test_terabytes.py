@@ -129,6 +129,8 @@ def test_a_check_of_a_thin_volume_compares_only_what_is_stored(store):
 
 @pytest.mark.long
 def test_a_deleted_volume_is_discarded(store):
+    for snapshot in list(store.cluster.snapshots().list()):  # it would keep the data
+        store.cluster.snapshots().delete(snapshot.name)
     store.wait_for_discards()
     before = store.device_counts().discarded_bytes
     store.delete_volume()
