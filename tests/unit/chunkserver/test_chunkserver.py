@@ -72,6 +72,16 @@ class Shell:
 
         return await eventually_async(answer, seconds=TEST_SECONDS)
 
+    async def readiness_once(self, beginning):
+        """It serves before it has registered if the metaservers are slow to answer."""
+        await self.call("GetStoreStatus", pb.GetStoreStatusRequest())
+        async with httpx.AsyncClient(timeout=120) as http:
+
+            async def ask():
+                return await http.get(f"http://{self.http}/readyz")
+
+            return await eventually_async(ask, holds=lambda got: got.text.startswith(beginning))
+
     async def close(self) -> None:
         self.stop.set()
         await self._channel.close()
@@ -127,11 +137,8 @@ async def test_it_is_ready_from_its_registration_on(cluster, make_store, tmp_pat
 async def test_one_of_another_cluster_is_never_ready(cluster, make_store, tmp_path):
     shell = Shell(make_store(STORE, b"x" * 16), tmp_path, cluster.addresses)
     try:
-        await shell.call("GetStoreStatus", pb.GetStoreStatusRequest())
-        async with httpx.AsyncClient(timeout=120) as http:
-            answer = await http.get(f"http://{shell.http}/readyz")
+        answer = await shell.readiness_once("not registered: the metaservers refuse it (conflict)")
         assert answer.status_code == 503
-        assert answer.text.startswith("not registered: the metaservers refuse it (conflict)")
     finally:
         await shell.close()
 
@@ -139,6 +146,7 @@ async def test_one_of_another_cluster_is_never_ready(cluster, make_store, tmp_pa
 @pytest.fixture
 async def registered(cluster, make_store, tmp_path):
     made = Shell(make_store(STORE, CLUSTER), tmp_path, cluster.addresses)
+    await made.readiness_once("serving")
     yield made
     await made.close()
 
