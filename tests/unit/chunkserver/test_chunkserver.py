@@ -116,20 +116,14 @@ async def test_it_is_ready_from_its_registration_on(cluster, make_store, tmp_pat
     shell = Shell(make_store(STORE, CLUSTER), tmp_path, cluster.addresses)
 
     async def answers(status, text):
-        async def matches():
-            answer = await http.get(f"http://{shell.http}/readyz")
-            return (answer.status_code, answer.text) == (status, f"{text}\n")
-
-        await eventually_async(matches)
+        assert (await shell.readiness_once(f"{text}\n")).status_code == status
 
     try:
-        await shell.call("GetStoreStatus", pb.GetStoreStatusRequest())
-        async with httpx.AsyncClient(timeout=120) as http:
-            await answers(503, "not registered: no leader of the metaservers answers")
-            cluster.group.elect(cluster.group.nodes[0])
-            await answers(200, "serving")
-            cluster.group.elect(None)
-            await answers(200, "serving, but no leader of the metaservers answers")
+        await answers(503, "not registered: no leader of the metaservers answers")
+        cluster.group.elect(cluster.group.nodes[0])
+        await answers(200, "serving")
+        cluster.group.elect(None)
+        await answers(200, "serving, but no leader of the metaservers answers")
     finally:
         await shell.close()
 
