@@ -8,6 +8,7 @@ has missed messages. Only the standard library. May block (disk).
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import socket
@@ -18,6 +19,17 @@ from node_agent import handover
 from node_agent.systemd_store import SystemdStore
 
 UNKNOWN = 0  # in place of attached_at_ms: the sender or the record did not say
+
+
+def pin_mount_namespace() -> None:
+    """Makes the kernel close this process's devices before it unmounts anything on its behalf.
+
+    The last process of a mount namespace unmounts its file systems as it exits, while its files are
+    still open. A killed agent would then wait for ever for writes to its own devices. A descriptor
+    of the namespace, which stays open, delays the unmounting until all files are closed.
+    """
+    with contextlib.suppress(FileNotFoundError):  # without /proc
+        os.open("/proc/self/ns/mnt", os.O_RDONLY)
 
 
 class Copy(NamedTuple):

@@ -28,7 +28,7 @@ from typing import Literal
 from curve_py.service import memory
 from curve_py.service.structured_log import set_up_logging
 from node_agent import handover, keeper, sockets
-from node_agent.descriptors import Descriptors, recorded_devices
+from node_agent.descriptors import Descriptors, pin_mount_namespace, recorded_devices
 from node_agent.followers import Followers
 from node_agent.handover import WORKER_MODULE
 from node_agent.signals import Signals
@@ -321,6 +321,7 @@ def main() -> int:
     # Inherited by a worker, but for the locking: the kernel may wait for it to write while it is
     # still starting. It says itself what is missing.
     memory.prepare()
+    pin_mount_namespace()
     with contextlib.suppress(ValueError, OSError):  # one descriptor for each device
         limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))

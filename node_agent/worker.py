@@ -36,6 +36,7 @@ from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.server import GRACE_SECONDS, check_socket_is_free, listen_unix, make_server
 from curve_py.service.structured_log import set_up_logging
 from node_agent import metrics
+from node_agent.descriptors import pin_mount_namespace
 from node_agent.devices import Devices
 from node_agent.handover import Claim, Holder
 from node_agent.host_orders import follow_orders
@@ -58,6 +59,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         settings = load_settings(AgentSettings, PROGRAM, "The node agent of Curve.", arguments)
         set_up_logging("agent", settings.log_level)
         settings.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        pin_mount_namespace()
         for sentence in memory.prepare():
             _log.warning("short of memory the devices may stand still", extra={"why": sentence})
         if login := Login.of_this_pod(settings.secret_file, settings.metaservers):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import select
 import signal
 import subprocess
 import threading
@@ -16,7 +17,7 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
-from harness.nodes.agent import Node, fails, fio, shell
+from harness.nodes.agent import WAIT_SECONDS, Node, fails, fio, shell
 from harness.wait import eventually
 
 from curve_py.client import AttachmentInfo, AttachMode, kernel_nbd
@@ -568,6 +569,31 @@ def test_an_agent_whose_holder_is_killed_too_finds_its_devices_lost(
         assert not attachments(cluster, volume)
     finally:
         node.close()
+
+
+@pytest.mark.parametrize("last", ["worker", "holder"])
+def test_a_killed_agent_ends_although_its_exit_unmounts_its_own_volume(cluster, volume, last):
+    """The agent is alone in a mount namespace, as the last process of a killed container is."""
+    node = Node(cluster.directory, "node-alone")
+    with contextlib.ExitStack() as undo:
+        undo.callback(node.close)
+        node.stop()
+        node.start(prefix=["unshare", "--mount"])
+        device = node.agent.attach(volume_name=volume).device
+        undo.callback(node.start)  # to detach the lost device
+        connection = shell(f"losetup -n -O BACK-MAJ:MIN {device}").partition(":")[2].strip()
+        abort = f"mount -t fusectl none /mnt && echo 1 >/mnt/{connection}/abort"
+        undo.callback(fails, f"unshare --mount sh -c '{abort}'")  # frees an agent that hangs
+        write = f"mkfs.ext4 -q {device} && mount {device} /mnt && echo dirty >/mnt/file"
+        shell(f"nsenter --target {node.holder.pid} --mount sh -c '{write}'")
+
+        order = [node.holder.pid, node.worker]
+        node.holder.send_signal(signal.SIGSTOP)  # or it would start another worker
+        for pid in order if last == "worker" else reversed(order):
+            with open(os.pidfd_open(pid)) as process:
+                os.kill(pid, signal.SIGKILL)
+                assert select.select([process], [], [], WAIT_SECONDS)[0], "it hangs in its exit"
+        node.holder.wait()
 
 
 @pytest.mark.long

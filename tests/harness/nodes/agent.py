@@ -13,6 +13,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 from curve_py.client.agent import AgentClient
@@ -67,11 +68,10 @@ class Node:
         self.uuids: list[str] = []  # of volumes that `loops` looks for
         self.start()
 
-    def start(self) -> None:
+    def start(self, prefix: Sequence[str] = ()) -> None:
         program = Path(sys.executable).parent / "curve-agent"
-        self.holder = subprocess.Popen(
-            [program, "--config", str(self.directory / "agent.toml")], stderr=self.log, cwd="/"
-        )
+        command = [*prefix, program, "--config", str(self.directory / "agent.toml")]
+        self.holder = subprocess.Popen(command, stderr=self.log, cwd="/")
         self.agent = AgentClient(self.directory / "agent.sock")
         eventually(self.answers, "the agent does not start: " + self._said())
 
