@@ -1,7 +1,13 @@
 """Headless Chromium, and the steps that tests of the dashboard take in it."""
 
 import contextlib
+import json
+import shlex
 import shutil
+import socket
+import sys
+import tempfile
+from pathlib import Path
 
 import pytest
 from playwright.sync_api import expect, sync_playwright
@@ -21,13 +27,28 @@ CHROMIUM_FLAGS = [
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 ]
 PATIENCE_MS = 60_000
+SECCOMP_RUN = Path(__file__).parents[3] / "tools/seccomp-run"
+
+
+def _launcher_without_netlink(directory):
+    """Chromium fails its requests when it sees the host's addresses change, as in other tests."""
+    is_netlink = {"index": 0, "op": "SCMP_CMP_EQ", "value": socket.AF_NETLINK}
+    is_route = {"index": 2, "op": "SCMP_CMP_EQ", "value": socket.NETLINK_ROUTE}
+    rule = {"names": ["socket"], "action": "SCMP_ACT_ERRNO", "args": [is_netlink, is_route]}
+    profile, launcher = Path(directory, "profile.json"), Path(directory, "chromium")
+    profile.write_text(json.dumps({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [rule]}))
+    command = shlex.join(map(str, [sys.executable, SECCOMP_RUN, profile, CHROMIUM]))
+    launcher.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+    launcher.chmod(0o755)
+    return launcher
 
 
 @contextlib.contextmanager
 def chromium():
     expect.set_options(timeout=PATIENCE_MS)
-    with sync_playwright() as playwright:
-        launched = playwright.chromium.launch(executable_path=CHROMIUM, args=CHROMIUM_FLAGS)
+    with sync_playwright() as playwright, tempfile.TemporaryDirectory() as directory:
+        launcher = _launcher_without_netlink(directory)
+        launched = playwright.chromium.launch(executable_path=launcher, args=CHROMIUM_FLAGS)
         yield launched
         launched.close()
 
