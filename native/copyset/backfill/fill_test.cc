@@ -131,14 +131,14 @@ TEST_F(Fill, AnAnswerToAnEarlierLifeIsNone) {
   std::vector<std::byte> sector(kSectorBytes);
   slow_disk(leader, 10 * kMillisecond, 1'500, "data");
   ASSERT_EQ(io(client::IoType::kRead, 0, sector), Code::kOk);
-  slow_disk(leader, kSlower * 400 * kMillisecond, 10'000, "data");  // 0.4 to 2.5 s a block
+  slow_disk(leader, 400 * kMillisecond, 10'000, "data");  // 0.4 to 2.5 s a block
   come_back();
   run_until([] {}, [&] { return status_of(behind).sync_bytes_total > 0; });
   wait(100 * kMillisecond);
   EXPECT_EQ(status_of(behind).sync_bytes_done, 0u);
   stop_server(behind);
   change_all();
-  slow_disk(leader, kSlower * 400 * kMillisecond, 50'000, "data");  // 2 to 12 s
+  slow_disk(leader, 400 * kMillisecond, 50'000, "data");  // 2 to 12 s
   come_back();
   run_until([] {}, [&] { return in_step(); });
   EXPECT_GT(counters(behind).syncs_finished, 0u);

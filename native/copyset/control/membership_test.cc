@@ -250,7 +250,7 @@ TEST_F(ShortLogs, WritersToTheSameBlocksAreNotSlowed) {
   const CopysetId copyset = id(base::copyset_index(5, 0, kCopysets));
   const uint64_t bytes = fill_beyond_the_logs();
   auto sector = pattern(kSectorBytes, 4);
-  servers[3]->set_limits({16u << 20, 0});
+  servers[3]->set_limits({(16u << 20) / kSlower, 0});
   EXPECT_EQ(join(3, {copyset}).size(), 1u);
   change(copyset, MemberChange::kAddLearner, store(3));
   // All changes in the first pass, so that the second one is as long and sets a pace.
@@ -259,7 +259,7 @@ TEST_F(ShortLogs, WritersToTheSameBlocksAreNotSlowed) {
   for (uint64_t offset = 0; counters(3).sync_bytes <= bytes;
        offset = (offset + kBlockBytes) % bytes)
     ASSERT_EQ(io(client::IoType::kWrite, offset, block), Code::kOk);
-  servers[3]->set_limits({256u << 10, 0});
+  servers[3]->set_limits({(256u << 10) / kSlower, 0});
   const uint64_t filled = counters(3).syncs_finished;
   for (int i = 0; i < 3000; ++i)
     ASSERT_EQ(io(client::IoType::kWrite, i % 4 * kBlockBytes, sector), Code::kOk);

@@ -185,7 +185,7 @@ TEST_F(Links, StrangersKeepNobodyOut) {
         for (Stranger& each : strangers) each.dial();
       },
       [] { return true; });
-  wait(kSlower * kSecond / 2);  // there are leaders again
+  wait(kSecond / 2);  // there are leaders again
   const uint64_t begun = world->now_ns();
   open_client(5, 1);
   EXPECT_EQ(io(client::IoType::kWrite, 0, data), Code::kOk);

@@ -51,10 +51,12 @@ struct Spine : testing::Test {
     loop = std::move(*made);
     secret.assign(32, std::byte{7});
     timer.owner = this;
-    options.raft.lease_ns *= kSlower;
-    // The machine's disk may stall, and a store that hands over then leads again only after a
-    // minute. Silent devices are tested on simulated machines.
-    if (has_real_disks()) options.device_silent_ns = kGiveUpNs;
+    if (has_real_disks()) {
+      options.raft.lease_ns *= kSlower;  // no sanitizer slows a simulated clock
+      // The machine's disk may stall, and a store that hands over then leads again only after a
+      // minute. Silent devices are tested on simulated machines.
+      options.device_silent_ns = kGiveUpNs;
+    }
     format();
     start_servers();
   }
