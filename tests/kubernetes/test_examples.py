@@ -1,12 +1,11 @@
 """Every file in deploy/examples is applied unchanged and does what its comment promises.
 
-The examples of shares are in test_shares.py, and that of NVMe/TCP is in test_nvme_gateways.py.
+The examples of shares, snapshots, backups, encryption and NVMe/TCP are in the files of those names.
 """
 
 from __future__ import annotations
 
 import hashlib
-import re
 import secrets
 from pathlib import Path
 
@@ -17,10 +16,8 @@ from harness.kubernetes.example_namespace import EXAMPLES
 
 def test_every_example_has_a_test():
     sources = "".join(file.read_text() for file in Path(__file__).parent.glob("test_*.py"))
-    tests = re.findall(r"^def (test_\w+)", sources, re.MULTILINE)
     for file in EXAMPLES.iterdir():
-        prefix = "test_" + file.stem.replace("-", "_")
-        assert any(name.startswith(prefix) for name in tests), f"write {prefix}_..."
+        assert f'"{file.name}"' in sources, f"write a test that applies {file.name}"
 
 
 def test_database_keeps_its_rows_on_another_node(example):
