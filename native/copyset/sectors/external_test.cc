@@ -206,6 +206,12 @@ TEST_F(ExternalTest, ARestartFindsWhatTheLogNames) {
 // R4: a payload that was in flight cuts the log of its copyset only, and is no damage.
 TEST_F(ExternalTest, ATornPayloadCutsItsCopysetOnly) {
   start_volume();
+  // Any later append, such as a vote, would promise that the payload is durable.
+  for (uint32_t c = 0; c < kCopysets; ++c) {
+    const int preferred = static_cast<int>(c % 3);
+    run_until([] {},
+              [&] { return leader_of(base::copyset_id(kPool, c)) == preferred && in_step(); });
+  }
   write(0, pattern(1u << 20, 1));
   // Another copyset's entry, behind it in the log.
   uint32_t other = 1;
