@@ -27,6 +27,7 @@ from csi_driver.operator.failover import Failover
 from csi_driver.operator.founding import HAS_LOG, Founding, ask_token, is_formed
 from csi_driver.operator.nodes import Nodes
 from csi_driver.operator.places import Place, note_starts, places_of
+from csi_driver.operator.predecessors import stop_predecessors
 from csi_driver.operator.release import NotAppliedError, Release, ServerPod
 from csi_driver.operator.rollout import next_to_restart
 from csi_driver.operator.security import Security
@@ -113,6 +114,8 @@ class Operator:
         claims, all_pods = self._release.server_claims(), self._release.pods()
         if self._is_replaced(all_pods):
             return Health(False, "Another operator has taken over.")
+        if stop_predecessors(self._release, all_pods, self._settings.pod_name):
+            return Health(False, "Waiting: The operator of the previous revision stops.")
         keyring = self._security.publish()
         if self._client is None or self._catch_up is None:
             client = self._client = MetaClient(self._metaservers, Credential(keyring))

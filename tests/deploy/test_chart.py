@@ -567,6 +567,12 @@ def test_only_servers_name_the_keyring_and_all_other_pods_log_in():
     assert roles == same | {"agent": "node", "csi-node": "node", "csi-controller": "provisioner"}
 
 
+def test_helm_waits_for_the_operator():
+    """Helm counts a Deployment as ready when all but maxUnavailable of its Pods are."""
+    spec = render({})["Deployment", "curve-operator"]["spec"]
+    assert spec["strategy"]["rollingUpdate"]["maxUnavailable"] < spec["replicas"]
+
+
 def test_a_change_of_security_restarts_only_the_operator():
     security = {"strict": True, "dataTls": True, "caSecret": "ca", "secretRotation": 20270101}
     before, after = pods(render(GATEWAYS)), pods(render(GATEWAYS | {"security": security}))

@@ -63,6 +63,8 @@ def test_claims_grow_and_move_and_the_system_is_upgraded_under_them(curve, workl
         curve, "--wait", "--timeout=15m", *(f"--set={c}.requests.memory={memory}" for c in changed)
     )
     assert not uids(pods_of(curve, SERVERS)) & before
+    log = curve.kubectl("logs", "-n", NAMESPACE, "deployment/curve-operator")
+    assert log.index("The operator of the previous revision stops") < log.index("Restarted ")
     wait_until_replaced(curve, everything, before)
     workload.verify()
     print(f"longest pause of an upgrade: {workload.longest_pause():.1f} s")

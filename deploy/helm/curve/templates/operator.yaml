@@ -15,8 +15,8 @@ metadata:
   labels: {{- include "curve.labels" . | nindent 4 }}
 spec:
   replicas: 1
-  # Recreate would wait for ever for a Pod on a dead node. An operator that is replaced stops acting.
-  strategy: { type: RollingUpdate, rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } }
+  # The new operator stops the old one before it acts (csi_driver/operator/predecessors.py).
+  strategy: { type: RollingUpdate, rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } }
   progressDeadlineSeconds: 86400   # It is ready only when the last server has restarted.
   selector:
     matchLabels:
@@ -158,8 +158,8 @@ rules:
   - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, patch, delete] }
   - { apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch, delete] }
   - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-servers], verbs: [get] }
-  - { apiGroups: [apps], resources: [statefulsets], verbs: [list] }
-  - { apiGroups: [apps], resources: [statefulsets/scale], verbs: [get, patch] }
+  - { apiGroups: [apps], resources: [statefulsets, replicasets], verbs: [list] }
+  - { apiGroups: [apps], resources: [statefulsets/scale, replicasets/scale], verbs: [get, patch] }
   - { apiGroups: [""], resources: [configmaps, secrets], verbs: [create] }
   # Kubernetes may ask for `delete` from a client that adds owners to an object.
   - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founding], verbs: [get, patch, delete] }
