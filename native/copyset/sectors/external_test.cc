@@ -1,5 +1,5 @@
 // Large writes on real stores: they go to their place at once, and are read, overwritten, sent to
-// those that lag, found after a restart, torn and damaged there like what stands in the log.
+// those that lag, found after a restart and damaged there like what stands in the log.
 #include "native/copyset/state/payload_blocks.h"
 
 #include "native/copyset/inspect.h"
@@ -201,56 +201,6 @@ TEST_F(ExternalTest, ARestartFindsWhatTheLogNames) {
   restart(5, 1);
   expect_all();
   EXPECT_EQ(sum(&ServerCounters::corrupt_reads), 0u);
-}
-
-// R4: a payload that was in flight cuts the log of its copyset only, and is no damage.
-TEST_F(ExternalTest, ATornPayloadCutsItsCopysetOnly) {
-  start_volume();
-  // Any later append, such as a vote, would promise that the payload is durable.
-  for (uint32_t c = 0; c < kCopysets; ++c) {
-    const int preferred = static_cast<int>(c % 3);
-    run_until([] {},
-              [&] { return leader_of(base::copyset_id(kPool, c)) == preferred && in_step(); });
-  }
-  write(0, pattern(1u << 20, 1));
-  // Another copyset's entry, behind it in the log.
-  uint32_t other = 1;
-  while (copyset_of(other) == copyset_of(0)) ++other;
-  run_until([] {}, [&] { return in_step(); });
-  const CopysetId id = copyset_of(0);
-  std::map<CopysetId, Index> last;
-  const int store = (leader_of(id) + 1) % 3;
-  for (const CopysetStatus& status : servers[store]->status(true).copysets)
-    last[status.copyset] = status.last;
-  close_client();
-  stop_servers();
-  ASSERT_EQ(damage(store, std::span(expected).subspan(37 * kSectorBytes, kSectorBytes)), 1);
-  open_server(store);
-  EXPECT_FALSE(servers[store]->status(false).wal_damaged);
-  for (const CopysetStatus& status : servers[store]->status(true).copysets) {
-    EXPECT_FALSE(status.damaged);
-    if (status.copyset == id)
-      EXPECT_LT(status.last, last[id]);
-    else
-      EXPECT_EQ(status.last, last[status.copyset]);
-  }
-  EXPECT_TRUE(servers[store]->check().ok());
-  // Once more: what was cut says the same.
-  stop_server(store);
-  open_server(store);
-  for (const CopysetStatus& status : servers[store]->status(true).copysets)
-    EXPECT_FALSE(status.damaged);
-  introduce(store);
-  for (int i = 0; i < 3; ++i) {
-    if (i == store) continue;
-    open_server(i);
-    introduce(i);
-  }
-  open_client(5, 1);
-  expect_all();
-  expect_equal_replicas();
-  everything_in_its_place();
-  expect_all();
 }
 
 // R11: what was promised is not cut. It comes from a peer, also into the map.

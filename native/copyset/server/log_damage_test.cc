@@ -1,4 +1,5 @@
-// R3: a store whose log was damaged where others rely on it. On simulated machines.
+// R3: a store whose log was damaged where others rely on it; R4: or only torn at its end. On
+// simulated machines.
 #include <cstring>
 #include <optional>
 
@@ -506,6 +507,59 @@ TEST_F(Alone, IsNotSoAgainAfterDamage) {
   start_again(0);
   wait(3 * kSecond);
   EXPECT_EQ(leader_of(id), -1);
+}
+
+// Any later append promises that a payload is durable, and a store soon logs its peers' marks
+// (R19). Only a simulated clock lets a test be sure to stop it before that.
+struct TornPayload : SimulatedSpine {
+  TornPayload() { options.wal.idle_publish_ns = 600 * kSecond; }
+};
+
+// R4: a payload that was in flight cuts the log of its copyset only, and is no damage.
+TEST_F(TornPayload, CutsItsCopysetOnly) {
+  form();
+  fence(5, 1);
+  open_client(5, 1);
+  wait(5 * kSecond);  // no marks are due any more
+  auto data = pattern(1u << 20, 1);
+  ASSERT_EQ(io(client::IoType::kWrite, 0, data), Code::kOk);
+  run_until([] {}, [&] { return in_step(); });
+  const CopysetId id = base::copyset_id(kPool, base::copyset_index(5, 0, kCopysets));
+  const int store = (leader_of(id) + 1) % 3;
+  std::map<CopysetId, Index> last;
+  for (const CopysetStatus& status : servers[store]->status(true).copysets)
+    last[status.copyset] = status.last;
+  close_client();
+  stop_servers();
+  ASSERT_EQ(damage_all(store, "data", std::span(data).subspan(size_t{37} * kSectorBytes)), 1);
+
+  for (int start = 0; start < 2; ++start) {  // the second one finds the same
+    open_server(store);
+    EXPECT_FALSE(servers[store]->status(false).wal_damaged);
+    for (const CopysetStatus& status : servers[store]->status(true).copysets) {
+      EXPECT_FALSE(status.damaged);
+      EXPECT_EQ(status.last, last[status.copyset] - (status.copyset == id ? 1 : 0));
+    }
+    EXPECT_TRUE(servers[store]->check().ok());
+    stop_server(store);
+  }
+
+  start_servers();
+  open_client(5, 1);
+  std::vector<std::byte> read(data.size());
+  ASSERT_EQ(io(client::IoType::kRead, 0, read), Code::kOk);
+  EXPECT_TRUE(read == data);
+  run_until([] {}, [&] { return in_step(); });
+  checkpoint_all();
+  checkpoint_all();
+  for (int i = 0; i < 3; ++i) {
+    EXPECT_TRUE(contents(i) == contents(store));
+    const ServerStatus status = servers[i]->status(false);
+    EXPECT_EQ(status.blocks_total - status.blocks_free - status.blocks_pending_free,
+              data.size() / kBlockBytes);
+    EXPECT_EQ(status.blocks_reserved, 0u);
+    EXPECT_TRUE(servers[i]->check().ok());
+  }
 }
 
 }  // namespace
