@@ -274,6 +274,7 @@ TEST_F(NbdServerTest, OptionsAreNotAnsweredFasterThanRepliesAreRead) {
   } asked;
   constexpr size_t kTimes = 8000, kReplyBytes = 4 * 20 + 12 + 4002 + 14;
   const std::string name(4000, 'x');
+  options.negotiation_timeout_ns *= 10;  // for the thread sanitizer
   start();
   server->remove_export("disk", nullptr);
   ASSERT_EQ(server->add_export({name, "", &asked}), Code::kOk);
@@ -289,7 +290,9 @@ TEST_F(NbdServerTest, OptionsAreNotAnsweredFasterThanRepliesAreRead) {
   loop.run_for(300'000'000);
   EXPECT_LT(asked.times, kTimes);
   c.read_on();
-  EXPECT_EQ(c.receive_exactly(kTimes * kReplyBytes).size(), kTimes * kReplyBytes);
+  constexpr size_t kPerWait = 500;  // each wait has a time limit
+  for (size_t i = 0; i < kTimes; i += kPerWait)
+    ASSERT_EQ(c.receive_exactly(kPerWait * kReplyBytes).size(), kPerWait * kReplyBytes);
   EXPECT_EQ(asked.times, kTimes);
   server->remove_export(name, nullptr);
 }
