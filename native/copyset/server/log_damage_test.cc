@@ -546,14 +546,18 @@ TEST_F(TornPayload, CutsItsCopysetOnly) {
 
   start_servers();
   open_client(5, 1);
-  std::vector<std::byte> read(data.size());
-  ASSERT_EQ(io(client::IoType::kRead, 0, read), Code::kOk);
-  EXPECT_TRUE(read == data);
-  run_until([] {}, [&] { return in_step(); });
+  const auto expect_whole = [&] {
+    std::vector<std::byte> read(data.size());
+    ASSERT_EQ(io(client::IoType::kRead, 0, read), Code::kOk);
+    EXPECT_TRUE(read == data);
+    run_until([] {}, [&] { return in_step(); });
+    for (int i = 0; i < 3; ++i) EXPECT_TRUE(contents(i) == contents(store));
+  };
+  expect_whole();
   checkpoint_all();
   checkpoint_all();
+  expect_whole();
   for (int i = 0; i < 3; ++i) {
-    EXPECT_TRUE(contents(i) == contents(store));
     const ServerStatus status = servers[i]->status(false);
     EXPECT_EQ(status.blocks_total - status.blocks_free - status.blocks_pending_free,
               data.size() / kBlockBytes);

@@ -116,7 +116,8 @@ async def test_it_is_ready_from_its_registration_on(cluster, make_store, tmp_pat
     shell = Shell(make_store(STORE, CLUSTER), tmp_path, cluster.addresses)
 
     async def answers(status, text):
-        assert (await shell.readiness_once(f"{text}\n")).status_code == status
+        answer = await shell.readiness_once(f"{text}\n")
+        assert (answer.status_code, answer.text) == (status, f"{text}\n")
 
     try:
         await answers(503, "not registered: no leader of the metaservers answers")
