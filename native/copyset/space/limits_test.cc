@@ -409,5 +409,41 @@ TEST_F(Limits, ReadsOfConnectionsThatAreGoneAreBounded) {
   EXPECT_TRUE(read.content == data);
 }
 
+// R8. A leader may rightly resign if leaders change or followers stall while the stores fill up.
+// Only a simulated clock rules out both.
+struct TinyStores : SimulatedSpine {
+  TinyStores() { data_bytes[0] = data_bytes[1] = data_bytes[2] = 40u << 20; }
+
+  // 900 new blocks, so many apart: some find no space, more than `least` do, and nobody resigns.
+  void fill_each_other(uint64_t blocks_apart, size_t least) {
+    form();
+    wait(2 * options.raft.prefer_after_ns);
+    fence(5, 1);
+    open_client(5, 1);
+    for (const uint64_t from : {0u, 8u << 10}) {
+      const size_t full = write_at_once(900, 4096, from, kBlockBytes * blocks_apart);
+      EXPECT_GT(full, 0u);
+      EXPECT_LT(full, 900u - least);
+    }
+    run_until([] {}, [&] { return in_step(); });
+    EXPECT_EQ(sum(&ServerCounters::resignations), 0u);
+  }
+};
+
+// Several leaders fill the same followers with all that clients have, at once: what each of them
+// may have on its way has its space there.
+TEST_F(TinyStores, ManyLeadersFillEachOther) { fill_each_other(8, 500); }
+
+// The same where there is no room for more pages of the map, long before the blocks are used up: a
+// page has three or four of what is written here, so that how many writes find space depends on
+// which come first.
+struct FixedMaps : TinyStores {
+  FixedMaps() { fixed_map = true; }
+};
+TEST_F(FixedMaps, ManyLeadersFillTheMapsOfEachOther) { fill_each_other(16, 400); }
+
+// A map that grows takes its pages from the blocks.
+TEST_F(TinyStores, ManyLeadersGrowTheMapsOfEachOther) { fill_each_other(16, 500); }
+
 }  // namespace
 }  // namespace curve::copyset

@@ -48,51 +48,6 @@ struct SmallFollowers : Space {
 
 struct TinyStores : Space {
   TinyStores() { data_bytes[0] = data_bytes[1] = data_bytes[2] = 40u << 20; }
-
-  // Writes so many pieces at once, `step` apart; returns how many found no space. Every one ends.
-  size_t write_at_once(size_t count, size_t bytes, uint64_t from, uint64_t step) {
-    struct Write : client::IoRequest {
-      iovec part{};
-    };
-    auto data = pattern(bytes, 4);
-    std::vector<std::unique_ptr<Write>> writes;
-    size_t left = count, full = 0;
-    for (size_t i = 0; i < count; ++i) {
-      Write& write = *writes.emplace_back(std::make_unique<Write>());
-      write.type = client::IoType::kWrite;
-      write.part = {data.data(), bytes};
-      write.iov = {&write.part, 1};
-      write.offset_bytes = from + i * step;
-      write.bytes = bytes;
-      write.owner = &left;
-      write.done = [](client::IoRequest* each) { --*static_cast<size_t*>(each->owner); };
-    }
-    run_until(
-        [&] {
-          for (auto& write : writes) client->submit(write.get());
-        },
-        [&] { return left == 0; });
-    if (left != 0) abort();  // they are still under way, and this is where they live
-    for (auto& write : writes) {
-      EXPECT_TRUE(write->code == Code::kOk || write->code == Code::kNoSpace)
-          << code_name(write->code);
-      full += write->code == Code::kNoSpace;
-    }
-    return full;
-  }
-  // 900 new blocks, so many apart: some find no space, more than `least` do, and nobody resigns.
-  void fill_each_other(uint64_t blocks_apart, size_t least) {
-    form();
-    fence(5, 1);
-    open_client(5, 1);
-    for (const uint64_t from : {0u, 8u << 10}) {
-      const size_t full = write_at_once(900, 4096, from, kBlockBytes * blocks_apart);
-      EXPECT_GT(full, 0u);
-      EXPECT_LT(full, 900u - least);
-    }
-    run_until([] {}, [&] { return in_step(); });
-    EXPECT_EQ(sum(&ServerCounters::resignations), 0u);
-  }
 };
 
 struct NoReserve : TinyStores {
@@ -114,21 +69,6 @@ TEST_F(SmallFollowers, AMajorityThatIsFullIsNoSpace) {
   // A checkpoint has to give it back before it can be used: nobody is told that there is none.
   EXPECT_EQ(io(client::IoType::kWrite, 350u << 20, data), Code::kOk);
 }
-
-// Several leaders fill the same followers with all that clients have, at once: what each of them
-// may have on its way has its space there.
-TEST_F(TinyStores, ManyLeadersFillEachOther) { fill_each_other(8, 500); }
-
-// The same where there is no room for more pages of the map, long before the blocks are used up: a
-// page has three or four of what is written here, so that how many writes find space depends on
-// which come first.
-struct FixedMaps : TinyStores {
-  FixedMaps() { fixed_map = true; }
-};
-TEST_F(FixedMaps, ManyLeadersFillTheMapsOfEachOther) { fill_each_other(16, 400); }
-
-// A map that grows takes its pages from the blocks.
-TEST_F(TinyStores, ManyLeadersGrowTheMapsOfEachOther) { fill_each_other(16, 500); }
 
 // What waited for room in the log with blocks set aside once kept the writes before it, which have
 // to go first, from being let in: all of them waited for ever.

@@ -450,6 +450,38 @@ struct Spine : testing::Test {
     }
   }
 
+  // Writes so many pieces at once, `step` apart; returns how many found no space. Every one ends.
+  size_t write_at_once(size_t count, size_t bytes, uint64_t from, uint64_t step) {
+    struct Write : client::IoRequest {
+      iovec part{};
+    };
+    auto data = pattern(bytes, 4);
+    std::vector<std::unique_ptr<Write>> writes;
+    size_t left = count, full = 0;
+    for (size_t i = 0; i < count; ++i) {
+      Write& write = *writes.emplace_back(std::make_unique<Write>());
+      write.type = client::IoType::kWrite;
+      write.part = {data.data(), bytes};
+      write.iov = {&write.part, 1};
+      write.offset_bytes = from + i * step;
+      write.bytes = bytes;
+      write.owner = &left;
+      write.done = [](client::IoRequest* each) { --*static_cast<size_t*>(each->owner); };
+    }
+    run_until(
+        [&] {
+          for (auto& write : writes) client->submit(write.get());
+        },
+        [&] { return left == 0; });
+    if (left != 0) abort();  // they are still under way, and this is where they live
+    for (auto& write : writes) {
+      EXPECT_TRUE(write->code == Code::kOk || write->code == Code::kNoSpace)
+          << code_name(write->code);
+      full += write->code == Code::kNoSpace;
+    }
+    return full;
+  }
+
   uint64_t sum(uint64_t ServerCounters::*counter) {
     uint64_t total = 0;
     for (auto& server : servers) total += server ? server->status(false).counters.*counter : 0;
