@@ -35,6 +35,8 @@ STEPS_MIN = {
 PASSTHROUGH_MEMORY_MIB = 1536  # for three chunkservers
 UBLK_MEMORY_MIB = 1280  # for two agents with two threads each
 NAMESPACE_BYTES = 256 << 20
+# QEMU 7.2 can corrupt EFLAGS in this instruction, and the kernel then panics in its slab allocator.
+WITHOUT_CMPXCHG16B = ("-global", "x86_64-cpu.cx16=off")
 
 
 def command(
@@ -46,7 +48,7 @@ def command(
     return [
         "qemu-system-x86_64", "-accel", "tcg,thread=multi", "-cpu", "max", "-machine", "pc",
         "-m", str(memory_mib), "-smp", "2", "-nodefaults", "-no-user-config", "-no-reboot",
-        "-display", "none", "-serial", "stdio",
+        "-display", "none", "-serial", "stdio", *WITHOUT_CMPXCHG16B,
         "-kernel", str(kernel), "-initrd", str(initramfs),
         "-append", f"console=ttyS0 quiet loglevel=1 panic=-1 rdinit=/init {parameters}",
         "-fsdev", "local,id=host,path=/,security_model=none,readonly=on,multidevs=remap",

@@ -23,6 +23,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness.cluster import RunningCluster
+from vm.agent_run import WITHOUT_CMPXCHG16B
 
 VOLUME = "vm"
 VOLUME_BYTES = 256 * 1024**2
@@ -121,7 +122,7 @@ class Guest:
         # fmt: off
         command = [
             "qemu-system-x86_64", "-accel", "tcg", "-machine", "pc", "-m", "768", "-smp", "1",
-            "-nodefaults", "-no-user-config", "-no-reboot", "-display", "none",
+            "-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", *WITHOUT_CMPXCHG16B,
             "-serial", "stdio", "-kernel", str(kernel), "-initrd", str(initramfs),
             "-append", f"console=ttyS0 quiet loglevel=1 panic=-1 rdinit=/init {parameters}",
             "-netdev", "user,id=net", "-device", "virtio-net-pci,netdev=net,romfile=",

@@ -10,6 +10,7 @@ import tempfile
 from pathlib import Path
 
 from harness.wait import eventually
+from vm.agent_run import WITHOUT_CMPXCHG16B
 
 SECONDS = 600
 
@@ -29,6 +30,7 @@ class Machine:
         self.migration_address = f"unix:{self._folder.name}/migration"
         monitor, shell = (Path(self._folder.name, name) for name in ("monitor", "shell"))
         command = ["qemu-system-x86_64", "-nodefaults", "-display", "none", "-cpu", "max"]
+        command += WITHOUT_CMPXCHG16B
         command += ["-m", str(memory_mib), "-qmp", f"unix:{monitor},server=on,wait=off"]
         command += ["-serial", f"file:{log}", "-serial", f"unix:{shell},server=on"]
         command += [
