@@ -127,7 +127,19 @@ TEST_F(Fill, ABadSpotThatNobodyCanMendDoesNotStopIt) {
 TEST_F(Fill, AnAnswerToAnEarlierLifeIsNone) {
   data.resize(2 * kBlockBytes);  // the old answers are enough to end the backfill
   leave_one_behind();
-  // A device that usually takes its time is no reason to hand over (DeviceWatchdog).
+  come_back();
+  run_until([] {}, [&] { return in_step(); });
+  // Only this copyset falls behind, so that both lives ask for exactly the same blocks.
+  stop_server(behind);
+  data = pattern(data.size(), 2);
+  for (uint64_t left = 2 * wal_bytes / data.size(); left > 0; --left)
+    ASSERT_EQ(io(client::IoType::kWrite, 0, data), Code::kOk);
+  leader = leader_of(copyset);
+  checkpoint(leader);
+  // A device that usually takes its time is no reason to hand over (DeviceWatchdog), and neither is
+  // one whose peers read slowly too (Fitness).
+  for (int i = 0; i < 3; ++i)
+    if (i != leader) disk_of(i).limit_reads(kSecond);
   std::vector<std::byte> sector(kSectorBytes);
   slow_disk(leader, 10 * kMillisecond, 1'500, "data");
   ASSERT_EQ(io(client::IoType::kRead, 0, sector), Code::kOk);
@@ -141,6 +153,8 @@ TEST_F(Fill, AnAnswerToAnEarlierLifeIsNone) {
   slow_disk(leader, 400 * kMillisecond, 50'000, "data");  // 2 to 12 s
   come_back();
   run_until([] {}, [&] { return in_step(); });
+  EXPECT_EQ(counters(leader).handed_over, 0u);  // a new leader would begin the backfill anew
+  for (int i = 0; i < 3; ++i) disk_of(i).limit_reads(0);
   EXPECT_GT(counters(behind).syncs_finished, 0u);
   EXPECT_TRUE(contents(behind) == contents(leader));
 }

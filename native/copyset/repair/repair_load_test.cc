@@ -29,7 +29,8 @@ TEST_F(RepairUnderLoad, WhatIsBeingWrittenBackIsLeftAlone) {
     const int leader = leader_of(copyset);
     for (int i = 0; i < 3; ++i) EXPECT_GE(damage_all(i, "data", gone), 1);
     EXPECT_GE(damage_all(leader, "data", mended), 1);
-    slow_disk(leader, kSecond / 2, 400);  // 16 to 160 ms
+    // 16 to 160 ms. The log stays fast, so that the new write overtakes the repair's.
+    slow_disk(leader, kSecond / 2, 400, "data");
     Io read, write;
     submit(read, client::IoType::kRead, 0, std::vector<std::byte>(kBlockBytes));
     wait((20 + 10 * round) * kMillisecond);
