@@ -42,6 +42,7 @@ METASERVER = "127.0.0.1:7101"
 CLUSTER_ID = "0b0e6f0c-51d4-4c0e-9d57-3f6f1a2b7c11"
 PASSTHROUGH = "nvme-passthrough"
 FUA = "0x4000"
+DISCARDS = {"D", "DS"}  # a store discards free space through the block device
 # Imports are slow under emulation, so the programs are forked from a process that did them.
 FORKS = multiprocessing.get_context("forkserver")
 MAINS = {
@@ -105,9 +106,10 @@ class Namespace:
         disk = rf"{self.block.name[:-2]}(?:c\d)?{self.block.name[-2:]}"
         return re.findall(rf"disk={disk},.*nvme_cmd_{opcode}(.*)", trace)
 
-    def saw_block_io(self, trace: str) -> bool:
+    def block_requests(self, trace: str) -> set[str]:
+        """Returns the kinds that the block layer saw, such as "R", "WS" or "DS"."""
         number = (self.sysfs / "dev").read_text().strip().replace(":", ",")
-        return f"block_bio_queue: {number} " in trace
+        return set(re.findall(rf"block_bio_queue: {number} (\w+)", trace))
 
 
 def chunkserver(name: str, port: int, data: Path, wal: Path, *flags: str) -> Program:
@@ -289,7 +291,7 @@ class Scenario:
         assert "retried" in event["outcome"], event
 
     def commands(self) -> None:
-        """all I/O bypasses the block layer, split at the limits and with FUA or Flush"""
+        """reads and writes bypass the block layer, split at the limits and with FUA or Flush"""
         run("mount", "-t", "tracefs", "none", str(TRACING))
         for event in ("nvme/nvme_setup_cmd", "block/block_bio_queue"):
             (TRACING / "events" / event / "enable").write_text("1")
@@ -305,10 +307,12 @@ class Scenario:
         self.load.verify()
         (TRACING / "tracing_on").write_text("0")
         trace = (TRACING / "trace").read_text()
-        assert self.metadata.data.saw_block_io(trace)
+        assert self.metadata.data.block_requests(trace) - DISCARDS
         for store in (self.small, self.large):
-            assert not store.data.saw_block_io(trace)
-            assert not store.wal.saw_block_io(trace)
+            kinds = store.data.block_requests(trace)
+            say(f"NOTE {store.serial}: the block layer saw {sorted(kinds)}")
+            assert kinds <= DISCARDS
+            assert not store.wal.block_requests(trace)
             assert store.data.commands(trace, "read")
             flags = re.findall(r"ctrl=(\w+)", str(store.wal.commands(trace, "write")))
             assert flags.count(FUA) > 0.9 * len(flags), flags  # a segment's footer needs none
