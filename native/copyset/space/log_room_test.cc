@@ -320,6 +320,7 @@ TEST_F(Unapplied, WhatIsNotAppliedFindsRoomAtTheHead) {
   for (size_t i = 0; i < held.size(); ++i)
     submit(held[i], client::IoType::kWrite,
            shared[i % 8] * kChunkBytes + i / 8 * kBlockBytes + kSectorBytes, most);
+  slow_disk(0, 3600 * kSecond, 30, "data");  // otherwise pacing alone leaves enough room
   write_until([&] { return counters(0).checkpoints >= 3; }, 512);
   EXPECT_EQ(counters(0).checkpoints, 3u);
   EXPECT_FALSE(held.back().ended);
