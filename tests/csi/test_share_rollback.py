@@ -13,7 +13,7 @@ pytestmark = pytest.mark.long
 
 def test_a_share_is_cloned_and_rolled_back():
     with share_cluster(["node-1"]) as shares, shares.connect() as client:
-        shares.nodes["node-1"].settings |= {"lease_seconds": 2, "grace_seconds": 3}
+        shares.nodes["node-1"].settings |= {"lease_seconds": 10, "grace_seconds": 11}
         shares.start_nodes()
         allowed = [shares.address(OUTSIDER)]
         share = shares.create("data", allowed_networks=allowed)
@@ -24,6 +24,7 @@ def test_a_share_is_cloned_and_rolled_back():
             eventually(lambda: mounted.read_file("a") and shares.show(share).report.mounted_from)
             with pytest.raises(ConflictError, match="is mounted by"):
                 client.snapshots().rollback("data@s")
+            mounted.unmount()
 
         clone_id = client.volumes().clone("data@s", "copy").volume_id
         clone = shares.served(shares.call("UpdateShare", volume_id=clone_id, allow=allowed))
@@ -31,6 +32,7 @@ def test_a_share_is_cloned_and_rolled_back():
             assert mounted.read_file("a") == b"old"
         with shares.mount(share) as mounted:
             assert mounted.read_file("a") == b"new"
+            mounted.unmount()
 
         client.snapshots().rollback("data@s")
         share = shares.served(share, after=share.generation)
