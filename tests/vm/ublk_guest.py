@@ -167,6 +167,21 @@ def held_by_loop_device(agent: AgentClient, device: pb.Device) -> None:
     run("losetup", "--detach", loop)
 
 
+def start_waiting_read(file, *options: str) -> subprocess.Popen[bytes]:
+    command = ["dd", "bs=4k", "count=1", *options]
+    reader = subprocess.Popen(
+        command, stdin=file, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
+    )
+    stack = Path(f"/proc/{reader.pid}/stack")
+    eventually(
+        lambda: "blkdev_read_iter" in stack.read_text(),
+        "the read does not wait",
+        seconds=STEP_SECONDS,
+        pause_seconds=0.5,
+    )
+    return reader
+
+
 def force_without_record(agent: AgentClient, holder: int) -> None:
     def is_forgotten() -> bool:
         with contextlib.suppress(CurveError):
@@ -174,7 +189,7 @@ def force_without_record(agent: AgentClient, holder: int) -> None:
         return False
 
     device = attach(agent)
-    with open(device.device, "rb") as file:
+    with open(device.device, "rb") as file, open(device.device, "rb") as direct_file:
         (HOME / f"agent/records/{device.volume_uuid}.json").unlink()
         os.kill(holder, signal.SIGHUP)
         eventually(
@@ -183,19 +198,15 @@ def force_without_record(agent: AgentClient, holder: int) -> None:
             seconds=STEP_SECONDS,
             pause_seconds=0.5,
         )
-        reader = subprocess.Popen(["head", "-c1"], stdin=file, stderr=subprocess.DEVNULL)
-    stack = Path(f"/proc/{reader.pid}/stack")
-    eventually(
-        lambda: "blkdev_read_iter" in stack.read_text(),
-        "the read does not wait",
-        seconds=STEP_SECONDS,
-        pause_seconds=0.5,
-    )
+        direct = start_waiting_read(direct_file, "iflag=direct")
+        cached = start_waiting_read(file)  # last, because it holds a lock that dd's lseek needs
     assert not agent.detach(volume_name="v", seconds=STEP_SECONDS)
     assert not agent.detach(volume_name="raw", force=True, seconds=STEP_SECONDS)
-    assert reader.poll() is None
+    assert (cached.poll(), direct.poll()) == (None, None)
     detach(agent, force=True)
-    assert reader.wait(STEP_SECONDS) != 0
+    assert direct.wait(STEP_SECONDS) != 0
+    # A removed device has no size, so the page cache may report its end instead of an error.
+    assert cached.communicate(timeout=STEP_SECONDS)[0] == b""
     assert not entry_of(device).exists()
 
 
