@@ -105,8 +105,8 @@ def measure(
 
 
 def _store_bytes(volume_bytes: int) -> int:
-    """Leaves space for the changed blocks, the metadata of the store and its headroom."""
-    return volume_bytes // PIECE_BYTES * 106 // 100 * PIECE_BYTES + _SPARE_BYTES
+    """Leaves space for the store's metadata and headroom, and the part that no load may fill."""
+    return volume_bytes // PIECE_BYTES * 112 // 100 * PIECE_BYTES + _SPARE_BYTES
 
 
 def _check_space(volume_bytes: int, copies: int) -> None:
@@ -212,7 +212,8 @@ class _Trial:
         command += ["--from", self._url, "--dir", str(system.directory)]
         offset, began = self._size_bytes - SECTOR_BYTES, time.monotonic()
         if (done := run_program(command, _COMMAND_SECONDS)).returncode:
-            raise UnavailableError(f"`curve backup restore` failed. {done.stderr.strip()}")
+            reason = " ".join(line.removeprefix("curve: ") for line in done.stderr.splitlines())
+            raise UnavailableError(f"`curve backup restore` failed. {reason}")
         with cluster.volumes().open(name) as volume:
             self._compare(offset, volume.read(offset, SECTOR_BYTES))
             return time.monotonic() - began

@@ -10,11 +10,13 @@ from typing import Any
 
 import pytest
 
-from curve_py.bench import fio, scenarios
+from chunkserver.settings import ChunkserverSettings
+from curve_py.bench import backups, fio, scenarios
 from curve_py.bench.measure import Bench, Settings
 from curve_py.bench.space import disk_bytes, store_bytes
 from curve_py.bench.suites import load_suite, parse_suite, suite_directory
 from curve_py.cli.main import main
+from metaserver.features.transfers.room import LOAD_FILL_PERCENT_MAX
 
 GIB = 1024**3
 SUITES = sorted(path.stem for path in suite_directory().glob("*.fio"))
@@ -76,3 +78,12 @@ def test_a_disk_that_is_too_small_is_noticed_before_the_first_step(
     said = capsys.readouterr().err
     assert "has 45 GiB free" in said
     assert "TMPDIR" in said
+
+
+@pytest.mark.parametrize("volume_gib", [1, 10, 16 * 1024])
+def test_the_restore_of_the_backup_benchmark_fits_under_the_limit_for_loads(volume_gib):
+    metadata_percent = 3  # rounded up
+    headroom_percent = ChunkserverSettings.model_fields["headroom_percent"].default
+    usable_percent = 100 - metadata_percent - headroom_percent
+    usable_bytes = backups._store_bytes(volume_gib * GIB) * usable_percent // 100
+    assert usable_bytes * LOAD_FILL_PERCENT_MAX // 100 > volume_gib * GIB
