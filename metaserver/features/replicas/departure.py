@@ -23,7 +23,7 @@ def who_goes(
     """Who the move says, unless that is there and another one is lost, or out already. None while
     another is silent and may come back.
 
-    `voters`: as the leader said when it was last to remove one; empty: it was not.
+    `voters`: as the copyset's leader has just reported them; empty while the target is filled.
     """
     members = [*copyset.replicas]
     if not move.leaving:

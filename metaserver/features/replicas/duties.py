@@ -63,6 +63,7 @@ _POLL_SECONDS = 0.3
 _POLL_SECONDS_MAX = 5.0  # of a chunkserver that does not answer
 _PREFERENCES_AT_ONCE = 8
 _REMOVALS_AT_ONCE = 16
+_ITSELF = b""  # as the subject of a change: the store that is asked
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +111,7 @@ class Recovery:
         self._fills = FillWatch()
         self._listening_since = -1.0
         self._hand_overs: dict[int, int] = {}  # tries of a move that runs, by copyset
-        # By copyset whose leader was to remove a member: who votes there.
+        # By copyset whose leader is to remove a member: who votes there.
         self._voters: dict[int, tuple[bytes, ...]] = {}
         # Copysets where another was chosen to go: unconfirmed, that may hold all the same.
         self._reconsidered: set[int] = set()
@@ -249,6 +250,8 @@ class Recovery:
             case MoveStep.REMOVE | MoveStep.CANCEL:
                 if move.step is MoveStep.REMOVE:
                     await self._keep_joined(move)
+                if not await self._read_voters(move.copyset_id):
+                    return False
                 goes = self._who_goes(move)
                 if goes is None:
                     return False
@@ -280,7 +283,7 @@ class Recovery:
         """Who is to leave goes, after it has handed over. True once that is committed."""
         copyset = self._state.copysets[move.copyset_id]
         heir = self._heir(move)
-        if copyset.preferred_leader == move.leaving:  # a wish: the heir may have no vote any more
+        if copyset.preferred_leader == move.leaving:  # else it would take the leadership back
             await self._change(move.copyset_id, MemberChange.PREFER, heir)
         return await self._change(move.copyset_id, MemberChange.REMOVE, move.leaving, heir)
 
@@ -345,6 +348,14 @@ class Recovery:
 
     # --- Asking leaders -------------------------------------------------------------------------
 
+    async def _read_voters(self, copyset_id: int) -> bool:
+        """True once the copyset's leader has confirmed its committed voters.
+
+        An order whose answer was lost may have removed one. The leader is told to add itself,
+        which changes nothing, and which every version answers with its configuration.
+        """
+        return await self._change(copyset_id, MemberChange.ADD_LEARNER, _ITSELF)
+
     async def _change(
         self, copyset_id: int, change: MemberChange, subject: bytes, heir: bytes = b""
     ) -> bool:
@@ -363,13 +374,17 @@ class Recovery:
                 if change is MemberChange.REMOVE and store_id == subject:
                     outcome = await self._hand_over(store_id, copyset_id, heir)
                 else:
-                    outcome = await self._ask(store_id, copyset_id, (change, subject))
+                    outcome = await self._ask(store_id, copyset_id, (change, subject or store_id))
             except UnreachableError as error:
                 last = error
                 self._health.note_order(store_id, answered=False)
                 continue
             answered = outcome.applied or outcome.busy
-            if answered and change is MemberChange.REMOVE and outcome.voters:
+            if (
+                answered
+                and outcome.voters
+                and (change is MemberChange.REMOVE or subject == _ITSELF)
+            ):
                 self._voters[copyset_id] = outcome.voters
             if outcome.applied:
                 return True

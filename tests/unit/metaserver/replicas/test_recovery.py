@@ -16,8 +16,8 @@ from metaserver.domain.ports import ChangeOutcome, MemberChange
 from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.commands.lives import DrainChunkserver, RemoveChunkserver
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
-from metaserver.features.pools.commands import ConfirmFormed, CreatePool
-from metaserver.features.pools.records import Copyset, FailureDomain
+from metaserver.features.pools.commands import ConfirmFormed, CreatePool, UpdatePool
+from metaserver.features.pools.records import Copyset, FailureDomain, PoolSettings
 from metaserver.features.replicas import duties as recovery
 from metaserver.features.replicas.assess import Leftover, assess, find_leftovers
 from metaserver.features.replicas.commands import CancelMove, StartMove
@@ -369,6 +369,37 @@ async def test_who_dies_when_the_target_votes_goes_and_not_the_one_in_order(
     await setup.run_until(
         lambda: not setup.held(source) and not setup.held(dead) and setup.settled()
     )
+
+
+@pytest.mark.parametrize("how", ["dropped", "drained"])
+async def test_the_last_voter_is_not_asked_to_make_way_for_a_removed_one(make, how):
+    """The answer to the removal is lost, and the only voter left is then away for long."""
+    setup = await make(copysets=1)
+    world = setup.world
+    (group,) = world.groups.values()
+
+    async def recount(count):
+        await setup.leader.submit(
+            UpdatePool(bytes([count]) * 16, "default", PoolSettings(), (), count)
+        )
+
+    def change(what, copyset, store):
+        if what == "is out":
+            world.dead |= group.voters
+            world.loss = 1.0
+
+    before = 2 if how == "dropped" else 1
+    await recount(before)
+    await setup.run_until(lambda: len(group.voters) == before and setup.settled())
+    world.on_change = change
+    await (recount(1) if how == "dropped" else setup.drain(group.leader))
+    await setup.run_until(lambda: world.dead)
+    (last,) = world.dead
+    until = setup.clock + 60
+    await setup.run_until(lambda: setup.clock >= until)
+    world.dead, world.loss = set(), 0.0
+    await setup.run_until(setup.settled)
+    assert group.voters == {last}
 
 
 async def test_a_leader_that_returns_between_two_of_its_heartbeats_is_known(make: Any) -> None:

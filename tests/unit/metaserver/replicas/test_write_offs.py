@@ -12,8 +12,8 @@ from metaserver.domain.results import Done, Refusal
 from metaserver.features.attachments.commands.attaching import AttachVolume
 from metaserver.features.attachments.records import AttachMode
 from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
-from metaserver.features.replicas.commands import StartMove, WriteOffMembers
-from metaserver.features.replicas.records import MoveReason
+from metaserver.features.replicas.commands import AdvanceMove, StartMove, WriteOffMembers
+from metaserver.features.replicas.records import MoveReason, MoveStep
 from metaserver.features.volumes.commands.lifecycle import CreateVolume
 
 
@@ -119,7 +119,10 @@ async def test_every_survivor_is_heard_before_one_leads(setup: Setup) -> None:
     assert setup.world.groups[copyset.copyset_id].voters == {copyset.replicas[2]}
 
 
-async def test_who_was_out_before_does_not_stay_in_the_table(setup: Setup) -> None:
+@pytest.mark.parametrize("names_another", [False, True])
+async def test_who_was_out_before_does_not_stay_in_the_table(
+    setup: Setup, names_another: bool
+) -> None:
     """A move has removed it, and the two others were lost before metaservers had noted that."""
     world = setup.world
     copyset = next(iter(setup.state.copysets.values()))
@@ -137,7 +140,10 @@ async def test_who_was_out_before_does_not_stay_in_the_table(setup: Setup) -> No
     await setup.leader.submit(StartMove(copyset_id, source, target, MoveReason.BALANCE, "", 5, 7))
     await setup.run_until(lambda: world.dead)
     await lose(setup, *others)
-    await setup.run_until(lambda: setup.state.moves[copyset_id].source != source)
+    if names_another:  # a leader of version 0.2.0 chooses without knowing the voters
+        move_id = setup.state.moves[copyset_id].move_id
+        choice = AdvanceMove(copyset_id, move_id, MoveStep.REMOVE, source=others[0], instead=True)
+        assert await setup.leader.submit(choice) == Done(changed=True)
     world.loss = 0.0
     await setup.leader.submit(WriteOffMembers(copyset_id))
     await setup.run_until(lambda: not {*setup.state.copysets[copyset_id].replicas} & {*others})
