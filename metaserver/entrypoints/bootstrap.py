@@ -147,8 +147,14 @@ def assemble(
     """Everything above the node, not yet running."""
     ask_log_versions = partial(log_version.ask_members, listed.members, credential)
     replicator = Replicator(node, listed.address_of, ask_log_versions)
+
+    def listened_seconds() -> float:
+        return meta.instances.listened_seconds()
+
     health = Health(
-        gone_after_seconds=settings.gone_after_seconds, on_news=replicator.watches.notify_news
+        gone_after_seconds=settings.gone_after_seconds,
+        on_news=replicator.watches.notify_news,
+        listened_seconds=listened_seconds,
     )
     gateway = GrpcSurveyGateway(credential, lambda: replicator.state.agreement.required)
     features, failover_seconds = (

@@ -7,6 +7,7 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
+import math
 import random
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
@@ -177,13 +178,16 @@ class Health:
         now: Callable[[], float] = time.monotonic,
         gone_after_seconds: float = GONE_AFTER_SECONDS,
         on_news: Callable[[], None] = lambda: None,
+        listened_seconds: Callable[[], float] = lambda: math.inf,
     ) -> None:
         """`on_news` is called when a store begins to be heard, was restarted, says that it failed
-        or got another table of peers; not for what its replicas do.
+        or got another table of peers; not for what its replicas do. `listened_seconds` is the time
+        since this node's last stall, during which it could not hear any store.
         """
         self._now = now
         self._gone_after_seconds = gone_after_seconds
         self._on_news = on_news
+        self._listened_seconds = listened_seconds
         self._heartbeats: dict[bytes, Heartbeat] = {}
         self._leaders: dict[int, tuple[int, bytes]] = {}
         self._since = now()
@@ -282,11 +286,12 @@ class Health:
             )
 
     def may_be_served(self, store_id: bytes) -> bool:
-        """It was heard a moment ago, or this node leads since too short a time to know."""
+        """It was heard a moment ago, or this node has listened for too short a time to know."""
         heartbeat = self._heartbeats.get(store_id)
         if heartbeat is not None and not heartbeat.incarnation:
             return False  # of one that could not open it
-        return self.live().unheard_seconds(store_id) <= DOWN_AFTER_SECONDS
+        unheard = self.live().unheard_seconds(store_id)
+        return min(unheard, self._listened_seconds()) <= DOWN_AFTER_SECONDS
 
     def note_leader(self, copyset_id: int, term: int, store_id: bytes) -> None:
         known = self._leaders.get(copyset_id)
@@ -345,12 +350,16 @@ class Health:
         return self.live().state_of(store_id)
 
     def check_heard(self, store_ids: Iterable[bytes]) -> None:
-        """Raises UnavailableError when this node leads since a moment ago and cannot know what they
-        would say.
+        """Raises UnavailableError when this node was elected or stalled a moment ago, and cannot
+        know what they would say.
         """
-        if any(self.state_of(store_id) is StoreState.UNKNOWN for store_id in store_ids):
+        uncertain = {StoreState.UNKNOWN}
+        if self._listened_seconds() <= DOWN_AFTER_SECONDS:
+            uncertain |= {StoreState.DOWN, StoreState.GONE}
+        if any(self.state_of(s) in uncertain for s in store_ids if s not in self._removed):
             raise UnavailableError(
-                "This metaserver leads since a moment ago and has not heard all chunkservers yet."
+                "This metaserver was elected or stalled a moment ago "
+                "and has not heard all chunkservers yet."
             )
 
     def leader_of(self, copyset_id: int) -> tuple[int, bytes] | None:

@@ -118,6 +118,10 @@ class Instances:
             }
         return now
 
+    def listened_seconds(self) -> float:
+        """The time since this leader was elected or last stalled."""
+        return self.tick() - self._listening_since
+
     def judge(self, name: Name, instance: pb.ServiceInstance, address: str) -> Verdict:
         """Takes one call of `instance`, which has come from `address`."""
         now = self.tick()

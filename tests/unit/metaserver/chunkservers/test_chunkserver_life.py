@@ -4,13 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from typing import Any
 
 import pytest
 from harness.models.metaserver_cluster import CLUSTER, Cluster
 from harness.wait import eventually_async
 
-from curve_py.errors import ConflictError, ExistsError, FencedError, InvalidError, NotFoundError
+from curve_py.errors import (
+    ConflictError,
+    ExistsError,
+    FencedError,
+    InvalidError,
+    NotFoundError,
+    UnavailableError,
+)
 from curve_py.proto import meta_pb2 as pb
 
 
@@ -131,9 +139,16 @@ async def test_a_removed_chunkserver_is_never_let_in_again(cluster: Cluster) -> 
         await cluster.ended(cluster.stores[0])
 
 
+def shorten_silence(monkeypatch, seconds):
+    """What counts as a stall of the leader shrinks in proportion."""
+    monkeypatch.setattr("metaserver.service.health.DOWN_AFTER_SECONDS", seconds)
+    monkeypatch.setattr("metaserver.service.instances._STALL_SECONDS", 0.6 * seconds)
+    monkeypatch.setattr("metaserver.service.instances._TICK_SECONDS", 0.2 * seconds)
+
+
 async def stopped_store(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Any:
     """One of a cluster in order; half a second later it counts as down."""
-    monkeypatch.setattr("metaserver.service.health.DOWN_AFTER_SECONDS", 0.5)
+    shorten_silence(monkeypatch, 0.5)
     await cluster.ready()
     store = cluster.stores[0]
     await cluster.stop(store)
@@ -167,7 +182,7 @@ async def test_a_store_is_served_at_one_place_at_a_time(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """R1: a copy of it would vote, too. It waits until the other is silent: then it has moved."""
-    monkeypatch.setattr("metaserver.service.health.DOWN_AFTER_SECONDS", 1.0)
+    shorten_silence(monkeypatch, 1.0)
     await cluster.ready()
     old = cluster.stores[0]
     copy = cluster.make_store(old.store_id, CLUSTER)
@@ -189,6 +204,36 @@ async def test_a_store_is_served_at_one_place_at_a_time(
 
     await eventually_async(has_moved)
     await eventually_async(lambda: served)
+
+
+@pytest.mark.parametrize("method", ["RegisterChunkserver", "RemoveChunkserver", "Heartbeat"])
+async def test_a_stall_of_the_leader_is_no_silence_of_a_store(cluster, monkeypatch, method):
+    """R1: the call that claims it has moved, or is lost, overtakes the store's next heartbeat."""
+    shorten_silence(monkeypatch, 1.0)
+    await cluster.ready()
+    store_id = cluster.stores[0].store_id
+    request = {
+        "RegisterChunkserver": pb.RegisterChunkserverRequest(
+            cluster_id=CLUSTER,
+            store_id=store_id,
+            data_address="127.0.0.1:9003",
+            admin_address="127.0.0.1:2",
+            zone="default",
+            server="server-0",
+        ),
+        "RemoveChunkserver": pb.RemoveChunkserverRequest(store_id=store_id, lost=True),
+        "Heartbeat": pb.HeartbeatRequest(cluster_id=CLUSTER, store_id=store_id, incarnation=0),
+    }[method]
+    await cluster.stop(cluster.stores[0])
+    time.sleep(1.2)  # noqa: ASYNC251 - the stall
+    with pytest.raises((ExistsError, UnavailableError), match="a moment ago"):
+        await cluster.client.ask(cluster.addresses[0], method, request, 20)
+
+    async def is_accepted():
+        with contextlib.suppress(ExistsError):
+            return await cluster.call(method, request) is not None
+
+    await eventually_async(is_accepted)
 
 
 async def test_a_copy_that_is_served_already_ends(
