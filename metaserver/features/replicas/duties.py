@@ -63,7 +63,6 @@ _POLL_SECONDS = 0.3
 _POLL_SECONDS_MAX = 5.0  # of a chunkserver that does not answer
 _PREFERENCES_AT_ONCE = 8
 _REMOVALS_AT_ONCE = 16
-_ITSELF = b""  # as the subject of a change: the store that is asked
 
 
 @dataclass(frozen=True, slots=True)
@@ -354,14 +353,15 @@ class Recovery:
         An order whose answer was lost may have removed one. The leader is told to add itself,
         which changes nothing, and which every version answers with its configuration.
         """
-        return await self._change(copyset_id, MemberChange.ADD_LEARNER, _ITSELF)
+        return await self._change(copyset_id, MemberChange.ADD_LEARNER, subject=None)
 
     async def _change(
-        self, copyset_id: int, change: MemberChange, subject: bytes, heir: bytes = b""
+        self, copyset_id: int, change: MemberChange, subject: bytes | None, heir: bytes = b""
     ) -> bool:
         """True once the copyset's leader has committed it, or it held already.
 
         A leader does not remove itself: it is asked to make another the leader, `heir` first.
+        If `subject` is None, the change is about the store that is asked.
         """
         copyset = self._state.copysets[copyset_id]
         last: UnreachableError | None = None
@@ -370,29 +370,26 @@ class Recovery:
         while ask:
             store_id = ask.pop(0)
             known.add(store_id)
+            member = store_id if subject is None else subject
             try:
                 if change is MemberChange.REMOVE and store_id == subject:
                     outcome = await self._hand_over(store_id, copyset_id, heir)
                 else:
-                    outcome = await self._ask(store_id, copyset_id, (change, subject or store_id))
+                    outcome = await self._ask(store_id, copyset_id, (change, member))
             except UnreachableError as error:
                 last = error
                 self._health.note_order(store_id, answered=False)
                 continue
             answered = outcome.applied or outcome.busy
-            if (
-                answered
-                and outcome.voters
-                and (change is MemberChange.REMOVE or subject == _ITSELF)
-            ):
+            if answered and outcome.voters and (change is MemberChange.REMOVE or subject is None):
                 self._voters[copyset_id] = outcome.voters
             if outcome.applied:
                 return True
             if outcome.busy:
                 self._complain(copyset_id, outcome.busy)
                 members = outcome.voters + outcome.learners
-                if change is MemberChange.PROMOTE and members and subject not in members:
-                    await self._cancel_taken_out(copyset_id, subject)
+                if change is MemberChange.PROMOTE and members and member not in members:
+                    await self._cancel_taken_out(copyset_id, member)
                 return False
             if outcome.leader is not None and outcome.leader not in known:
                 ask = [outcome.leader, *(store for store in ask if store != outcome.leader)]
