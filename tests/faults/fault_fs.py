@@ -9,6 +9,9 @@ power cut: every operation fails from now on, and each 4 KiB page that is not st
 or torn at 512 bytes, as SEED says; {"heal": true} ends all. The answer says how many pages were
 dirty, lost and torn, or how many operations have been refused so far.
 
+{"errno": N} beside "fail" answers that error instead. {"hang": true} makes every read, write and
+sync wait until the disk is healed.
+
 {"hold_sync": true} prepares a power cut that is certain to lose data: the next sync of a file with
 at least two pages that can be torn waits for the cut. The answer's "held" counts such syncs.
 
@@ -41,6 +44,9 @@ class Disk:
         self.lock = threading.Condition()
         self.durable: dict[tuple[str, int], bytes] = {}
         self.failing: set[str] = set()
+        self.errno = errno.EIO
+        self.answering = threading.Event()
+        self.answering.set()
         self.delay_seconds = 0.0
         self.powered = True
         self.refused = 0
@@ -49,11 +55,12 @@ class Disk:
 
     def enter(self, operation: str) -> None:
         """Waits, or raises, as the faults say."""
+        self.answering.wait()
         if self.delay_seconds:
             time.sleep(self.delay_seconds)
         if not self.powered or operation in self.failing:
             self.refused += 1
-            raise FuseOSError(errno.EIO)
+            raise FuseOSError(self.errno)
 
     def write(self, path: str, handle: int, data: bytes, offset: int, stable: bool) -> int:
         with self.lock:
@@ -136,7 +143,12 @@ class Disk:
             return self.cut(order["cut"])
         if order.get("heal"):
             self.failing, self.delay_seconds, self.powered = set(), 0.0, True
+            self.errno = errno.EIO
+            self.answering.set()
             self._release()
+        if order.get("hang"):
+            self.answering.clear()
+        self.errno = order.get("errno", self.errno)
         self.holding = order.get("hold_sync", self.holding)
         self.failing = set(order.get("fail", self.failing))
         self.delay_seconds = order.get("delay_ms", self.delay_seconds * 1000) / 1000

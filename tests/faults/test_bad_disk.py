@@ -6,60 +6,15 @@ The disk is a FUSE file system (fault_fs.py), which only root may mount.
 from __future__ import annotations
 
 import contextlib
-import json
-import os
-import signal
-import socket
-import subprocess
-import sys
 from collections.abc import Iterator
-from pathlib import Path
-from typing import Any
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.disks import BadDisk
 from harness.faults import checked_load, more
 from harness.wait import eventually
 
 POWER_CUTS, ALL_CUTS = 4, 3
-
-
-class BadDisk:
-    """A mounted fault_fs, over a directory beside it."""
-
-    def __init__(self, mount: Path, work: Path) -> None:
-        self.mount, self._control = mount, work / "control"
-        backing = work / "backing"
-        backing.mkdir(parents=True)
-        mount.mkdir(parents=True, exist_ok=True)
-        program = [sys.executable, str(Path(__file__).with_name("fault_fs.py"))]
-        with open(work / "log", "wb") as log:
-            self._process = subprocess.Popen(
-                [*program, str(backing), str(mount), str(self._control)], stdout=log, stderr=log
-            )
-        eventually(
-            lambda: os.path.ismount(mount) or self._process.poll() is not None, "it is mounted"
-        )
-        if self._process.poll() is not None:
-            raise OSError((work / "log").read_text())
-
-    def order(self, **what: Any) -> dict[str, int]:
-        with socket.socket(socket.AF_UNIX) as connection:
-            connection.connect(str(self._control))
-            with connection.makefile("rwb") as file:
-                file.write(json.dumps(what).encode() + b"\n")
-                file.flush()
-                answer: dict[str, int] = json.loads(file.readline())
-                return answer
-
-    def close(self) -> None:
-        subprocess.run(["umount", "--lazy", str(self.mount)], check=False)
-        self._process.send_signal(signal.SIGTERM)
-        try:
-            self._process.wait(20)
-        except subprocess.TimeoutExpired:
-            self._process.kill()
-            self._process.wait()
 
 
 class Bad:

@@ -12,13 +12,13 @@ import asyncio
 import contextlib
 import importlib
 import os
-import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.disks import SmallDisk
 from harness.faults import BOUND_SECONDS, MIB, checked_load, more
 from harness.wait import eventually, eventually_async
 
@@ -38,42 +38,6 @@ from metaserver.service.replicator import Replicator
 
 COMMAND_BYTES, LOG_BYTES = 900 * 1024, 64 * MIB
 SECRET = b"s" * 32
-
-
-class SmallDisk:
-    """A mounted file system, and what fills it."""
-
-    def __init__(self, work: Path, mount: Path, size: int) -> None:
-        self.mount, image = mount, work / "image"
-        self._filler = mount / "filler"
-        with open(image, "wb") as file:
-            file.truncate(size)
-        mount.mkdir(parents=True, exist_ok=True)
-        for command in (
-            ["mkfs.ext4", "-q", "-m", "0", str(image)],
-            ["mount", "-o", "loop", str(image), str(mount)],
-        ):
-            done = subprocess.run(command, capture_output=True, text=True, check=False)
-            if done.returncode != 0:
-                pytest.skip(f"no right to mount a file system: {done.stderr}")
-
-    def fill(self) -> None:
-        """To the last byte."""
-        with open(self._filler, "ab", buffering=0) as file:
-            for size in (MIB, 4096, 1):
-                try:
-                    while True:
-                        file.write(b"f" * size)
-                except OSError:
-                    pass
-            os.fsync(file.fileno())
-        assert os.statvfs(self.mount).f_bavail == 0
-
-    def free(self) -> None:
-        self._filler.unlink(missing_ok=True)
-
-    def close(self) -> None:
-        subprocess.run(["umount", "--lazy", str(self.mount)], check=False)
 
 
 MakeDisk = Callable[[Path, int], SmallDisk]
