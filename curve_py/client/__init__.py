@@ -18,8 +18,6 @@ from curve_py.client.backups import AsyncBackups, Backups
 from curve_py.client.cluster import Cluster, Volumes
 from curve_py.client.conditions import VolumeCondition
 from curve_py.client.events import Event, EventList
-from curve_py.client.feature_states import AwaitedServer, FeatureState
-from curve_py.client.findings import Finding, HealthReport, Severity
 from curve_py.client.gateway_records import (
     ExportHostInfo,
     ExportInfo,
@@ -72,6 +70,9 @@ from curve_py.client.trash import AsyncTrash, Trash, TrashedVolume
 from curve_py.client.volume import Volume
 from curve_py.nvme import NvmeHost
 from curve_py.qos import QosLimits
+from curve_py.rules.health.features import AwaitedServer, FeatureState
+from curve_py.rules.health.findings import Finding, HealthReport, Severity
+from curve_py.rules.health.remedies import Remedy, RemedyStep
 
 __all__ = [
     "Activity",
@@ -126,6 +127,8 @@ __all__ = [
     "PoolInfo",
     "QosLimits",
     "RecoveryInfo",
+    "Remedy",
+    "RemedyStep",
     "ReplicaInfo",
     "RevokedKey",
     "ScheduleInfo",

@@ -33,8 +33,6 @@ from curve_py.client.conditions import VolumeCondition, get_conditions
 from curve_py.client.discovery import resolve
 from curve_py.client.events import EventList, list_events, start_events
 from curve_py.client.feature_operations import enable_feature, list_features
-from curve_py.client.feature_states import FeatureState
-from curve_py.client.findings import HealthReport
 from curve_py.client.gateways import AsyncGateways
 from curve_py.client.headroom import VolumeHeadroom
 from curve_py.client.inspections import CopysetCheck, ScrubReport
@@ -64,6 +62,8 @@ from curve_py.client.transfers import AsyncTransfers
 from curve_py.client.trash import AsyncTrash
 from curve_py.pool_settings import pool_settings
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.features import FeatureState
+from curve_py.rules.health.findings import HealthReport
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.types import CHUNK_BYTES
 

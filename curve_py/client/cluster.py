@@ -34,8 +34,6 @@ from curve_py.client.conditions import VolumeCondition, get_conditions
 from curve_py.client.discovery import resolve
 from curve_py.client.events import EventList, list_events, start_events
 from curve_py.client.feature_operations import enable_feature, list_features
-from curve_py.client.feature_states import FeatureState
-from curve_py.client.findings import HealthReport
 from curve_py.client.gateways import Gateways
 from curve_py.client.headroom import VolumeHeadroom
 from curve_py.client.inspections import CopysetCheck, ScrubReport
@@ -66,6 +64,8 @@ from curve_py.client.transfers import Transfers
 from curve_py.client.trash import Trash
 from curve_py.client.volume import Volume
 from curve_py.pool_settings import pool_settings
+from curve_py.rules.health.features import FeatureState
+from curve_py.rules.health.findings import HealthReport
 from curve_py.service.meta_client import MetaClient, check_not_forked
 from curve_py.types import CHUNK_BYTES
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from curve_py.client import health
 from curve_py.client.calls import Operation, feature_call
-from curve_py.client.feature_states import FeatureState, feature_states
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.features import FeatureState, feature_states
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 
 _ENABLE_SECONDS = 120.0  # every store writes a checkpoint for each feature

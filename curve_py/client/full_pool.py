@@ -12,9 +12,9 @@ import time
 
 from curve_py.client.attachment import Attached
 from curve_py.client.calls import Operation, Rpc
-from curve_py.client.diagnosis import is_full
 from curve_py.errors import CurveError, NoSpaceError, pool_full_error
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.space import is_full
 from curve_py.volume_map import decode
 
 _log = logging.getLogger(__name__)

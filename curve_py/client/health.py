@@ -13,16 +13,19 @@ from typing import Any
 
 from curve_py.access.key import Role
 from curve_py.access.remedies import remedy_for
-from curve_py.client import diagnosis, gateway_operations, security_operations, share_operations
+from curve_py.client import gateway_operations, security_operations, share_operations
 from curve_py.client.calls import AskEach, Operation, Pause, Rpc
-from curve_py.client.diagnosis import Survey
-from curve_py.client.findings import Finding, HealthReport, report_of
 from curve_py.client.gateway_records import GatewayList
 from curve_py.client.keys import own_key
 from curve_py.client.share_records import ShareList
 from curve_py.errors import CurveError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.diagnosis import diagnose
+from curve_py.rules.health.findings import Finding, HealthReport, report_of
+from curve_py.rules.health.metaservers import not_served
+from curve_py.rules.health.space import is_full
+from curve_py.rules.health.survey import Survey
 
 # Long enough for an election, and to get past two metaservers that hang.
 _ANSWER_SECONDS = 6.0
@@ -38,8 +41,8 @@ def check(addresses: Sequence[str]) -> Operation[HealthReport]:
         found = yield from survey(_ANSWER_SECONDS)
     except CurveError as error:
         nodes = yield from ask_nodes(addresses)
-        return report_of([diagnosis.not_served(error, nodes)])
-    return (yield from for_own_key(diagnosis.diagnose(found)))
+        return report_of([not_served(error, nodes)])
+    return (yield from for_own_key(diagnose(found)))
 
 
 def for_own_key(report: HealthReport) -> Operation[HealthReport]:
@@ -64,7 +67,7 @@ def survey(timeout_seconds: float) -> Operation[Survey]:
     """Raises CurveError if no leader of the metaservers answers in time."""
     status = yield Rpc("GetClusterStatus", pb.GetClusterStatusRequest(), timeout_seconds)
     for _ in range(_LOOKS_AGAIN):
-        if status.copysets_with_leader == status.copysets_total and not diagnosis.is_early(status):
+        if status.copysets_with_leader == status.copysets_total and not Survey(status).is_early:
             break
         yield Pause(_LOOK_PAUSE_SECONDS)
         status = yield Rpc("GetClusterStatus", pb.GetClusterStatusRequest(), timeout_seconds)
@@ -105,7 +108,7 @@ def _detail(method: str, request: Any, empty: Any) -> Operation[Any]:
 
 def _copysets_on_full_stores(status: pb.ClusterStatus) -> Operation[list[pb.Copyset]]:
     """Returns all copysets of the pools that have a full store."""
-    full = {each.store_id for each in status.chunkservers if diagnosis.is_full(each)}
+    full = {each.store_id for each in status.chunkservers if is_full(each)}
     copysets: list[pb.Copyset] = []
     for pool in status.pools:
         if full.intersection(pool.store_ids):

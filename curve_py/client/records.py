@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from curve_py.client.placement_warning import placement_warning
 from curve_py.client.snapshot_records import ScheduleInfo, is_snapshot_name, schedule_info
 from curve_py.client.transfer_records import TransferInfo, transfer_info
 from curve_py.errors import InvalidError
@@ -18,6 +17,7 @@ from curve_py.proto import common_pb2 as common
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import qos_pb2
 from curve_py.qos import NO_LIMITS, QosLimits
+from curve_py.rules.health.placement import placement_warning
 from curve_py.types import SECTOR_BYTES, copyset_text, uuid_bytes, uuid_text
 from curve_py.version import UNREPORTED_VERSION
 

@@ -15,10 +15,10 @@ import weakref
 from collections.abc import Callable, Sequence
 
 from curve_py.access.credential import Credential
-from curve_py.client.findings import SLOW_REQUEST_SECONDS
 from curve_py.client.native import VolumeNode
 from curve_py.errors import ClosedError, CurveError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.findings import SLOW_REQUEST_SECONDS
 from curve_py.service.meta_client import MetaClient
 
 STALL = struct.Struct("<4Q16sI4x")

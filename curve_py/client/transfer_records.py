@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, fields
 
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.rules.health.transfers import order_title
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,10 +64,7 @@ class BackupOrder:
     @property
     def title(self) -> str:
         """Begins a sentence."""
-        if not self.volume:
-            return "The schedule of the metadata"
-        what = f"Schedule '{self.schedule}'" if self.schedule else f"Task {self.task_id}"
-        return f"{what} of volume '{self.volume}'"
+        return order_title(self.volume, self.schedule, self.task_id)
 
 
 @dataclass(frozen=True, slots=True)

@@ -40,7 +40,7 @@ def test_one_server_is_shown_until_added_servers_have_cured_it(running):
 
     warning = (
         f"4 of 4 copysets have two or more replicas on one server ({here}), and depend on it. "
-        "Start chunkservers on 2 more servers; the replicas then move apart by themselves."
+        "Add a chunkserver on 2 more servers, then wait while the replicas move apart by themselves."
     )
     text = " ".join(running.run("status", json=False).stdout.split())
     assert (
@@ -76,5 +76,5 @@ def test_a_pool_that_was_promised_zones_shows_a_shared_zone(running):
     assert pool.copysets_sharing_server == 0
     assert pool.placement_warning == (
         "4 of 4 copysets have two or more replicas in one zone (z1), and depend on it. "
-        "Start chunkservers in 1 more zone; the replicas then move apart by themselves."
+        "Add a chunkserver in 1 more zone, then wait while the replicas move apart by themselves."
     )

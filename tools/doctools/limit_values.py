@@ -20,11 +20,11 @@ from curve_py.backup.documents import DOCUMENT_BYTES_MAX, SEGMENTS_MAX
 from curve_py.backup.patience import PATIENCE_SECONDS
 from curve_py.cli.cluster.dashboard import _VALID_SECONDS_MAX as TOKEN_SECONDS_MAX
 from curve_py.cli.metadata.restore import _BACKUP_BYTES_MAX as COMPRESSED_BYTES_MAX
-from curve_py.client.findings import NEARLY_FULL_PERCENT
 from curve_py.host.disks import _DEVICE_BYTES_MIN
 from curve_py.host.layout import DISKS_MAX, STORES_PER_DISK_MAX
 from curve_py.host.memory_check import RESERVED_BYTES
 from curve_py.luks import header, passphrase
+from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
 from curve_py.service.auth import WINDOW_MS
 from curve_py.sizes import format_size
 from curve_py.worker.stalls import STALL_SECONDS

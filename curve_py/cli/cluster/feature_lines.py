@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.client.feature_states import AwaitedServer, FeatureState
 from curve_py.features import GUARDS
+from curve_py.rules.health.features import AwaitedServer, FeatureState
 
 _SHOWN_MAX = 10  # for people; JSON has all
 _INDENT = " " * len("feature    ")

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from curve_py.client import ChunkserverInfo
-from curve_py.client.diagnosis import Survey
 from curve_py.client.records import metaserver_info
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.survey import Survey
 from curve_py.version import UNREPORTED_VERSION
 
 

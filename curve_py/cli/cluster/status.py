@@ -18,9 +18,7 @@ from curve_py.cli.pool.settings import settings_sentences
 from curve_py.cli.task.words import progress_sentence
 from curve_py.client import Cluster, GatewayList, ShareList, calls, health
 from curve_py.client.agent import AgentClient
-from curve_py.client.diagnosis import Survey, diagnose
 from curve_py.client.directory import ClusterDirectory
-from curve_py.client.feature_states import feature_states
 from curve_py.client.records import (
     ChunkserverInfo,
     PoolInfo,
@@ -33,6 +31,9 @@ from curve_py.local.agent import LocalAgent
 from curve_py.local.processes import SHARE_SERVER, Processes
 from curve_py.local.running import check_running
 from curve_py.local.share_server import LocalShareServer
+from curve_py.rules.health.diagnosis import diagnose
+from curve_py.rules.health.features import feature_states
+from curve_py.rules.health.survey import Survey
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
 from curve_py.sizes import format_size
 
@@ -124,8 +125,8 @@ def run(
         )
 
 
-def _gateway_lines(listed: GatewayList) -> Iterator[str]:
-    if listed.gateways or listed.exports:
+def _gateway_lines(listed: GatewayList | None) -> Iterator[str]:
+    if listed and (listed.gateways or listed.exports):
         up = sum(gateway.state == "up" for gateway in listed.gateways)
         served = sum(not export.problem for export in listed.exports)
         yield (
@@ -134,8 +135,8 @@ def _gateway_lines(listed: GatewayList) -> Iterator[str]:
         )
 
 
-def _share_lines(listed: ShareList) -> Iterator[str]:
-    if listed.shares:
+def _share_lines(listed: ShareList | None) -> Iterator[str]:
+    if listed and listed.shares:
         served = sum(not share.problem for share in listed.shares)
         yield (
             f"shares     {len(listed.shares)}, {served} served; "

@@ -9,7 +9,7 @@ from typing import Any
 
 from curve_py.cli.chunkserver.names import Names
 from curve_py.client import HealthReport
-from curve_py.client.findings import Finding, Severity
+from curve_py.rules.health.findings import Finding, Severity
 
 _SHOWN_PER_CODE_MAX = 10  # for people; JSON has all
 

@@ -10,9 +10,9 @@ import asyncio
 from collections.abc import Callable
 from typing import NamedTuple
 
-from curve_py.client.findings import MIRROR_GRACE_SECONDS, MIRROR_LAG_INTERVALS
 from curve_py.errors import ErrorKind
 from curve_py.proto.mirror_pb2 import MirrorSighting
+from curve_py.rules.health.findings import MIRROR_GRACE_SECONDS, MIRROR_LAG_INTERVALS
 from metaserver.domain.transfers import is_paused
 from metaserver.features.mirrors.records import Mirror, MirrorRole
 from metaserver.features.transfers.records import Progress

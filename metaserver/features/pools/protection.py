@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
-from curve_py.client.findings import NEARLY_FULL_PERCENT
 from curve_py.errors import ConflictError, InvalidError, NoSpaceError
+from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
 from curve_py.sizes import format_size
 from curve_py.types import REPLICAS_MAX
 from metaserver.domain.placement import ImpossiblePlacementError, choose_domain, domain_of

@@ -10,7 +10,7 @@ from fastapi import APIRouter, Query
 from pydantic import Field
 
 from curve_py.client import activity, conditions, health, records
-from curve_py.client.findings import HealthReport
+from curve_py.rules.health.findings import HealthReport
 from curve_py.types import ACTIVITY_VOLUMES_MAX
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
-from curve_py.client.findings import LONG_MIGRATION_SECONDS
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2
 from curve_py.proto.activity_pb2 import Activity, GetActivityRequest
+from curve_py.rules.health.findings import LONG_MIGRATION_SECONDS
 from curve_py.types import ACTIVITY_VOLUMES_MAX
 from curve_py.version import VERSION
 from metaserver.adapters import log_version

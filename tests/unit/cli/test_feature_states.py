@@ -4,13 +4,13 @@ import pytest
 
 from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.cluster.feature_lines import feature_lines
-from curve_py.client.diagnosis import Survey
 from curve_py.client.directory import ClusterDirectory
-from curve_py.client.feature_states import feature_states
 from curve_py.client.records import chunkserver_info
 from curve_py.errors import UnavailableError
 from curve_py.features import feature_names
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.features import feature_states
+from curve_py.rules.health.survey import Survey
 
 NEW, OLD = pb.NodeStatus(version="0.2.0", log_version=5), pb.NodeStatus()
 HEAD = "feature    layers (snapshots and clones): "

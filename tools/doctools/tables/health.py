@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from curve_py.client.findings import CODES
+from curve_py.rules.health.findings import CODES
 
 from doctools.markdown import code, prose, table
 

@@ -11,8 +11,8 @@ import pytest
 from harness.models.duties import Chunkservers, Leader
 from harness.wait import eventually_async
 
-from curve_py.client.snapshot_diagnosis import snapshot_findings
 from curve_py.errors import CurveTimeoutError
+from curve_py.rules.health.snapshots import snapshot_findings
 from metaserver.domain.layer_ports import NO_HOLD, LayerStep
 from metaserver.domain.ports import CopysetOutcome
 from metaserver.features.attachments.attaching import Attachments

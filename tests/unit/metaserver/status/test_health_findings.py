@@ -7,10 +7,11 @@ import pytest
 from chunkserver.scrub_findings import ScrubFindings
 from curve_py.client import health, records
 from curve_py.client.calls import AskEach, Pause
-from curve_py.client.diagnosis import Survey, diagnose
 from curve_py.errors import UnavailableError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.diagnosis import diagnose
+from curve_py.rules.health.survey import Survey
 from metaserver.features.status.copyset_condition import CopysetCounts, classify
 
 STORES = [bytes([number]) * 16 for number in range(1, 5)]

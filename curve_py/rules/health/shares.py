@@ -6,9 +6,17 @@ Owns: the conditions and the wording of each finding. Does no I/O; any thread.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
-from curve_py.client.findings import NEARLY_FULL_PERCENT, Finding, finding
-from curve_py.client.share_records import ShareInfo, ShareList, ShareUsage
+from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Finding, finding
+from curve_py.rules.health.remedies import (
+    do,
+    if_decided,
+    investigate,
+)
+
+if TYPE_CHECKING:
+    from curve_py.client.share_records import ShareInfo, ShareList, ShareUsage
 
 
 def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Finding]:
@@ -20,11 +28,11 @@ def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Findi
             if not servers:
                 remedy = "Start the share servers (on one machine: `curve up`, as root)."
             message = f"Share '{share.name}' is not being served. {share.problem}"
-            yield finding("share_not_served", share.name, message, remedy)
+            yield finding("share_not_served", share.name, message, do(investigate(remedy)))
         if share.warning:
             message = f"The server of share '{share.name}' reports a fault. {share.warning}"
             remedy = f"See the log of the share server on {share.server}."
-            yield finding("share_warning", share.name, message, remedy)
+            yield finding("share_warning", share.name, message, do(investigate(remedy)))
         if share.usage:
             yield from _space(share, share.usage)
     if listed.shares and len(servers) == 1 and not is_one_machine:
@@ -32,7 +40,7 @@ def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Findi
             "shares_cannot_move",
             "",
             f"Only the share server on {servers[0].node_id} is up, so no other can take over.",
-            "Start a share server on a second host. `curve share list` shows the servers.",
+            do(investigate("start a share server on a second host; see `curve share list`")),
         )
 
 
@@ -47,8 +55,12 @@ def _space(share: ShareInfo, usage: ShareUsage) -> Iterator[Finding]:
             "share_nearly_full",
             share.name,
             f"Share '{share.name}' has used {used}.",
-            f"Delete files, or grow it: through its claim, or with `curve share resize "
-            f"{share.name} SIZE`.",
+            do(
+                investigate(
+                    f"grow it through its claim, or with `curve share resize {share.name} SIZE`"
+                )
+            ),
+            if_decided("some files are not needed", investigate("delete them")),
         )
     if not usage.enforces_sizes and any(each.enforce_size for each in share.directories):
         yield finding(
@@ -56,5 +68,5 @@ def _space(share: ShareInfo, usage: ShareUsage) -> Iterator[Finding]:
             share.name,
             f"The directories of share '{share.name}' can outgrow their sizes, because the kernel "
             f"of {share.server} has no XFS quotas.",
-            "Run the share servers on kernels that have CONFIG_XFS_QUOTA.",
+            do(investigate("run the share servers on kernels that have CONFIG_XFS_QUOTA")),
         )

@@ -5,14 +5,22 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from curve_py.proto import meta_pb2 as pb
-
-_NAMES_MAX = 5
+from curve_py.rules.health.remedies import (
+    Action,
+    Remedy,
+    do,
+    step,
+    wait,
+)
+from curve_py.rules.health.wording import (
+    some,
+)
 
 
 def placement_warning(pool: pb.Pool) -> str:
     """Whole sentences; "" when the replicas of every copyset are apart."""
     cause = placement_cause(pool)
-    return cause and f"{cause} {placement_remedy(pool)}"
+    return cause and f"{cause} {placement_remedy(pool).text}"
 
 
 def placement_cause(pool: pb.Pool) -> str:
@@ -27,16 +35,14 @@ def placement_cause(pool: pb.Pool) -> str:
 
 
 def _cause(pool: pb.Pool, count: int, place: str, names: Sequence[str]) -> str:
-    shown = ", ".join(names[:_NAMES_MAX])
-    if len(names) > _NAMES_MAX:
-        shown += f" and {len(names) - _NAMES_MAX} more"
+    shown = some(names)
     return (
         f"{count} of {pool.copyset_count} copysets have two or more replicas {place} ({shown}), "
         "and depend on it."
     )
 
 
-def placement_remedy(pool: pb.Pool) -> str:
+def placement_remedy(pool: pb.Pool) -> Remedy:
     # A new zone brings a new server with it.
     if pool.copysets_sharing_zone and pool.zone_count < pool.replica_count:
         missing = pool.replica_count - pool.zone_count
@@ -45,11 +51,16 @@ def placement_remedy(pool: pb.Pool) -> str:
         missing = pool.replica_count - pool.server_count
         where = f"on {missing} more server"
     else:
-        return (
-            "The replicas move apart by themselves while all chunkservers are up and the others "
-            "have free space; see `curve task list`."
+        return do(
+            wait(
+                "while the replicas move apart by themselves, which needs all chunkservers up and "
+                "free space on the others; see `curve task list`"
+            )
         )
     plural = "s" if missing > 1 else ""
     if pool.settings.disk_class:
         where = f"of class {pool.settings.disk_class} {where}"
-    return f"Start chunkservers {where}{plural}; the replicas then move apart by themselves."
+    return do(
+        step(Action.ADD_CHUNKSERVER, f"{where}{plural}", pool.name),
+        wait("while the replicas move apart by themselves"),
+    )

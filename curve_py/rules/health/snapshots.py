@@ -7,8 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.client.findings import Finding, finding
 from curve_py.proto import snapshot_pb2 as pb
+from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.remedies import (
+    do,
+    if_decided,
+    investigate,
+    run,
+    wait,
+)
 
 
 def snapshot_findings(summary: pb.SnapshotSummary) -> Iterator[Finding]:
@@ -17,16 +24,17 @@ def snapshot_findings(summary: pb.SnapshotSummary) -> Iterator[Finding]:
             "snapshot_damaged",
             name,
             f"Snapshot '{name}' is damaged: a forced reconfiguration lost a part of it.",
-            f"Check the volumes that were cloned from it, and run `curve snapshot delete {name}`.",
+            do(investigate("check the volumes that were cloned from it")),
+            if_decided("the rest of it is not needed", run("snapshot delete", name)),
         )
     if unnamed_count := summary.damaged_count - len(summary.damaged_names):
         message = f"{unnamed_count} more snapshots are damaged."
-        yield finding("snapshot_damaged", "", message, "See: curve snapshot list")
+        yield finding("snapshot_damaged", "", message, do(investigate("see `curve snapshot list`")))
     for failed in summary.failed_schedules:
         yield finding(
             "schedule_failing",
             failed.volume_name,
             f"Schedule '{failed.schedule.name}' of volume '{failed.volume_name}' could not take "
             f"its snapshot. {failed.schedule.failure}",
-            "Remove the cause. The schedule tries again within a minute.",
+            do(investigate("remove the cause"), wait("a minute for the next attempt")),
         )

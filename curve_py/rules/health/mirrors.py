@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from curve_py.client.findings import Finding, finding
 from curve_py.durations import format_duration
 from curve_py.proto.mirror_pb2 import Mirror
+from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.remedies import (
+    do,
+    investigate,
+)
 
 
 def mirror_findings(troubled: Iterable[Mirror]) -> Iterator[Finding]:
@@ -23,5 +27,8 @@ def mirror_findings(troubled: Iterable[Mirror]) -> Iterator[Finding]:
             )
         code = f"mirror_{each.state}" if each.state in ("lagging", "split") else "mirror_stopped"
         yield finding(
-            code, each.name, f"Mirror '{each.name}' {what}. {each.problem}".strip(), remedy
+            code,
+            each.name,
+            f"Mirror '{each.name}' {what}. {each.problem}".strip(),
+            do(investigate(remedy or f"see `curve mirror show {each.name}`")),
         )

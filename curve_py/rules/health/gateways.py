@@ -6,9 +6,20 @@ Owns: the conditions and the wording of each finding. Does no I/O; any thread.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
-from curve_py.client.findings import Finding, finding
-from curve_py.client.gateway_records import ExportInfo, GatewayList
+from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.remedies import (
+    Action,
+    do,
+    if_decided,
+    investigate,
+    run,
+    step,
+)
+
+if TYPE_CHECKING:
+    from curve_py.client.gateway_records import ExportInfo, GatewayList
 
 
 def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[Finding]:
@@ -19,7 +30,8 @@ def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[F
                 "gateway_down",
                 gateway.name,
                 f"Gateway {gateway.name} ({gateway.address}) is down.",
-                f"Start it. If it is gone for good, run `curve gateway remove {gateway.name}`.",
+                do(step(Action.START, "it", gateway.name)),
+                if_decided("it is gone for good", run("gateway remove", gateway.name)),
             )
     for export in listed.exports:
         if export.problem:
@@ -27,7 +39,7 @@ def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[F
                 "export_not_served",
                 export.name,
                 f"The export of '{export.name}' is not being served. {export.problem}",
-                f"See `curve gateway show {export.name}` and the logs of its gateways.",
+                do(run("gateway show", export.name), investigate("see the logs of its gateways")),
             )
         elif len(export.paths) > 1 or not (export.pinned or is_one_machine):
             yield from _redundancy(export)
@@ -40,7 +52,7 @@ def _redundancy(export: ExportInfo) -> Iterator[Finding]:
             "export_cannot_move",
             export.name,
             f"The export of '{export.name}' has no standby gateway that could take over.",
-            f"Start a second gateway. See: curve gateway show {export.name}",
+            do(run("gateway show", export.name), investigate("start a second gateway")),
         )
     elif export.ready:
         hosts = {host for path in usable for host in path.connected_hosts}
@@ -51,6 +63,8 @@ def _redundancy(export: ExportInfo) -> Iterator[Finding]:
                     export.name,
                     f"Host {min(missing)} uses '{export.name}', but is not connected to gateway "
                     f"{path.gateway}. Its I/O waits while that gateway is active.",
-                    f"Check its network, and run the commands of `curve gateway show "
-                    f"{export.name}` there.",
+                    do(
+                        run("gateway show", export.name),
+                        investigate("check that host's network and run the shown commands there"),
+                    ),
                 )

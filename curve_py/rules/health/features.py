@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from curve_py.client.findings import Finding, finding
-from curve_py.client.records import chunkserver_info
 from curve_py.features import FEATURES, GUARDS, Feature
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.remedies import (
+    if_decided,
+    run,
+)
+from curve_py.rules.health.survey import Survey
 from curve_py.version import UNREPORTED_VERSION
-
-if TYPE_CHECKING:
-    from curve_py.client.diagnosis import Survey
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,7 @@ def feature_findings(survey: Survey) -> Iterator[Finding]:
             GUARDS.name,
             f"All servers support the feature '{GUARDS.name}', but it is off, so some safeguards "
             "against data loss are inactive.",
-            "Run `curve feature enable` once you are sure that you will not downgrade.",
+            if_decided("you are sure that you will not downgrade", run("feature enable")),
         )
 
 
@@ -94,4 +94,6 @@ def _chunkservers(feature: Feature, status: pb.ClusterStatus) -> Iterator[Awaite
             needs = "enable"
         else:
             continue
-        yield AwaitedServer("chunkserver", each.data_address, chunkserver_info(each).version, needs)
+        is_heard = each.HasField("features") and each.incarnation
+        version = each.version or (UNREPORTED_VERSION if is_heard else "")
+        yield AwaitedServer("chunkserver", each.data_address, version, needs)

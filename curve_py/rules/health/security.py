@@ -3,9 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
-from curve_py.client.findings import AUTHORITY_WARNING_DAYS, Finding, finding
-from curve_py.client.security_operations import SecurityStatus
+from curve_py.rules.health.findings import AUTHORITY_WARNING_DAYS, Finding, finding
+from curve_py.rules.health.remedies import (
+    do,
+    if_decided,
+    investigate,
+    run,
+)
+
+if TYPE_CHECKING:
+    from curve_py.client.security_operations import SecurityStatus
 
 _DAY_MS = 86_400_000
 
@@ -16,13 +25,17 @@ def security_findings(status: SecurityStatus, now_ms: int) -> Iterator[Finding]:
             "not_strict",
             "",
             "The cluster is not strict: anyone with its secret can reach every volume.",
-            "Set the chart's value security.strict=true."
-            if status.managed
-            else "To require keys and TLS, run `curve security strict`.",
+            if_decided(
+                "you want to require keys and TLS",
+                investigate("set the chart's value security.strict=true")
+                if status.managed
+                else run("security strict"),
+            ),
         )
     if status.steps and status.waits_for:
         message = f"A change of the security settings waits. {status.waits_for[0]}"
-        yield finding("security_change_waiting", "", message, "See: curve security status")
+        remedy = do(investigate("see in `curve security status` what holds it up"))
+        yield finding("security_change_waiting", "", message, remedy)
     days = (status.authority_expires_at_ms - now_ms) // _DAY_MS
     if status.authority_expires_at_ms and days < AUTHORITY_WARNING_DAYS:
         when = "has expired, so" if days < 0 else f"expires within {days + 1} days, and then"
@@ -30,6 +43,11 @@ def security_findings(status: SecurityStatus, now_ms: int) -> Iterator[Finding]:
             "authority_expired" if days < 0 else "authority_expiring",
             "",
             f"The certificate authority {when} no key and no browser can call the servers.",
-            "Replace it with `curve security rotate-ca` on a host with servers "
-            "(docs/guides/access.md).",
+            do(
+                run(
+                    "security rotate-ca",
+                    host=status.keyring_file.partition(":")[0],
+                    note="see docs/guides/access.md",
+                )
+            ),
         )

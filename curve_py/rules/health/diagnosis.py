@@ -1,0 +1,58 @@
+"""Applies the rules of every subject to a survey, and gives the verdict.
+
+Clients also run these rules on the answers of older metaservers, so a field that an older version
+lacks must never cause a finding. Does no I/O; any thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from curve_py.rules.health.copysets import copyset_findings
+from curve_py.rules.health.disks import disk_findings
+from curve_py.rules.health.features import feature_findings
+from curve_py.rules.health.findings import Finding, HealthReport, report_of
+from curve_py.rules.health.gateways import gateway_findings
+from curve_py.rules.health.losses import loss_findings
+from curve_py.rules.health.memory import memory_findings
+from curve_py.rules.health.metaservers import metaserver_findings
+from curve_py.rules.health.migrations import migration_findings
+from curve_py.rules.health.mirrors import mirror_findings
+from curve_py.rules.health.pools import pool_findings
+from curve_py.rules.health.scrubs import scrub_findings
+from curve_py.rules.health.security import security_findings
+from curve_py.rules.health.services import service_findings
+from curve_py.rules.health.shares import share_findings
+from curve_py.rules.health.snapshots import snapshot_findings
+from curve_py.rules.health.space import space_findings
+from curve_py.rules.health.stalls import stall_findings
+from curve_py.rules.health.survey import Survey
+from curve_py.rules.health.transfers import transfer_findings
+
+
+def diagnose(survey: Survey) -> HealthReport:
+    return report_of(_findings(survey))
+
+
+def _findings(survey: Survey) -> Iterator[Finding]:
+    yield from copyset_findings(survey)
+    yield from disk_findings(survey)
+    yield from feature_findings(survey)
+    yield from loss_findings(survey)
+    yield from memory_findings(survey)
+    yield from metaserver_findings(survey)
+    yield from migration_findings(survey)
+    yield from pool_findings(survey)
+    yield from scrub_findings(survey)
+    yield from service_findings(survey)
+    yield from space_findings(survey)
+    yield from stall_findings(survey.status)
+    yield from snapshot_findings(survey.status.snapshots)
+    yield from transfer_findings(survey.status.transfers)
+    yield from mirror_findings(survey.status.troubled_mirrors)
+    if survey.shares:
+        yield from share_findings(survey.shares, is_one_machine=survey.is_one_machine)
+    if survey.gateways:
+        yield from gateway_findings(survey.gateways, is_one_machine=survey.is_one_machine)
+    if survey.security:
+        yield from security_findings(survey.security, survey.now_ms)

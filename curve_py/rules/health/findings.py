@@ -1,0 +1,211 @@
+"""The vocabulary of `curve health`: severities, the codes of findings, and the report.
+
+Invariant: a released code keeps its meaning. docs/reference/health.md is generated from `CODES`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+
+from curve_py.rules.health.remedies import Remedy, sentences
+
+NEARLY_FULL_PERCENT = 85
+AUTHORITY_WARNING_DAYS = 30
+REVERT_NOTICE_HOURS = 24
+SLOW_REQUEST_SECONDS = 3
+LONG_MIGRATION_SECONDS = 3600
+HUNG_REQUEST_SECONDS = 30
+MIRROR_LAG_INTERVALS, MIRROR_GRACE_SECONDS = 3, 15
+
+
+class Severity(StrEnum):
+    """The verdict on a cluster, and the weight of one finding."""
+
+    OK = "OK"
+    WARN = "WARN"  # I/O works, and something needs attention
+    ERROR = "ERROR"  # some I/O or management fails or waits now
+
+
+_WARN, _ERROR = Severity.WARN, Severity.ERROR
+
+# The severity and the meaning of each code. A report lists those of one severity in this order.
+CODES: dict[str, tuple[Severity, str]] = {
+    "metaservers_unreachable": (_ERROR, "No metaserver answers."),
+    "metaservers_no_quorum": (_ERROR, "Some metaservers answer, but no leader serves requests."),
+    "metaservers_refuse": (
+        _ERROR,
+        "The metaservers refuse the request, usually because of the secret or the clock.",
+    ),
+    "majority_reverted": (
+        _ERROR,
+        "A store is in an earlier state and does not start, because writes could be lost.",
+    ),
+    "replicas_contradicted": (
+        _ERROR,
+        "Replicas have stopped, because their peers contradict what they have committed.",
+    ),
+    "copysets_without_leader": (_ERROR, "Copysets have no leader, so their I/O waits."),
+    "io_hangs": (_ERROR, f"A request to a volume has waited for {HUNG_REQUEST_SECONDS} s or more."),
+    "pool_full": (_ERROR, "Copysets of the pool refuse writes that need new space."),
+    "corruption_not_repaired": (_ERROR, "No replica could supply a corrupt sector."),
+    "share_not_served": (_ERROR, "No server serves a share, so its clients wait."),
+    "export_not_served": (_ERROR, "No gateway serves an NVMe/TCP export, so its hosts wait."),
+    "load_failed": (_ERROR, "A volume's source has changed or is corrupt, so some reads fail."),
+    "load_waiting": (_ERROR, "A volume cannot be loaded at present, so some reads wait."),
+    "metadata_reverted": (_ERROR, "The metaservers are in an earlier state, and refuse changes."),
+    "chunkserver_foreign": (
+        _ERROR,
+        "A chunkserver is refused, because other metaservers with this cluster id gave it data.",
+    ),
+    "io_slow": (_WARN, f"A request to a volume has waited for {SLOW_REQUEST_SECONDS} s or more."),
+    "migration_unfinished": (
+        _WARN,
+        f"A live migration has left a volume with two writers for {LONG_MIGRATION_SECONDS // 60} "
+        "minutes.",
+    ),
+    "service_copy": (
+        _WARN,
+        "A second copy of a service runs, as on a cloned host, and is refused.",
+    ),
+    "metaserver_down": (_WARN, "A metaserver does not answer this client."),
+    "metaserver_cut_off": (_WARN, "A metaserver answers, but knows no leader."),
+    "metaserver_changing": (_WARN, "A metaserver is joining, catching up or leaving."),
+    "chunkserver_failed": (_WARN, "A store has taken itself out of service."),
+    "chunkserver_gone": (
+        _WARN,
+        "A chunkserver has been silent for so long that its replicas are rebuilt elsewhere.",
+    ),
+    "chunkserver_down": (_WARN, "A chunkserver has sent no heartbeat for 5 s."),
+    "disk_slow": (_WARN, "A store's disk is much slower than its peers', so it does not lead."),
+    "link_bad": (_WARN, "Clients or peers reach a chunkserver badly, so it does not lead."),
+    "chunkserver_maintenance": (_WARN, "A chunkserver is in maintenance, and may be stopped."),
+    "chunkserver_unknown": (
+        _WARN,
+        "A new leader of the metaservers has not heard a chunkserver yet. For these few seconds, "
+        "copysets are not judged.",
+    ),
+    "store_reverted": (_WARN, "A store came back in an earlier state, and is being rebuilt."),
+    "chunkserver_damaged": (
+        _WARN,
+        "Replicas on a chunkserver may have lost writes, and wait for their peers to restore them.",
+    ),
+    "copysets_at_risk": (
+        _WARN,
+        "Degraded copysets have at most a bare majority left, or no leader.",
+    ),
+    "copysets_degraded": (
+        _WARN,
+        "Copysets have fewer healthy replicas than their pool wants, or no leader.",
+    ),
+    "recovery_stalled": (_WARN, "Replicas should move, and cannot or make no progress."),
+    "store_full": (_WARN, "A store refuses writes that need new space."),
+    "authority_expired": (
+        _ERROR,
+        "The cluster's CA has expired, so clients with keys are shut out.",
+    ),
+    "pool_nearly_full": (_WARN, f"A store of the pool is at least {NEARLY_FULL_PERCENT} % full."),
+    "store_nearly_full": (_WARN, f"A store is at least {NEARLY_FULL_PERCENT} % full."),
+    "memory_low": (_WARN, "A chunkserver will soon need more memory than it can get."),
+    "pool_near_limit": (
+        _WARN,
+        f"The volumes' sizes have reached {NEARLY_FULL_PERCENT} % of the pool's quota or of its "
+        "limit of overcommitment.",
+    ),
+    "corruption_found": (_WARN, "Scrub or a read has found corrupt data on a store."),
+    "replicas_differ": (_WARN, "Scrub has found replicas that differ despite valid checksums."),
+    "scrub_overdue": (_WARN, "A store's scrub has not finished or not begun within its interval."),
+    "failure_domain_shared": (
+        _WARN,
+        "Replicas share a server or a zone, although their pool was created to keep them apart.",
+    ),
+    "replicas_missing": (_WARN, "A pool's replica count was raised, and is not reached yet."),
+    "replicas_misplaced": (_WARN, "Replicas are on disks of another class than their pool's."),
+    "share_nearly_full": (
+        _WARN,
+        f"A share has used at least {NEARLY_FULL_PERCENT} % of its space or of its inodes.",
+    ),
+    "share_warning": (_WARN, "A share's server reports a fault that does not stop the share."),
+    "share_sizes_not_enforced": (
+        _WARN,
+        "A share has directories with enforced sizes, and its server has no XFS quotas.",
+    ),
+    "shares_cannot_move": (_WARN, "Only one share server is up, so no other can take over."),
+    "gateway_down": (_WARN, "A registered NVMe/TCP gateway has stopped or misses its heartbeats."),
+    "export_cannot_move": (_WARN, "An export has no standby gateway that could take over."),
+    "export_path_unused": (_WARN, "A host is connected to only some gateways of an export."),
+    "snapshot_damaged": (_WARN, "A forced reconfiguration has lost a part of a snapshot."),
+    "schedule_failing": (_WARN, "The last run of a snapshot schedule has failed."),
+    "backup_failed": (_WARN, "A backup has failed, and was not retried, replaced or cancelled."),
+    "backup_waiting": (_WARN, "A backup waits for its repository or for a worker."),
+    "backup_paused": (_WARN, "The key that ordered a schedule or a backup was revoked."),
+    "backup_owner_unknown": (
+        _WARN,
+        "A schedule or a backup has no recorded owner, and a revoked key could have ordered it.",
+    ),
+    "backup_damaged": (_WARN, "A backup needs an object that is missing or corrupt."),
+    "backup_overdue": (_WARN, "A schedule has finished no backup for two intervals."),
+    "mirror_split": (_WARN, "Both sides of a mirror are primaries, so it has stopped."),
+    "mirror_stopped": (_WARN, "A mirror has stopped, and waits for an operator."),
+    "mirror_lagging": (
+        _WARN,
+        f"A standby's data is older than {MIRROR_LAG_INTERVALS} intervals and "
+        f"{MIRROR_GRACE_SECONDS} s.",
+    ),
+    "pool_forming": (_WARN, "A chunkserver has not created its replicas of a new or growing pool."),
+    "no_pool": (_WARN, "The cluster has no pool, so no volume can be created."),
+    "mixed_versions": (_WARN, "The servers run different versions."),
+    "authority_expiring": (
+        _WARN,
+        f"The cluster's CA expires within {AUTHORITY_WARNING_DAYS} days.",
+    ),
+    "security_change_waiting": (_WARN, "A server or a client holds up a change of the keyring."),
+    "store_was_reverted": (
+        Severity.OK,
+        f"A store came back in an earlier state within {REVERT_NOTICE_HOURS} hours, and was "
+        "rebuilt. This is a notice.",
+    ),
+    "memory_too_small": (
+        Severity.OK,
+        "A chunkserver has enough memory now, but not for its full store. This is a notice.",
+    ),
+    "store_not_grown": (
+        Severity.OK,
+        "A store is smaller than its device or its settings allow. This is a notice.",
+    ),
+    "not_strict": (Severity.OK, "The cluster is open. This is a notice, and not a finding."),
+    "feature_off": (Severity.OK, "An upgraded cluster can enable the feature `guards`. A notice."),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """One thing that needs attention. Programs match `code`; the sentences may change."""
+
+    code: str
+    severity: Severity
+    subject: str  # a store id, a name, a metaserver's address; "": the cluster
+    message: str
+    remedy: str  # the sentences of `remedies`
+    remedies: tuple[Remedy, ...] = ()  # alternatives, the harmless one first
+
+
+@dataclass(frozen=True, slots=True)
+class HealthReport:
+    health: Severity  # that of the worst finding
+    findings: tuple[Finding, ...]  # the worst first
+    notices: tuple[Finding, ...] = ()  # worth knowing, but without weight for the verdict
+
+
+def finding(code: str, subject: str, message: str, first: Remedy, *others: Remedy) -> Finding:
+    remedies = (first, *others)
+    return Finding(code, CODES[code][0], subject, message, sentences(remedies), remedies)
+
+
+def report_of(findings: Iterable[Finding]) -> HealthReport:
+    order = {code: index for index, code in enumerate(CODES)}
+    ordered = sorted(findings, key=lambda each: (each.severity is not _ERROR, order[each.code]))
+    found = tuple(each for each in ordered if each.severity is not Severity.OK)
+    notices = tuple(each for each in ordered if each.severity is Severity.OK)
+    return HealthReport(found[0].severity if found else Severity.OK, found, notices)

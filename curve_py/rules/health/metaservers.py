@@ -1,0 +1,95 @@
+"""The findings about the metaservers, also for a client that no leader answers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.findings import (
+    Finding,
+    finding,
+)
+from curve_py.rules.health.remedies import (
+    Action,
+    do,
+    if_decided,
+    if_lost,
+    if_running,
+    investigate,
+    otherwise,
+    run,
+    step,
+    wait,
+)
+from curve_py.rules.health.survey import Survey
+from curve_py.rules.health.wording import (
+    some,
+)
+from curve_py.types import uuid_text
+
+_SILENT = (UnavailableError, CurveTimeoutError)
+_WITHOUT_METASERVERS = "I/O does not need them, but nothing can be attached, changed or rebuilt."
+_CHANGES = {
+    pb.MEMBER_STATE_BEING_FILLED: "being filled",
+    pb.MEMBER_STATE_JOINING: "joining",
+    pb.MEMBER_STATE_LEAVING: "leaving",
+}
+
+
+def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError]) -> Finding:
+    """Explains why a request failed with `error`, given what each metaserver said afterwards."""
+    silent = [address for address, node in nodes.items() if isinstance(node, _SILENT)]
+    refusals = [n for n in (error, *nodes.values()) if isinstance(n, CurveError)]
+    if refusal := next((each for each in refusals if not isinstance(each, _SILENT)), None):
+        remedy = refusal.remedy or "See the log of the metaservers."
+        return finding("metaservers_refuse", "", refusal.message, do(investigate(remedy)))
+    starts = [step(Action.START, f"metaserver {each}", each) for each in silent]
+    repairs = [step(Action.REPAIR_NETWORK, f"to {each}", each) for each in silent or nodes]
+    if len(silent) == len(nodes):
+        return finding(
+            "metaservers_unreachable",
+            "",
+            f"No metaserver answers: {some(silent)}. {_WITHOUT_METASERVERS}",
+            do(*starts),
+            otherwise(*repairs),
+            if_decided("the cluster is on one machine", run("up")),
+        )
+    detail = f"no answer from {some(silent)}" if silent else "they answer, but no leader does"
+    return finding(
+        "metaservers_no_quorum",
+        "",
+        f"The metaservers have no quorum: {detail}. {_WITHOUT_METASERVERS}",
+        do(*starts or [wait("for the election")]),
+        otherwise(*repairs),
+        otherwise(investigate("check their logs and disks, and their peer addresses")),
+    )
+
+
+def metaserver_findings(survey: Survey) -> Iterator[Finding]:
+    for member in survey.status.leader.members:
+        address = member.grpc_address or uuid_text(member.node_id)
+        node = survey.nodes.get(address)
+        reconnect = step(Action.REPAIR_NETWORK, "between it and the other metaservers", address)
+        if isinstance(node, CurveError) and member.state != pb.MEMBER_STATE_LEAVING:
+            why = "does not answer" if isinstance(node, _SILENT) else f"refuses: {node.message}"
+            yield finding(
+                "metaserver_down",
+                address,
+                f"Metaserver {address} {why.rstrip('.')}.",
+                do(step(Action.START, "it", address)),
+                if_running(address, reconnect),
+                otherwise(investigate("check its log and its clock", address)),
+                if_lost([address], run("metaserver replace", address)),
+            )
+        elif member.state in _CHANGES:
+            yield finding(
+                "metaserver_changing",
+                address,
+                f"Metaserver {address} is {_CHANGES[member.state]}.",
+                do(wait()),
+                otherwise(investigate("check that all metaservers have the same list of members")),
+            )
+        elif isinstance(node, pb.NodeStatus) and not node.leader_node_id:
+            message = f"Metaserver {address} runs, but knows no leader."
+            yield finding("metaserver_cut_off", address, message, do(reconnect))

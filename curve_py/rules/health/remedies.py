@@ -1,0 +1,156 @@
+"""The remedies of findings, in a form that both people and programs can follow.
+
+A finding has ordered alternatives, the harmless one first. Each has a condition and steps.
+Invariant: rules never write a remedy's sentence. It is built here from the condition and the steps,
+and a step's verb comes from its action, so the two forms cannot disagree. Pure.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+class Action(StrEnum):
+    """What a step of a remedy asks for."""
+
+    RUN = "run"
+    START = "start"
+    RESTART = "restart"
+    STOP = "stop"
+    REPAIR_DISK = "repair_disk"
+    REPLACE_DISK = "replace_disk"
+    PUT_BACK_DISK = "put_back_disk"
+    FREE_SPACE = "free_space"
+    REPAIR_NETWORK = "repair_network"
+    ADD_CHUNKSERVER = "add_chunkserver"
+    WAIT = "wait"
+    INVESTIGATE = "investigate"
+
+
+# The words and the meaning of each action.
+ACTIONS: dict[Action, tuple[str, str]] = {
+    Action.RUN: ("run {}", "Run the command `argv`, on `host` if that is set."),
+    Action.START: ("start {}", "Start the server, unless it runs."),
+    Action.RESTART: ("restart {}", "Stop the server if it runs, and start it."),
+    Action.STOP: ("stop {}", "Stop the server."),
+    Action.REPAIR_DISK: ("repair {}", "Make the server's disk work again, with its data."),
+    Action.REPLACE_DISK: ("replace {}", "Start the server with an empty disk."),
+    Action.PUT_BACK_DISK: (
+        "put back the current disk of {}",
+        "Stop the server, and give it the disk with its newest data instead of an older copy.",
+    ),
+    Action.FREE_SPACE: ("free space {}", "Free space in the file system that holds the store."),
+    Action.REPAIR_NETWORK: ("repair the network {}", "Let the server and its peers communicate."),
+    Action.ADD_CHUNKSERVER: ("add a chunkserver {}", "Add a chunkserver with an empty disk."),
+    Action.WAIT: ("wait {}", "The cluster does the rest, once the other findings are resolved."),
+    Action.INVESTIGATE: ("{}", "A person must look, decide or act, as `text` says."),
+}
+
+
+class Condition(StrEnum):
+    """When a remedy applies."""
+
+    NONE = "none"
+    RUNNING = "running"
+    PERSISTS = "persists"
+    DISK_LOST = "disk_lost"
+    WORK_DONE = "work_done"
+    DECISION = "decision"
+
+
+# The words and the meaning of each condition.
+CONDITIONS: dict[Condition, tuple[str, str]] = {
+    Condition.NONE: ("", "Always. Such a remedy discards no data."),
+    Condition.RUNNING: ("if {} runs already", "The server's process runs."),
+    Condition.PERSISTS: ("if that does not help", "The earlier remedies did not end the finding."),
+    Condition.DISK_LOST: (
+        "if {} lost for good",
+        "The current data of all servers in `subjects` will never come back.",
+    ),
+    Condition.WORK_DONE: ("when the work is done", "The planned work on the server is finished."),
+    Condition.DECISION: ("if {}", "A person must decide, as `text` says."),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class RemedyStep:
+    """A command, or an action outside Curve."""
+
+    action: str  # an `Action`; newer metaservers may know more
+    text: str
+    subject: str = ""  # a store id, a metaserver's address, or the name of a pool or a gateway
+    argv: tuple[str, ...] = ()  # of `run`: complete, and beginning with "curve"
+    host: str = ""  # of `run`; "": any host
+
+
+@dataclass(frozen=True, slots=True)
+class Remedy:
+    """One way to end a finding: if the condition holds, take all steps in their order."""
+
+    condition: str  # a `Condition`; newer metaservers may know more
+    text: str
+    steps: tuple[RemedyStep, ...]
+    subjects: tuple[str, ...] = ()  # the servers that the condition is about
+
+
+def run(verb: str, *arguments: str, host: str = "", note: str = "") -> RemedyStep:
+    """`verb` has the fixed words, as in run("chunkserver remove --lost", store_id)."""
+    argv = ("curve", *verb.split(), *arguments)
+    what = f"`{shlex.join(argv)}`" + (host and f" on {host}") + (note and f" ({note})")
+    return RemedyStep(Action.RUN, ACTIONS[Action.RUN][0].format(what), argv=argv, host=host)
+
+
+def step(action: Action, what: str = "", subject: str = "") -> RemedyStep:
+    """`what` completes the action's words, as in step(Action.REPAIR_DISK, "its disk", store_id)."""
+    return RemedyStep(action, ACTIONS[action][0].format(what).strip(), subject)
+
+
+def wait(until: str = "") -> RemedyStep:
+    return step(Action.WAIT, until)
+
+
+def investigate(text: str, subject: str = "") -> RemedyStep:
+    return step(Action.INVESTIGATE, text.rstrip("."), subject)
+
+
+def do(*steps: RemedyStep) -> Remedy:
+    return _remedy(Condition.NONE, steps)
+
+
+def otherwise(*steps: RemedyStep) -> Remedy:
+    return _remedy(Condition.PERSISTS, steps)
+
+
+def if_running(subject: str, *steps: RemedyStep, name: str = "it") -> Remedy:
+    return _remedy(Condition.RUNNING, steps, name, (subject,))
+
+
+def if_lost(subjects: Iterable[str], *steps: RemedyStep, disks: str = "its disk is") -> Remedy:
+    return _remedy(Condition.DISK_LOST, steps, disks, tuple(subjects))
+
+
+def when_done(subject: str, *steps: RemedyStep) -> Remedy:
+    return _remedy(Condition.WORK_DONE, steps, subjects=(subject,))
+
+
+def if_decided(clause: str, *steps: RemedyStep) -> Remedy:
+    return _remedy(Condition.DECISION, steps, clause)
+
+
+def sentences(remedies: Iterable[Remedy]) -> str:
+    return " ".join(each.text for each in remedies)
+
+
+def _remedy(
+    condition: Condition,
+    steps: tuple[RemedyStep, ...],
+    what: str = "",
+    subjects: tuple[str, ...] = (),
+) -> Remedy:
+    *earlier, last = (each.text for each in steps)
+    clauses = [CONDITIONS[condition][0].format(what), *earlier, f"then {last}" if earlier else last]
+    text = ", ".join(filter(None, clauses))
+    return Remedy(condition, f"{text[:1].upper()}{text[1:]}.", steps, subjects)

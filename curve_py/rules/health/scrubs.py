@@ -1,0 +1,87 @@
+"""The findings about corruption, and about scrubs that are late."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from curve_py.durations import format_duration
+from curve_py.proto import common_pb2
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.findings import (
+    Finding,
+)
+from curve_py.rules.health.remedies import (
+    do,
+    investigate,
+    otherwise,
+    run,
+    wait,
+)
+from curve_py.rules.health.survey import Survey
+from curve_py.rules.health.wording import (
+    about,
+    counted,
+    store_id,
+)
+
+
+def scrub_findings(survey: Survey) -> Iterator[Finding]:
+    for store in survey.stores_up:
+        yield from _scrub_delay(store)
+        yield from _corruption(store, survey.scrubs.get(store.store_id))
+
+
+def _scrub_delay(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
+    delay = chunkserver.scrub_delay
+    if not delay.overdue_seconds:
+        return
+    interval = format_duration(delay.interval_seconds)
+    late = format_duration(delay.overdue_seconds // 60 * 60)
+    if delay.running:
+        predicate = f"has not finished its scrub within the interval of {interval}"
+        first = wait("for the scrub, which `curve scrub status` shows")
+        check = (
+            "check whether its disk is too slow or too busy, and add chunkservers or raise the "
+            "store option scrub_interval_s"
+        )
+    else:
+        predicate = f"has not begun a scrub within the interval of {interval}"
+        first = run("scrub start --store", store_id(chunkserver))
+        check = "check its log and its clock"
+    remedies = do(first), otherwise(investigate(check, store_id(chunkserver)))
+    yield about(chunkserver, "scrub_overdue", f"{predicate}, and is {late} late", *remedies)
+
+
+def _corruption(
+    chunkserver: pb.Chunkserver, of_release: common_pb2.ScrubStatus | None
+) -> Iterator[Finding]:
+    found = of_release or chunkserver.scrub_findings
+    scrub = run("scrub start --store", store_id(chunkserver))
+    if found.repairs_failed:
+        yield about(
+            chunkserver,
+            "corruption_not_repaired",
+            f"could not repair {counted(found.repairs_failed, 'corrupt sector')}",
+            do(wait("until all chunkservers are up"), scrub),
+            otherwise(investigate("restore the volumes that its log names from a backup")),
+        )
+    counts = ((found.damaged_sectors, "corrupt sector"), (found.damaged_pages, "corrupt map page"))
+    if corrupt := [counted(count, noun) for count, noun in counts if count]:
+        yield about(
+            chunkserver,
+            "corruption_found",
+            f"has found {' and '.join(corrupt)}",
+            do(scrub, wait("for a clean pass")),
+            otherwise(investigate("replace the disk with `curve disk replace OLD NEW`")),
+        )
+    if found.chunks_differ:
+        yield about(
+            chunkserver,
+            "replicas_differ",
+            f"has found {counted(found.chunks_differ, 'chunk')} whose replicas differ",
+            do(
+                investigate("check the memory of the host that its log names"),
+                investigate("check the volume that it names with `curve volume check NAME`"),
+                scrub,
+            ),
+        )

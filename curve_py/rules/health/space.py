@@ -1,0 +1,100 @@
+"""The findings about stores and pools that run out of space."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.findings import (
+    NEARLY_FULL_PERCENT,
+    Finding,
+    finding,
+)
+from curve_py.rules.health.remedies import (
+    Action,
+    do,
+    if_decided,
+    investigate,
+    run,
+    step,
+)
+from curve_py.rules.health.survey import Survey
+from curve_py.rules.health.wording import (
+    about,
+)
+
+# A store of version 0.1.0 does not say that it is full. It refuses writes at about 98 %.
+_RELEASE_FULL_PERCENT = 97
+_ADD_SPACE = (
+    do(step(Action.ADD_CHUNKSERVER)),
+    if_decided(
+        "some data is not needed",
+        investigate("delete volumes or snapshots, or run fstrim where files were deleted"),
+    ),
+)
+
+
+def space_findings(survey: Survey) -> Iterator[Finding]:
+    for store in survey.stores_up:
+        yield from _store(store)
+    for pool in survey.status.pools:
+        yield from _pool_space(pool, survey)
+
+
+def is_full(chunkserver: pb.Chunkserver) -> bool:
+    if chunkserver.state != pb.CHUNKSERVER_STATE_UP:
+        return False
+    return chunkserver.usage.full or (
+        not chunkserver.version and _percent(chunkserver) >= _RELEASE_FULL_PERCENT
+    )
+
+
+def _percent(chunkserver: pb.Chunkserver) -> int:
+    usage = chunkserver.usage
+    if not usage.capacity_bytes:
+        return 0
+    return min(100, 100 * (usage.used_bytes + usage.reserved_bytes) // usage.capacity_bytes)
+
+
+def _store(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
+    percent = _percent(chunkserver)
+    if is_full(chunkserver):
+        yield about(chunkserver, "store_full", "is full", *_ADD_SPACE)
+    elif percent >= NEARLY_FULL_PERCENT:
+        yield about(chunkserver, "store_nearly_full", f"is {percent} % full", *_ADD_SPACE)
+    if obstacle := chunkserver.growth_obstacle:
+        remedy = do(investigate("remove that obstacle"), run("disk grow", host=chunkserver.server))
+        yield about(chunkserver, "store_not_grown", f"has not grown: {obstacle}", remedy)
+
+
+def _pool_space(pool: pb.Pool, survey: Survey) -> Iterator[Finding]:
+    stores = [each for each in survey.stores_of(pool) if each.state == pb.CHUNKSERVER_STATE_UP]
+    full = {each.store_id for each in stores if is_full(each)}
+    copysets = [each for each in survey.copysets if each.pool_id == pool.id]
+    refusing = sum(_refuses(each, full) for each in copysets)
+    percent = 100 if full else max(map(_percent, stores), default=0)
+    remedies = list(_ADD_SPACE)
+    if pool.trash_count:
+        purge = run("trash purge --all --yes --pool", pool.name)
+        remedies.append(if_decided("the volumes in the trash are not needed", purge))
+    if refusing or (not copysets and 2 * len(full) > pool.replica_count):
+        yield finding(
+            "pool_full",
+            pool.name,
+            f"Pool '{pool.name}' is full: {refusing or 'some'} of its {pool.copyset_count} "
+            "copysets refuse writes that need new space.",
+            *remedies,
+            if_decided(
+                "a file system cannot delete files any more",
+                investigate("give it space for that with `curve volume headroom NAME`"),
+            ),
+        )
+    elif percent >= NEARLY_FULL_PERCENT:
+        message = f"Pool '{pool.name}' is nearly full: its fullest store is at {percent} %."
+        yield finding("pool_nearly_full", pool.name, message, *remedies)
+
+
+def _refuses(copyset: pb.Copyset, full: set[bytes]) -> bool:
+    """Whether a majority of its replicas is up, but no majority has space."""
+    up = {each.store_id for each in copyset.replicas if each.state == pb.CHUNKSERVER_STATE_UP}
+    return len(up - full) <= len(copyset.replicas) // 2 < len(up)

@@ -1,0 +1,108 @@
+"""The findings about I/O that waits, and about chunkservers that work badly. Does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.findings import HUNG_REQUEST_SECONDS, Finding, finding
+from curve_py.rules.health.remedies import (
+    Action,
+    Remedy,
+    RemedyStep,
+    do,
+    investigate,
+    otherwise,
+    step,
+    wait,
+)
+from curve_py.rules.health.wording import (
+    called,
+    store_id,
+)
+from curve_py.types import copyset_text, uuid_text
+
+_RETURNS = wait("up to ten minutes for its leadership to return")
+
+
+def stall_findings(status: pb.ClusterStatus) -> Iterator[Finding]:
+    stores = {each.store_id: each for each in status.chunkservers}
+    for each in status.stalls:
+        seconds = each.stall.waited_ms // 1000
+        cause, remedies = _suspicion(each.stall, stores.get(each.stall.store_id))
+        yield finding(
+            "io_hangs" if seconds >= HUNG_REQUEST_SECONDS else "io_slow",
+            each.volume_name,
+            f"A request to volume '{each.volume_name}' from {each.holder or 'a client'} has waited "
+            f"{seconds} s for copyset {copyset_text(each.stall.copyset_id)}. {cause}",
+            *remedies,
+        )
+    for store in status.chunkservers:
+        if store.state == pb.CHUNKSERVER_STATE_UP and store.HasField("unfitness"):
+            yield _unfit(store)
+
+
+def _repair_link(ends: str, subject: str = "") -> RemedyStep:
+    hint = "check the MTU, packet loss and firewalls, for example with `ping -s 9000`"
+    return step(Action.REPAIR_NETWORK, f"between {ends} ({hint})", subject)
+
+
+def _suspicion(stall: pb.Stall, store: pb.Chunkserver | None) -> tuple[str, list[Remedy]]:
+    if stall.suspect == pb.STALL_SUSPECT_OWN_LINK:
+        return (
+            "The client reaches several of its chunkservers badly, so its own link is suspected.",
+            [do(_repair_link("the client's host and the chunkservers"))],
+        )
+    if stall.suspect == pb.STALL_SUSPECT_NO_LEADER or store is None:
+        return (
+            "The client finds no leader.",
+            [
+                do(wait("until the chunkservers that other findings name are back")),
+                otherwise(_repair_link("the chunkservers")),
+            ],
+        )
+    if stall.suspect == pb.STALL_SUSPECT_LINK:
+        return (
+            f"The link to its leader, {called(store)}, is suspected.",
+            [do(_repair_link(f"the client's host and {store.server}", store_id(store)))],
+        )
+    return (
+        f"The link to its leader, {called(store)}, is well. That disk is suspected, or the "
+        "followers' disks and links.",
+        [
+            do(wait("until other findings are resolved, such as a full pool or a waiting load")),
+            otherwise(
+                investigate(
+                    "check those disks with `iostat -x` and `dmesg`, and look for overload with "
+                    "`curve top`"
+                )
+            ),
+        ],
+    )
+
+
+def _unfit(store: pb.Chunkserver) -> Finding:
+    subject, found = uuid_text(store.store_id), store.unfitness
+    if found.cause == "disk":
+        return finding(
+            "disk_slow",
+            subject,
+            f"The disk of {called(store)} takes at least {found.read_us / 1000:.0f} ms for a "
+            f"read, and those of its peers {found.peer_read_us / 1000:.1f} ms. Other replicas "
+            "lead in its place where they can.",
+            do(
+                step(Action.REPAIR_DISK, "the disk (see `smartctl` and `dmesg`)", subject), _RETURNS
+            ),
+            otherwise(investigate("replace it with `curve disk replace OLD NEW`", subject)),
+        )
+    sign = (
+        f"Clients reach {called(store)} much worse than its peers"
+        if found.cause == "link"
+        else f"The peers of {called(store)} have lost contact with it again and again"
+    )
+    return finding(
+        "link_bad",
+        subject,
+        f"{sign}. Other replicas lead in its place where they can.",
+        do(_repair_link(f"{store.server} and the other hosts", subject), _RETURNS),
+    )

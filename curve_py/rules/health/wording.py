@@ -1,0 +1,44 @@
+"""The phrases that the findings of several subjects share."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.remedies import Remedy
+from curve_py.types import uuid_text
+
+_NAMES_MAX = 5
+
+
+def about(store: pb.Chunkserver, code: str, predicate: str, *remedies: Remedy) -> Finding:
+    message = f"Chunkserver {store.data_address} on {store.server} {predicate}."
+    return finding(code, store_id(store), message, *remedies)
+
+
+def called(store: pb.Chunkserver) -> str:
+    return f"chunkserver {store.data_address} on {store.server}"
+
+
+def store_id(store: pb.Chunkserver) -> str:
+    """The subject of findings and steps."""
+    return uuid_text(store.store_id)
+
+
+def short_id(store: pb.Chunkserver) -> str:
+    """For command lines."""
+    return store_id(store)[:8]
+
+
+def copysets_of(count: int, pool: pb.Pool) -> str:
+    return f"{count} of {pool.copyset_count} copysets" + (pool.name and f" of pool '{pool.name}'")
+
+
+def counted(count: int, noun: str) -> str:
+    return f"{count} {noun}{'' if count == 1 else 's'}"
+
+
+def some(names: Sequence[str]) -> str:
+    more = len(names) - _NAMES_MAX
+    return ", ".join(names[:_NAMES_MAX]) + (f" and {more} more" if more > 0 else "")
