@@ -173,7 +173,7 @@ def test_given_resources_win_over_the_size_of_the_store(resources, memory):
     assert (rendered.get("requests") or {}).get("memory") == memory
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0"])
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0"])
 def test_the_values_of_a_release_are_enough(tmp_path, version):
     chart = shutil.copytree(CHART, tmp_path / "chart")
     shutil.copy(Path(__file__).with_name(f"values-{version}.yaml"), chart / "values.yaml")
@@ -182,11 +182,12 @@ def test_the_values_of_a_release_are_enough(tmp_path, version):
     script = objects["ConfigMap", "curve-config"]["data"]["chunkserver.sh"]
     assert ('data_bytes = "80GiB"' in script) == (version == "0.1.0")
     large = {"dataBytes": "4TiB"}
-    assert chunkserver_resources(large, chart=chart)["requests"]["memory"] == "512Mi"
     automatic = large | {"resources": {"requests": {"memory": "auto"}}}
     memory = chunkserver_resources(large)["requests"]["memory"]
+    released = chunkserver_resources(large, chart=chart)["requests"]
+    assert released["memory"] == ("512Mi" if version < "0.3.0" else memory)
     requests = chunkserver_resources(automatic, chart=chart)["requests"]
-    assert requests == {"cpu": "500m", "memory": memory}
+    assert requests == {"cpu": released["cpu"], "memory": memory}
     key = ("Deployment", "curve-share-server")
     requested = {"requests": {"cpu": "1", "memory": "1Gi"}}  # the releases had other defaults
     alike = {"csi": {"sidecarResources": requested}}

@@ -104,10 +104,11 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     workload.start(bed.nodes[2])
 
 
-def test_the_defaults_of_0_2_0_are_upgraded_under_verified_io(empty_bed):
+@pytest.mark.parametrize("version", ["0.2.0", "0.3.0"])
+def test_the_defaults_of_a_release_are_upgraded_under_verified_io(empty_bed, version):
     bed = empty_bed
     options = ("-n", NAMESPACE, f"--set=image.repository={bed.image_repository}")
-    bed.helm("install", RELEASE, bed.load_released("0.2.0"), "--create-namespace", *options)
+    bed.helm("install", RELEASE, bed.load_released(version), "--create-namespace", *options)
     bed.wait_for_chart()
     workload = Workload(bed, "writer")
     workload.start(bed.nodes[1])
@@ -120,7 +121,7 @@ def test_the_defaults_of_0_2_0_are_upgraded_under_verified_io(empty_bed):
 
     wait_until_whole(bed)
     [operator] = pods_of(bed, "operator")
-    assert "--node-failover" not in json.dumps(operator["spec"])
+    assert ("--node-failover" in json.dumps(operator["spec"])) == (version != "0.2.0")
     workload.stop()
     bed.kubectl(
         "drain", bed.nodes[1], "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=5m"

@@ -310,6 +310,24 @@ def test_a_rolling_upgrade_with_snapshots_and_backups(mixed):
     check_content_once_strict(mixed, load, idle_writes)
 
 
+@pytest.mark.parametrize("mixed", ["0.3.0"], indirect=True)
+def test_a_rolling_upgrade_with_deletions_can_be_taken_back(mixed):
+    load, idle_writes = start_clients(mixed)
+    for name in (*mixed.metaservers, *mixed.chunkservers):
+        mixed.old_curve("snapshot", "create", "busy@passing")
+        mixed.restart(name)
+        mixed.old_curve("snapshot", "delete", "busy@passing")
+        load.goes_on()
+    check_snapshots(mixed, load, idle_writes)
+    for name in ("metaserver-3", "chunkserver-1"):
+        for old in (True, False):
+            mixed.restart(name, old)
+            load.goes_on()
+    mixed.curve("feature", "enable")
+    check_an_old_client_uses_a_loading_volume(mixed)
+    check_content_once_strict(mixed, load, idle_writes)
+
+
 def check_the_schedule_still_backs_up(mixed, url):
     since_ms = 1000 * time.time()
     with mixed.connect() as cluster:

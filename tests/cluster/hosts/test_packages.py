@@ -144,8 +144,9 @@ def test_a_mounted_volume_outlasts_restarts_an_upgrade_and_the_removal(three, de
     assert one.run("systemctl show --value -p NFileDescriptorStore curve-agent") == "0\n"
 
 
-def test_hosts_of_the_last_release_move_to_the_package(three, debs):
-    built = subprocess.check_output([ROOT / "tools/build-release", "0.2.0"], text=True)
+@pytest.mark.parametrize("version", ["0.2.0", "0.3.0"])
+def test_hosts_of_a_release_move_to_the_package(three, debs, version):
+    built = subprocess.check_output([ROOT / "tools/build-release", version], text=True)
     writer = form_cluster(three, f"{built.strip()}/curve")
     before = starts(three)
     for host in three:

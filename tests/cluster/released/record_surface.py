@@ -396,6 +396,20 @@ def use_a_share(session):
         session.record(verb, "s")
 
 
+def use_additions_of_0_3(session):
+    record = session.record
+    for verb in ("feature enable", "feature list"):
+        record(verb)
+    record("volume create", "m", "1MiB")
+    record("volume sector-size", "m", "512")
+    record("mirror enable", "m", "--to", session.directory / "mirrors")
+    record("mirror list")
+    for verb in ("sync", "show", "disable"):
+        record(f"mirror {verb}", "m")
+    record("pool show", "default")
+    record("chunkserver show", "chunkserver-1")
+
+
 def observe(directory):
     os.environ["CURVE_DIR"] = str(directory)
     session = Session(directory)
@@ -423,6 +437,8 @@ def observe(directory):
             administer(session)
             use_a_gateway(session, metaserver["address"])
             use_a_share(session)
+        if hasattr(curve_py.client, "Mirrors"):
+            use_additions_of_0_3(session)
     finally:
         record("down")
     return session.seen

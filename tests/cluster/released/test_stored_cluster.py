@@ -23,6 +23,7 @@ KIB, MIB = 1 << 10, 1 << 20
 UNFLUSHED = {
     "0.1.0": {"write", "zero", "fence", "delete_volume"},
     "0.2.0": {"write", "hole", "fence", "delete_volume", "cut", "branch"},
+    "0.3.0": {"write", "hole", "fence", "delete_volume", "cut", "branch"},
 }
 
 
@@ -74,8 +75,9 @@ def check_content(volumes, expected):
 
 def write_on(volumes, expected):
     for (name, start), content in expected.items():
+        middle = min(MIB, len(content) // 2)
         with volumes.open(name) as volume:
-            for at, size in ((512, 1024), (128 * KIB, 64 * KIB), (MIB, 4 * KIB)):
+            for at, size in ((512, 1024), (128 * KIB, 64 * KIB), (middle, 4 * KIB)):
                 content[at : at + size] = os.urandom(size)
                 volume.write(start + at, content[at : at + size])
 
@@ -107,7 +109,8 @@ def prepare(old, tmp_path):
     assert len(list(old.directory.glob("data/metaserver-*/snapshot"))) == 3
     for config in old.directory.glob("etc/chunkserver-*.toml"):  # the stores may flush again
         config.write_text(config.read_text().replace("idle_ms = 3600000", "idle_ms = 200"))
-    return said["volumes"], expected
+    observed = {"health", "problem", "used_bytes", "is_estimate"}  # these are not stored
+    return [{key: v[key] for key in v.keys() - observed} for v in said["volumes"]], expected
 
 
 def test_a_killed_cluster_of_the_release_reads_right_and_goes_on(old, tmp_path):
@@ -205,14 +208,32 @@ def check_unowned_schedules(cluster):
     assert not reported()
 
 
-@pytest.mark.parametrize("old", ["0.2.0"], indirect=True)
-def test_a_killed_strict_cluster_with_layers_and_a_load_goes_on(old, tmp_path, monkeypatch):
+def check_additions_of_0_3(old, cluster):
+    volumes, mirrors = cluster.volumes(), cluster.mirrors()
+    grown, plain = (old.chunkserver(cluster, f"chunkserver-{number}") for number in (1, 2))
+    assert grown.capacity_bytes > plain.capacity_bytes + 32 * MIB
+    with volumes.open("scattered") as volume:  # only the delta log knows of these sectors
+        assert all(volume.read(at + 4 * KIB, 512) == (at + 2).to_bytes(512) for at in SCATTERED)
+    roles = {each.name: each.role for each in mirrors.list()}
+    assert roles == {"sent": "primary", "received": "standby"}
+    mirrors.promote("received", force=True)
+    for name in roles:
+        mirrors.disable(name, force=True)
+    owned = {each.volume for each in cluster.keys().revoke("logged").backups.orders}
+    assert owned == {"", "clone-logged"}
+
+
+@pytest.mark.parametrize(("old", "guards"), [("0.2.0", False), ("0.3.0", True)], indirect=["old"])
+def test_a_killed_strict_cluster_with_layers_and_a_load_goes_on(old, guards, tmp_path, monkeypatch):
     monkeypatch.setenv("no_proxy", "*")
     listed, expected = prepare(old, tmp_path)
-    with (old.directory / "data/chunkserver-1/data").open("rb") as store:
+    with (old.directory / "data/chunkserver-3/data").open("rb") as store:
         assert any(os.pread(store.fileno(), 4, 128 * KIB + 80))  # the extents of root 0
+        assert any(os.pread(store.fileno(), 4, 128 * KIB + 84)) == guards  # its delta log
     [snapshot] = old.directory.glob("data/metaserver-1/state-*")
-    [trashed] = restore([snapshot.read_bytes()]).trash.values()
+    state = restore([snapshot.read_bytes()])
+    [trashed] = state.trash.values()
+    assert bool(state.marks) == guards
     old.curve("up")
     for schedule in (each for volume in listed for each in volume["schedules"]):
         del schedule["next_at_ms"], schedule["failure"]  # it is due a year after it was written
@@ -229,8 +250,11 @@ def test_a_killed_strict_cluster_with_layers_and_a_load_goes_on(old, tmp_path, m
                 expected[f"trashed-{word}", 0] = expected[f"plain@{word}", 0].copy()
         with volumes.open("scattered") as volume:
             assert all(volume.read(at, 512) == (at + 1).to_bytes(512) for at in SCATTERED)
+        if guards:
+            check_additions_of_0_3(old, cluster)
         check_content(volumes, expected)
-        check_unowned_schedules(cluster)
+        if not guards:
+            check_unowned_schedules(cluster)
         write_on(volumes, {key: data for key, data in expected.items() if "@" not in key[0]})
         cluster.snapshots().delete("striped@flushed")  # today's code merges the release's layers
         del expected["striped@flushed", 0]

@@ -7,7 +7,7 @@ Run it with the Python of an installation of that release (docs/development.md):
 The archive has `cluster/` without its logs, and `expected/` with what the release said
 about its volumes and stores. `expected/VOLUME/OFFSET` holds the bytes that a read must return. They
 come from a model in this file, not from reads. The cluster of 0.1.0 lacks its secret. That of 0.2.0
-is strict, and also has what additions.py creates.
+is strict, and also has what additions.py creates. That of 0.3.0 adds additions_0_3.py.
 """
 
 from __future__ import annotations
@@ -41,6 +41,9 @@ except ModuleNotFoundError:  # release 0.1.0
     from curve_py.cli.local.cluster import LocalCluster, service_names
 
     additions = None
+
+if HAS_GUARDS := hasattr(Cluster, "mirrors"):  # since release 0.3.0
+    import additions_0_3
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 # The stores remember their peers' addresses, and call them after a start. No other cluster on a
@@ -163,11 +166,17 @@ def live_and_die(local, description, model):
         if additions:
             additions.add_round(cluster, model, directory, "flushed")
             additions.add_once(cluster, model)
+        if HAS_GUARDS:
+            additions_0_3.add_round(cluster, model, "flushed")
+            additions_0_3.add_mirrors(cluster, model, directory.parent)
+            additions_0_3.add_delta_log(cluster, local)
         fill_metaserver_logs(cluster, directory)
     CurveSystem(local).wait_drained()
     local.stop(description)
     for config in directory.glob("etc/chunkserver-*.toml"):  # no flush from here on
         config.write_text(config.read_text().replace("idle_ms = 200", "idle_ms = 3600000"))
+    if HAS_GUARDS:
+        additions_0_3.grow_first_store(local)
 
     start(local, description)
     cluster = Cluster.connect(directory)
@@ -178,6 +187,8 @@ def live_and_die(local, description, model):
     write_round(volumes, model, "logged", 64 * KIB)
     if additions:
         additions.add_round(cluster, model, directory, "logged")
+    if HAS_GUARDS:
+        additions_0_3.add_round(cluster, model, "logged")
     first = volumes.open("held", holder="first")
     model.write(first, "held", 0, 8 * KIB, "logged-first")
     second = volumes.open("held", AttachMode.EXCLUSIVE, holder="second")

@@ -20,7 +20,7 @@ from harness.kubernetes.bed.oci import Image
 REPOSITORY = "registry.test/curve"
 PAUSE = "registry.test/pause:1"
 BUSYBOX = "docker.io/library/busybox:1.37"
-RELEASED_COMMITS = {"0.1.0": "0366fcb", "0.2.0": "cb46f4d"}
+RELEASED_COMMITS = {"0.1.0": "0366fcb", "0.2.0": "cb46f4d", "0.3.0": "69fb298"}
 CHART = Path("deploy/helm/curve")
 STAND_INS = CHECKOUT / "tests/kubernetes/stand_ins"
 
