@@ -22,7 +22,11 @@ class Feature:
 LAYERS = Feature("layers", 1, 5, "snapshots and clones")
 LOADING = Feature("loading", 2, 6, "backups and imports")
 GUARDS = Feature("guards", 4, 10, "lasting safeguards")
-FEATURES = (LAYERS, LOADING, GUARDS)  # each needs those before it
+PRUNING = Feature("pruning", 8, 11, "small checkpoints")
+FEATURES = (LAYERS, LOADING, GUARDS, PRUNING)  # each needs those before it
+# After an upgrade, these wait for `curve feature enable`. The first use enables the others.
+EXPLICIT_FEATURES = (GUARDS, PRUNING)
+RELEASE_OF_LOG_11 = "0.4"
 
 
 def feature_named(name: str) -> Feature:
@@ -49,4 +53,9 @@ def stated_log_version(mask: int) -> int:
 
     A metaserver of version 0.2.0 accepts unknown bits in a mask, but stops at an unknown field.
     """
-    return GUARDS.log_version if mask & GUARDS.bit else 0
+    return max((each.log_version for each in (GUARDS, PRUNING) if mask & each.bit), default=0)
+
+
+def stated_release(mask: int) -> str:
+    """The field `release` of such a record. It stops version 0.3.0, which accepts any number."""
+    return RELEASE_OF_LOG_11 if mask & PRUNING.bit else ""

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from curve_py.features import GUARDS, LAYERS, LOADING
+from curve_py.features import GUARDS, LAYERS, LOADING, PRUNING, stated_log_version, stated_release
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
-from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_3, LOG_0_4, since
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
@@ -24,10 +24,11 @@ VERSION_MAX = 1 << 62
 
 # The request id of InitCluster says which version has founded the cluster. A field could not say
 # so: older metaservers may be among the founders, and they stop at unknown fields.
-FOUNDING_REQUEST_ID = b"founded by log10"
+FOUNDING_REQUEST_ID = b"founded by log11"
 _FOUNDERS_FEATURES = {
     b"founded by log 5": LAYERS.bit | LOADING.bit,  # version 0.2.0
-    FOUNDING_REQUEST_ID: LAYERS.bit | LOADING.bit | GUARDS.bit,
+    b"founded by log10": LAYERS.bit | LOADING.bit | GUARDS.bit,  # version 0.3.0
+    FOUNDING_REQUEST_ID: LAYERS.bit | LOADING.bit | GUARDS.bit | PRUNING.bit,
 }
 
 
@@ -53,8 +54,14 @@ def has_guards(state: MetaState) -> bool:
     return bool(state.agreement.enabled & GUARDS.bit)
 
 
+def has_pruning(state: MetaState) -> bool:
+    """Whether the formats of release 0.4.0 may be used, with those of log version 11."""
+    return bool(state.agreement.enabled & PRUNING.bit)
+
+
 @since(LOG_0_2)
 @since(LOG_0_3, "log_version")
+@since(LOG_0_4, "release")
 @dataclass(frozen=True, slots=True)
 class RequireFeatures(Command[Done]):
     """Begins an agreement. Older programs are shut out from here on.
@@ -65,6 +72,14 @@ class RequireFeatures(Command[Done]):
     features: int
     request_id: bytes = b""
     log_version: int = 0  # shuts out metaservers of version 0.2.0
+    release: str = ""  # shuts out those of version 0.3.0
+
+
+def requiring(features: int, readers_of: int) -> RequireFeatures:
+    """The command at which every metaserver stops that lacks a feature of `readers_of`."""
+    return RequireFeatures(
+        features, log_version=stated_log_version(readers_of), release=stated_release(readers_of)
+    )
 
 
 @handles(RequireFeatures, NOTHING, fates.REPORTED, QUIET)

@@ -30,10 +30,9 @@ from curve_py.features import (
     LOADING,
     Feature,
     feature_names,
-    stated_log_version,
 )
 from curve_py.version import UNREPORTED_VERSION
-from metaserver.domain.cluster import ConfirmFeatures, RequireFeatures, automatic_features
+from metaserver.domain.cluster import ConfirmFeatures, automatic_features, requiring
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.log_version import version_of
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError
@@ -108,7 +107,7 @@ class Features:
         await self._replicator.watches.servers_until(lambda: self._replicator.state.cluster)
         if not (features := automatic_features(self._replicator.state)):
             return
-        command = RequireFeatures(0, log_version=stated_log_version(features))
+        command = requiring(0, readers_of=features)
         while self._replicator.state.log_version < version_of(command):
             try:
                 await self._replicator.submit(command)
@@ -169,8 +168,7 @@ class Features:
             return
         if not state.agreement.required & feature.bit:
             await self._check_support(feature)
-            version = stated_log_version(feature.bit)
-            await self._replicator.submit(RequireFeatures(feature.bit, log_version=version))
+            await self._replicator.submit(requiring(feature.bit, readers_of=feature.bit))
         # A store that registers after this point has no replica, and enables before it gets one.
         await self._ask_stores(feature, self._enable)
         await self._replicator.submit(ConfirmFeatures(feature.bit))

@@ -18,8 +18,10 @@
 namespace curve::copyset {
 
 // Formats that a store uses only after all servers have agreed (docs/formats/store.md).
-inline constexpr uint64_t kFeatureLayers = 1, kFeatureLoading = 2, kFeatureGuards = 4;
-inline constexpr uint64_t kFeaturesSupported = kFeatureLayers | kFeatureLoading | kFeatureGuards;
+inline constexpr uint64_t kFeatureLayers = 1, kFeatureLoading = 2, kFeatureGuards = 4,
+                          kFeaturePruning = 8;
+inline constexpr uint64_t kFeaturesSupported =
+    kFeatureLayers | kFeatureLoading | kFeatureGuards | kFeaturePruning;
 inline uint64_t layer_features(bool loading) {
   return kFeatureLayers | (loading ? kFeatureLoading : 0);
 }

@@ -9,16 +9,18 @@ def test_a_new_cluster_has_all_features_without_being_asked(cluster):
     with cluster.connect() as connected:
         eventually(
             connected.chunkservers,
-            holds=lambda stores: all("guards" in each.features_enabled for each in stores),
+            holds=lambda stores: all("pruning" in each.features_enabled for each in stores),
             seconds=TEST_SECONDS,
         )
-        eventually(lambda: "guards" in connected.status().features_enabled, seconds=TEST_SECONDS)
+        eventually(lambda: "pruning" in connected.status().features_enabled, seconds=TEST_SECONDS)
     assert (
         "\nfeature    layers (snapshots and clones): on\n"
         in cluster.run("status", json=False).stdout
     )
     listed = cluster.curve("chunkserver", "list")["chunkservers"]
     shown = [(each["version"], each["features_enabled"]) for each in listed]
-    assert shown == [(VERSION, ["layers", "loading", "guards"])] * 3
+    assert shown == [(VERSION, ["layers", "loading", "guards", "pruning"])] * 3
     assert [each["state"] for each in cluster.curve("feature", "list")["features"]] == ["on"] * 3
-    assert cluster.curve("feature", "enable") == {"enabled": ["layers", "loading", "guards"]}
+    assert cluster.curve("feature", "enable") == {
+        "enabled": ["layers", "loading", "guards", "pruning"]
+    }

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from curve_py.cli.chunkserver.names import Names
-from curve_py.features import GUARDS
+from curve_py.features import EXPLICIT_FEATURES
 from curve_py.rules.health.features import AwaitedServer, FeatureState
 
 _SHOWN_MAX = 10  # for people; JSON has all
@@ -16,7 +16,8 @@ def feature_lines(features: Sequence[FeatureState], names: Names) -> Iterator[st
     for feature in features:
         line = f"feature    {feature.name} ({feature.purpose}): {feature.state}"
         if feature.state == "off" and not feature.waits_for:
-            cause = "`curve feature enable`" if feature.name == GUARDS.name else "its first use"
+            is_explicit = any(each.name == feature.name for each in EXPLICIT_FEATURES)
+            cause = "`curve feature enable`" if is_explicit else "its first use"
             line += f" until {cause}, which rules out a downgrade"
         yield line
         for server in feature.waits_for[:_SHOWN_MAX]:

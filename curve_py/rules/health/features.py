@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from curve_py.features import FEATURES, GUARDS, Feature
+from curve_py.features import EXPLICIT_FEATURES, FEATURES, GUARDS, PRUNING, Feature
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Finding, finding
 from curve_py.rules.health.remedies import (
@@ -18,6 +18,11 @@ from curve_py.rules.health.remedies import (
 )
 from curve_py.rules.health.survey import Survey
 from curve_py.version import UNREPORTED_VERSION
+
+_WHILE_OFF = {
+    GUARDS: "some safeguards against data loss are inactive",
+    PRUNING: "the stores keep records of all deleted volumes and snapshots",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,17 +46,20 @@ def feature_states(survey: Survey) -> list[FeatureState]:
 
 
 def feature_findings(survey: Survey) -> Iterator[Finding]:
-    """The other features need no notice, because their first use enables them."""
-    status, guards = survey.status, _feature_state(GUARDS, survey)
-    is_possible = status.leader.log_version >= GUARDS.log_version and not guards.waits_for
-    if guards.state == "off" and is_possible and not status.features_automatic & GUARDS.bit:
-        yield finding(
-            "feature_off",
-            GUARDS.name,
-            f"All servers support the feature '{GUARDS.name}', but it is off, so some safeguards "
-            "against data loss are inactive.",
-            if_decided("you are sure that you will not downgrade", run("feature enable")),
-        )
+    """One notice is enough, because its remedy enables all features."""
+    status = survey.status
+    for feature in EXPLICIT_FEATURES:
+        state = _feature_state(feature, survey)
+        is_possible = status.leader.log_version >= feature.log_version and not state.waits_for
+        if state.state == "off" and is_possible and not status.features_automatic & feature.bit:
+            yield finding(
+                "feature_off",
+                feature.name,
+                f"All servers support the feature '{feature.name}', but it is off, so "
+                f"{_WHILE_OFF[feature]}.",
+                if_decided("you are sure that you will not downgrade", run("feature enable")),
+            )
+            return
 
 
 def _feature_state(feature: Feature, survey: Survey) -> FeatureState:

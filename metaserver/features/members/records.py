@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from curve_py.features import stated_log_version
+from curve_py.features import PRUNING, RELEASE_OF_LOG_11, stated_log_version
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,10 +22,13 @@ class Agreement:
     required: int = 0  # of every server; the stores are enabling them, or have done so
     enabled: int = 0  # by every store that has replicas, so they may be used
     log_version: int = 0  # of the log, if above that of release 0.2.0, which stops at this field
+    release: str = ""  # set from log version 11 on, because release 0.3.0 stops at this field
 
     def __post_init__(self) -> None:
         version = max(self.log_version, stated_log_version(self.required))
         object.__setattr__(self, "log_version", version)
+        if version >= PRUNING.log_version:
+            object.__setattr__(self, "release", RELEASE_OF_LOG_11)
 
 
 @dataclass(frozen=True, slots=True)

@@ -115,7 +115,7 @@ async def test_a_new_cluster_agrees_by_itself_once_all_metaservers_answer(
 
 
 async def test_a_new_cluster_needs_only_a_majority_of_its_metaservers(parts, cluster):
-    await eventually_async(lambda: len(parts) == 3 and parts[1].replicator.state.log_version == 10)
+    await eventually_async(lambda: len(parts) == 3 and parts[1].replicator.state.log_version == 11)
     await cluster.stop(2)
     cluster.group.elect(cluster.group.nodes[1])
     await cluster.ready()
@@ -236,10 +236,10 @@ def test_the_agreement_only_grows_and_is_in_snapshots_only_once_it_has_begun():
 @pytest.fixture
 def founded_by_0_2(monkeypatch, make_store):
     monkeypatch.setattr("metaserver.service.metaserver.FOUNDING_REQUEST_ID", b"founded by log 5")
-    make_store.supported = 7
+    make_store.supported = 15
 
 
-async def test_an_upgrade_from_0_2_leaves_guards_to_the_admin(
+async def test_an_upgrade_from_0_2_leaves_later_features_to_the_admin(
     founded_by_0_2, parts, cluster, monkeypatch
 ):
     async def is_noticed():
@@ -266,16 +266,25 @@ async def test_an_upgrade_from_0_2_leaves_guards_to_the_admin(
     assert b"log_version" not in b"".join(Capture(state).slices())
     assert not any(b"log_version" in data for _, data in cluster.group.log)
 
-    await enable(None)
+    await enable("guards")
     assert [store.enabled for store in cluster.stores] == [7] * 3
-    assert not await is_noticed()
+    assert await is_noticed()
     assert any(each.action == "feature.enable" for each in state.events.newest_first(None))
     # Version 0.2.0 stops at this field, in the log and in a snapshot.
     assert RequireFeatures(4, log_version=10) in logged(cluster)
     assert b'"log_version":10' in b"".join(Capture(state).slices())
+    assert b'"release"' not in b"".join(Capture(state).slices())
+
+    await enable(None)
+    assert [store.enabled for store in cluster.stores] == [15] * 3
+    assert not await is_noticed()
+    # Version 0.3.0 stops at this one.
+    assert RequireFeatures(8, log_version=11, release="0.4") in logged(cluster)
+    assert b'"release":"0.4"' in b"".join(Capture(state).slices())
+    assert restore(Capture(state).slices()).log_version == 11
 
 
 async def test_a_refused_feature_leaves_the_earlier_ones_off(upgraded):
-    with pytest.raises(ConflictError, match="'guards'"):
+    with pytest.raises(ConflictError, match="'pruning'"):
         await upgraded.call("EnableFeature", pb.EnableFeatureRequest())
     assert await masks(upgraded) == (0, 0)
