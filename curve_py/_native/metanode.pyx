@@ -9,6 +9,7 @@ from libcpp.vector cimport vector
 
 from curve_py._native.access cimport AccessRules, access_rules
 from curve_py._native.common cimport Error, Outcome, StoreId, code_number, store_id_bytes, store_id_from
+from curve_py._native.file_activity cimport native_file_activity
 
 from curve_py.errors import BusyError, InvalidError
 from curve_py.native_errors import native_error
@@ -75,6 +76,10 @@ cdef _check(Outcome outcome):
         raise native_error(code_number(outcome.error().code), outcome.error().message.decode())
 
 
+def file_activity(uint64_t device, uint64_t inode):
+    return native_file_activity(device, inode)
+
+
 cdef class MetaNode:
     cdef unique_ptr[CMetaNode] _node
 
@@ -121,6 +126,11 @@ cdef class MetaNode:
         cdef CMetaNode* node = self._open()
         with nogil:
             node.stop()
+
+    def close(self):
+        cdef CMetaNode* node = self._node.release()
+        with nogil:
+            del node
 
     def fileno(self):
         return self._open().fd()
@@ -184,7 +194,11 @@ cdef class MetaNode:
         self._open().set_members(listed, term)
 
     def snapshot_begin(self, uint64_t index, uint64_t term):
-        _check(self._open().snapshot_begin(index, term))
+        cdef CMetaNode* node = self._open()
+        cdef Outcome outcome
+        with nogil:
+            outcome = node.snapshot_begin(index, term)
+        _check(outcome)
 
     def snapshot_write(self, bytes data):
         cdef CMetaNode* node = self._open()

@@ -14,6 +14,7 @@ from libcpp.vector cimport vector
 
 from curve_py._native.access cimport AccessRules, Refusals, access_rules
 from curve_py._native.common cimport Code, Error, Outcome, StoreId, code_number, store_id_bytes, store_id_from
+from curve_py._native.file_activity cimport native_file_activity
 
 from curve_py.errors import InvalidError
 from curve_py.files import write_durably
@@ -486,6 +487,10 @@ cdef class StoreStatus:
         }
 
 
+def file_activity(uint64_t device, uint64_t inode):
+    return native_file_activity(device, inode)
+
+
 cdef class StoreServer:
     cdef unique_ptr[StoreNode] _node
     cdef str _peers_path
@@ -595,6 +600,11 @@ cdef class StoreServer:
         cdef StoreNode* node = self._open()
         with nogil:
             node.stop()
+
+    def close(self):
+        cdef StoreNode* node = self._node.release()
+        with nogil:
+            del node
 
     def fileno(self):
         return self._open().fd()

@@ -1,7 +1,11 @@
 // Real files: opening, locks, reads, writes, errors.
+#include <fcntl.h>
 #include <gtest/gtest.h>
+#include <linux/magic.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <csignal>
@@ -69,6 +73,27 @@ TEST_F(FileTest, WhatIsWrittenIsRead) {
     EXPECT_EQ(wait(read), 16384);
     EXPECT_EQ(std::memcmp(in.data.get(), out.data.get(), 16384), 0);
   }
+}
+
+// R2: after a failed sync, a clean page can hold what the disk lacks.
+TEST_F(FileTest, OpeningDropsCachedPages) {
+  std::ofstream(path) << std::string(4096, 'x');
+  struct statfs system {};
+  ASSERT_EQ(statfs(path.c_str(), &system), 0);
+  if (system.f_type == TMPFS_MAGIC) GTEST_SKIP() << "tmpfs has nothing but the page cache";
+  const int fd = ::open(path.c_str(), O_RDONLY);
+  ASSERT_EQ(fsync(fd), 0);
+  void* page = mmap(nullptr, 4096, PROT_READ, MAP_SHARED, fd, 0);
+  const auto is_cached = [&] {
+    unsigned char state = 0;
+    EXPECT_EQ(mincore(page, 4096, &state), 0);
+    return (state & 1) != 0;
+  };
+  EXPECT_TRUE(is_cached());
+  File file = open({.direct = false});
+  EXPECT_FALSE(is_cached());
+  munmap(page, 4096);
+  close(fd);
 }
 
 // What lies in pinned memory, what lies beside it, and what does in part only.

@@ -24,6 +24,7 @@
 
 #include "native/base/list.h"
 #include "native/io/address.h"
+#include "native/io/file_activity.h"
 #include "native/io/io.h"
 #include "native/io/progress.h"
 #include "native/io/timer_heap.h"
@@ -118,6 +119,7 @@ struct LoopBackend {
   // uring_file.cc
   struct OpenFile {
     Progress reads, writes;
+    std::shared_ptr<LiveFileActivity> activity;
     Passthrough* passthrough = nullptr;
   };
   void submit_file(FileOp* op);

@@ -6,8 +6,10 @@
 #include <fcntl.h>
 #include <linux/falloc.h>
 #include <linux/fs.h>
+#include <linux/magic.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -19,6 +21,7 @@
 #include <utility>
 
 #include "native/base/log.h"
+#include "native/base/mutant.h"
 #include "native/base/types.h"
 #include "native/io/device_discard.h"
 #include "native/io/nvme_device.h"
@@ -125,6 +128,26 @@ int open_or_create(const std::string& path, int flags, bool create, int* error) 
   return -1;
 }
 
+// Btrfs puts each overwrite in a new place and frees an extent only when all of it is overwritten,
+// so a store would outgrow its file system. Only an empty file without compression takes the flag.
+// `curve health` reports a store that lacks it.
+void turn_off_copy_on_write(int fd) {
+  struct statfs system {};
+  int flags = 0;
+  if (fstatfs(fd, &system) != 0 || system.f_type != BTRFS_SUPER_MAGIC) return;
+  if (ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0) return;
+  flags &= ~(FS_COMPR_FL | FS_NOCOMP_FL);
+  ioctl(fd, FS_IOC_SETFLAGS, &flags);
+  flags |= FS_NOCOW_FL;
+  ioctl(fd, FS_IOC_SETFLAGS, &flags);
+}
+
+// After a failed sync, the kernel keeps pages as clean that the disk lacks. Recovery must read what
+// the disk has (R2). Dirty pages stay, and recovery's own sync answers for them.
+void drop_cached_pages(int fd) {
+  if (!CURVE_MUTANT("r2_recover_from_page_cache")) posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+}
+
 // Whether the file takes direct I/O at sector granularity: some file systems only refuse when it is
 // used.
 bool direct_works(int fd) {
@@ -169,6 +192,14 @@ bool suits_passthrough(const FileOp& op) {
 bool has_commands_in_flight(const FileOp& op) {
   return op.backend[kCommands] > 0 &&
          static_cast<Request>(op.backend[kRequest]) < Request::kPunchHole;
+}
+
+void note_end(LiveFileActivity& activity, Request request, int32_t result) {
+  if (request == Request::kRead) count_one(activity.reads_ended);
+  if (request == Request::kWrite) count_one(activity.writes_ended);
+  if (result >= 0 || request > Request::kSync) return;
+  auto& latest = request == Request::kRead ? activity.read_errno : activity.write_errno;
+  latest = static_cast<uint64_t>(-result);
 }
 
 NvmeOpcode opcode_of(const FileOp& op) {
@@ -226,18 +257,23 @@ Result<File> File::open(Loop& loop, const std::string& path, const FileOptions& 
   file.handle_ = fd | (direct ? kDirect : 0) | (device ? kBlockDevice : 0);
   auto& files = loop.backend()->files_;
   files.resize(std::max(files.size(), static_cast<size_t>(fd) + 1));
+  const auto activity = std::make_shared<LiveFileActivity>();
+  files[static_cast<size_t>(fd)].activity = activity;
   if (fstat(fd, &info) != 0) return open_error(path, "cannot look at", errno);
   if (!S_ISREG(info.st_mode) && !S_ISBLK(info.st_mode)) {
     return Error{Code::kInvalid, path + ": is neither a file nor a block device"};
   }
+  if (options.create && !device && info.st_size == 0) turn_off_copy_on_write(fd);
   if (!options.lock) return file;
   error = outlast(EAGAIN, [&] { return lock(fd, options.read_only); });
-  if (error == 0) return file;
   if (error == EAGAIN || error == EACCES) {
     return Error{Code::kLocked,
                  path + ": is locked: another process uses it; stop that process first"};
   }
-  return open_error(path, "cannot lock", error);
+  if (error != 0) return open_error(path, "cannot lock", error);
+  drop_cached_pages(fd);
+  publish_file_activity(fd, activity);
+  return file;
 }
 
 uint64_t File::size_bytes() const {
@@ -356,6 +392,7 @@ void LoopBackend::file_completed(FileOp* op, int32_t result) {
     result = op->result;
   }
   if (result >= 0 && static_cast<uint64_t>(result) != op->backend[kExpected]) result = -EIO;
+  note_end(*file.activity, static_cast<Request>(op->backend[kRequest]), result);
   finish(op, result);
 }
 
@@ -376,8 +413,13 @@ void start(Loop* loop, int64_t handle, FileOp* op, Request request) {
   if (request < Request::kPunchHole) op->backend[kCommands] = 0;
   if (bytes > INT32_MAX || op->iov.size() > IOV_MAX) return backend->finish(op, -EINVAL);
   LoopBackend::OpenFile& file = backend->files_[op->backend[kFd]];
-  if (request == Request::kRead) file.reads.begin(backend->now_ns());
-  if (request == Request::kWrite) file.writes.begin(backend->now_ns());
+  if (request == Request::kRead) {
+    file.reads.begin(backend->now_ns());
+    count_one(file.activity->reads_begun);
+  } else if (request == Request::kWrite) {
+    file.writes.begin(backend->now_ns());
+    count_one(file.activity->writes_begun);
+  }
   backend->starting_.push_back(op);
 }
 

@@ -18,6 +18,7 @@ namespace {
 constexpr uint32_t kInlineBytesMax = 8 * 1024;  // longer commands are the entry's payload
 constexpr uint64_t kOutstandingMax = 4096;      // proposals not yet answered
 constexpr uint64_t kAskAgainNs = 1'000'000'000;
+constexpr int kStatusSeconds = 5;
 
 struct Head {  // of an entry; then the command when it is not in the payload
   uint32_t command_bytes = 0;
@@ -536,16 +537,21 @@ Status MetaNode::State::make_status() {
   return out;
 }
 
+// A hung disk can block the loop. The caller must go on to report that, so it gets the last status.
 Status MetaNode::status() {
-  Status out;
   State& state = *state_;
-  if (state.stopped) return out;
-  if (state.thread->running()) {
-    state.thread->call_and_wait([&] { out = state.make_status(); });
-  } else {
-    out = state.make_status();
-  }
-  return out;
+  if (state.stopped) return {};
+  if (!state.thread->running()) return state.make_status();
+  std::lock_guard lock(state.status_mutex);
+  const auto arrives_within = [&](int seconds) {
+    return state.next_status.wait_for(std::chrono::seconds(seconds)) == std::future_status::ready;
+  };
+  if (state.next_status.valid() && !arrives_within(0)) return state.last_status;
+  const auto answer = std::make_shared<std::promise<Status>>();
+  state.next_status = answer->get_future();
+  state.thread->call([&state, answer] { answer->set_value(state.make_status()); });
+  if (arrives_within(kStatusSeconds)) state.last_status = state.next_status.get();
+  return state.last_status;
 }
 
 }  // namespace curve::metanode

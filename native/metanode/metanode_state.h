@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <deque>
+#include <future>
 #include <map>
 #include <memory>
 #include <optional>
@@ -78,6 +79,10 @@ struct MetaNode::State final : replica::StateMachine, io::Listener {
   uint64_t wanted_head = 0;  // and at this head of the WAL
   uint64_t asked_for_checkpoint_ns = 0;
   bool stopping = false, stopped = false;
+
+  std::mutex status_mutex;          // of control: status() and the next two
+  std::future<Status> next_status;  // valid while the loop owes an answer
+  Status last_status;
 
   struct Undelivered {
     replica::EntryRef entry;

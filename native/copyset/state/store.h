@@ -37,8 +37,7 @@ class ServiceState {
   }
 
  private:
-  static constexpr const char* kDeviceFailed =
-      "its device failed a write; check the device, then replace the store (it is not retried)";
+  static constexpr const char* kDeviceFailed = "its device failed a write; check the device";
   OnFailure on_failure_;
   std::function<void()> on_request_end_;
   bool stopping_ = false, failed_ = false;
