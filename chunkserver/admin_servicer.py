@@ -45,6 +45,7 @@ class AdminServicer(ChunkserverAdminServicer):
         self._data_address = data_address
         self._http_address = http_address
         self.topology_version = 0  # of the peers table set in this run
+        self._newest_topology_version = 0  # it may still wait for the disk
         self.on_formed: Callable[[], None] = lambda: None  # called when copysets were formed
 
     async def SetPeers(self, request: pb.SetPeersRequest, _: Any) -> pb.SetPeersResponse:
@@ -54,9 +55,10 @@ class AdminServicer(ChunkserverAdminServicer):
                 raise InvalidError("A store id has 16 bytes.")
             check_numeric_address(peer.address)
         # An order that was overtaken by a newer one must not bring old addresses back.
-        if request.topology_version >= self.topology_version:
+        if request.topology_version >= self._newest_topology_version:
+            self._newest_topology_version = request.topology_version
             mine = self._store.native.store_id
-            self._store.native.set_peers(
+            await self._store.set_peers(
                 [(peer.store_id, peer.address) for peer in request.peers if peer.store_id != mine]
             )
             self.topology_version = request.topology_version

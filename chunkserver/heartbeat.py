@@ -91,6 +91,8 @@ class Heartbeats:
         self._witness = witness
         self._memory = memory
         self._scrub_deadline = scrub_deadline
+        self.blames_disk: Callable[[], bool] = lambda: False  # for a failure of the store
+        self.copy_on_write_path = ""
         self._hostname = socket.gethostname()
         self._complaint = ""
         self._reported_refusals = 0
@@ -268,6 +270,9 @@ class Heartbeats:
         copysets = status.copysets(before)
         summary = status.summary()
         report = store_report(summary | {"copysets": copysets})
+        if report.failure and self.blames_disk():
+            return True  # The store will be reopened, but this report would start its rebuild.
+        report.copy_on_write_path = self.copy_on_write_path
         if self._memory:
             report.memory.CopyFrom(self._memory.sample(summary))
         if self._scrub_deadline and (delay := self._scrub_deadline.delay(summary)):

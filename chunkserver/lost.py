@@ -108,6 +108,12 @@ def is_named(settings: ChunkserverSettings, store_id: bytes) -> bool:
     return named == {store_id}
 
 
+def is_absent(path: Path, store_id: bytes) -> bool:
+    """The path leads nowhere, or to a disk without this store. One that cannot be read is there."""
+    heads = _heads(path)
+    return all(head[_STORE_ID] != store_id for head in heads) if heads else not path.exists()
+
+
 def report_lost(
     settings: ChunkserverSettings, credential: Credential, damage: CorruptError
 ) -> None:

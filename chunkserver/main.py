@@ -1,7 +1,7 @@
 """`curve-chunkserver --config F`: one store, served until SIGTERM or SIGINT.
 
 Owns: the order of starting (format, open, HTTP, registration, data port, admin port, heartbeats)
-and of stopping.
+and of stopping. A store that is reopened passes through the same order, without the formatting.
 It starts and serves with no metaserver up. Thread: the asyncio loop; the store has its own.
 """
 
@@ -12,6 +12,7 @@ import contextlib
 import ipaddress
 import logging
 from collections.abc import Sequence
+from functools import partial
 
 import grpc
 
@@ -24,12 +25,14 @@ from chunkserver.metadata_witness import MetadataWitness
 from chunkserver.metrics import make_registry
 from chunkserver.misses import MissReports
 from chunkserver.ports import NativeStore
+from chunkserver.reopening import ChunkserverFiles
 from chunkserver.scrub_deadline import ScrubDeadline
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import Store, format_store, open_store, was_complete
 from curve_py.access.credential import Credential
 from curve_py.addresses import numeric_address
 from curve_py.config import load_settings
+from curve_py.copy_on_write import is_copied_by_btrfs
 from curve_py.errors import ConfigError, CorruptError, CurveError, ExistsError, FencedError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.access_pb2_grpc import (
@@ -42,6 +45,7 @@ from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.keyring_servicer import KeyringServicer
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.meta_client import AsyncMetaClient
+from curve_py.service.reopening import Reopener
 from curve_py.service.server import GRACE_SECONDS, listen, make_server
 from curve_py.service.structured_log import set_up_logging
 from curve_py.types import uuid_text
@@ -49,6 +53,7 @@ from curve_py.volume_map import split_address
 
 PROGRAM = "curve-chunkserver"
 _OWN_NAME_LOOPBACK = "127.0.1.1:"  # what /etc/hosts of Debian gives for the machine's own name
+_CLOSED = Health(False, "the store is closed; `curve health` and the log say why")
 _log = logging.getLogger(__name__)
 
 
@@ -84,7 +89,23 @@ def main(arguments: Sequence[str] | None = None) -> int:
         remember(settings, native)
     except (CurveError, OSError, MemoryError) as error:
         return fail(PROGRAM, error)
-    return run_service(PROGRAM, lambda stop: serve(settings, credential, native, advertised, stop))
+    return run_service(PROGRAM, partial(_run, settings, credential, native, advertised))
+
+
+async def _run(
+    settings: ChunkserverSettings,
+    credential: Credential,
+    first: NativeStore,
+    data_address: str,
+    stop: asyncio.Event,
+) -> None:
+    files = ChunkserverFiles(settings, credential, first)
+    reopener = Reopener(files, settings, stop)
+    reopener.on_fault = partial(files.begin_reporting, reopener)
+    await reopener.run(
+        first,
+        lambda native, ending: serve(settings, credential, native, data_address, ending, reopener),
+    )
 
 
 def advertised_address(settings: ChunkserverSettings) -> str:
@@ -123,18 +144,25 @@ async def serve(
     native: NativeStore,
     data_address: str,
     stop: asyncio.Event,
+    reopener: Reopener[NativeStore] | None = None,
 ) -> None:
-    """Runs one chunkserver until `stop` is set. Raises CurveError."""
+    """Serves one open store until `stop` is set. Raises CurveError."""
+
+    def is_leaving() -> bool:
+        return reopener is not None and reopener.is_leaving
+
     store = Store(native)
     store.set_keyring(credential.keyring())
     memory_gauge, scrub_deadline = MemoryGauge(), ScrubDeadline(settings.options)
-    registry = make_registry(native, memory_gauge, scrub_deadline)
+    registry = make_registry(native, memory_gauge, scrub_deadline, is_leaving)
     heartbeats: Heartbeats | None = None  # needs the address of the HTTP port
 
     def readiness() -> Health:
+        if is_leaving():
+            return _CLOSED
         return heartbeats.readiness(_readiness(store)) if heartbeats else Health(False, "starting")
 
-    http = HttpPort(registry, lambda: _health(store), readiness)
+    http = HttpPort(registry, lambda: _CLOSED if is_leaving() else _health(store), readiness)
     server = make_server(credential, registry)
     client = AsyncMetaClient(settings.metaservers, credential)
     place = place_of(settings.store_path, str(settings.wal.resolve()))
@@ -175,6 +203,10 @@ async def serve(
             memory_gauge,
             scrub_deadline,
         )
+        if reopener:
+            heartbeats.blames_disk = reopener.blames_disk
+        if is_copied_by_btrfs(settings.data):
+            heartbeats.copy_on_write_path = str(settings.data.absolute())
         servicer.on_formed = heartbeats.hurry
         await heartbeats.enter(stop)
         await heartbeats.check_for_revert(stop)
@@ -206,6 +238,8 @@ async def serve(
             await asyncio.gather(task, return_exceptions=True)
         with contextlib.suppress(grpc.RpcError):
             await server.stop(GRACE_SECONDS)
+        if reopener and reopener.is_leaving:
+            await reopener.reopen(store.close)
         await http.close()  # first: it asks the store, which must not stop meanwhile
         await store.close()
         await client.close()

@@ -6,7 +6,7 @@ Thread: the asyncio loop.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
@@ -151,12 +151,22 @@ METRICS = (
 
 
 class _Store(Collector):
-    def __init__(self, native: NativeStore, memory: MemoryGauge, scrub: ScrubDeadline) -> None:
+    def __init__(
+        self,
+        native: NativeStore,
+        memory: MemoryGauge,
+        scrub: ScrubDeadline,
+        is_closed: Callable[[], bool],
+    ) -> None:
+        self._is_closed = is_closed
         self._native = native
         self._memory = memory
         self._scrub = scrub
 
     def collect(self) -> Iterator[Metric]:
+        if self._is_closed():
+            yield _GAUGES["out_of_service"].single(1)
+            return
         status = self._native.status()
         usage = store_report(status | {"copysets": ()}).usage
         for key, spec in _USAGE.items():
@@ -195,10 +205,13 @@ def _latency(latency: dict[str, Any]) -> Iterator[Metric]:
 
 
 def make_registry(
-    native: NativeStore, memory: MemoryGauge, scrub: ScrubDeadline
+    native: NativeStore,
+    memory: MemoryGauge,
+    scrub: ScrubDeadline,
+    is_closed: Callable[[], bool] = lambda: False,
 ) -> CollectorRegistry:
     registry = CollectorRegistry()
-    registry.register(_Store(native, memory, scrub))
+    registry.register(_Store(native, memory, scrub, is_closed))
     ProcessCollector(registry=registry)
     PlatformCollector(registry=registry)
     return registry

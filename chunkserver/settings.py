@@ -18,8 +18,8 @@ from curve_py.config import (
     NumericAddress,
     OptionalAddress,
     SectorBytes,
-    ServiceSettings,
     SizeBytes,
+    StoreServerSettings,
     UserPath,
     Uuid,
 )
@@ -32,7 +32,7 @@ _GIB = 1024**3
 _DATA_BYTES = 10 * _GIB
 
 
-class ChunkserverSettings(ServiceSettings):
+class ChunkserverSettings(StoreServerSettings):
     """Of one process, which owns one store."""
 
     store_path: UserPath = Field(

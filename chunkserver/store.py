@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +37,7 @@ from chunkserver.settings import ChunkserverSettings
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
 from curve_py.access.ticket import oldest_secret_index
+from curve_py.copy_on_write import copy_on_write_warning
 from curve_py.errors import (
     BusyError,
     ConfigError,
@@ -101,6 +103,8 @@ def format_store(settings: ChunkserverSettings) -> bytes:
         raise ConfigError(
             f"The directory {settings.store_path} cannot be made: {error.strerror}."
         ) from None
+    if not settings.data_device and (warning := copy_on_write_warning(settings.store_path)):
+        _log.warning(warning)
     store_id = new_uuid()
     _native().format(
         str(settings.wal),
@@ -194,6 +198,11 @@ class Store:
         self.is_started = False
         self.failure = ""  # why it is out of service, in one sentence
         self.on_misses: Callable[[list[Miss]], None] = lambda _: None
+        self._peers_thread = ThreadPoolExecutor(1)  # one, so that the tables keep their order
+
+    async def set_peers(self, peers: list[tuple[bytes, str]]) -> None:
+        """Answered once durable. A hung disk does not block the loop. Raises OSError."""
+        await asyncio.wrap_future(self._peers_thread.submit(self.native.set_peers, peers))
 
     def set_keyring(self, keyring: Keyring) -> None:
         oldest = oldest_secret_index(keyring)
@@ -325,6 +334,7 @@ class Store:
         started, self.is_started = self.is_started, False
         if started:
             await asyncio.to_thread(self.native.stop)
+        await asyncio.to_thread(self._peers_thread.shutdown)
 
     async def run(self, stop: asyncio.Event) -> None:
         """From `start` until `stop` is set.

@@ -147,6 +147,25 @@ class ServiceSettings(BaseSettings):
         return (flags, _Environment(settings_cls), in_file)
 
 
+class StoreServerSettings(ServiceSettings):
+    """What chunkservers and metaservers have, because each keeps a store on a disk."""
+
+    disk_timeout_seconds: int = Field(
+        15,
+        ge=2,
+        le=3600,
+        description="A disk hangs if reads or writes wait for this long and none of them ends. "
+        "The server then counts as down until the disk answers.",
+    )
+    reopen_attempts_max: int = Field(
+        20,
+        ge=0,
+        le=1000,
+        description="How often the server tries to reopen its store after disk faults. The count "
+        "starts again after 10 minutes of service.",
+    )
+
+
 Settings = TypeVar("Settings", bound=ServiceSettings)
 
 

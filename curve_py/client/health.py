@@ -22,6 +22,7 @@ from curve_py.errors import CurveError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.diagnosis import diagnose
+from curve_py.rules.health.disks import metaserver_disk_findings
 from curve_py.rules.health.findings import Finding, HealthReport, report_of
 from curve_py.rules.health.metaservers import not_served
 from curve_py.rules.health.space import is_full
@@ -41,7 +42,7 @@ def check(addresses: Sequence[str]) -> Operation[HealthReport]:
         found = yield from survey(_ANSWER_SECONDS)
     except CurveError as error:
         nodes = yield from ask_nodes(addresses)
-        return report_of([not_served(error, nodes)])
+        return report_of([not_served(error, nodes), *metaserver_disk_findings(nodes)])
     return (yield from for_own_key(diagnose(found)))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+from curve_py.copy_on_write import copy_on_write_warning
 from curve_py.features import GUARDS
 from curve_py.host.disks import check_blank, store_path
 from curve_py.host.host import Host
@@ -55,6 +56,8 @@ def _write_files(host: Host, disk: DiskRecord, store: Path, disk_class: str) -> 
             f"{host.layout.settings_file(disk.service)} and the unit's disk.conf."
         )
     host.services.own_directory(store)
+    if disk.kind != "disk" and (warning := copy_on_write_warning(store)):
+        host.note(f"Warning: {warning}")
     keys = {
         "cluster_id": host.record.cluster_id,
         "metaservers": host.cluster.metaservers,

@@ -10,6 +10,7 @@ import time
 import uuid
 
 from curve_py.client.metaservers import ListedMetaserver
+from curve_py.copy_on_write import copy_on_write_warning
 from curve_py.errors import ConflictError, ExistsError
 from curve_py.host.host import WAIT_SECONDS, Host
 from curve_py.host.layout import METASERVER_PORTS
@@ -108,6 +109,8 @@ def set_up_metaserver(
             return
         host.note(f"Setting up the metaserver at {listen['grpc_listen']}.")
         host.services.own_directory(log.parent)
+        if warning := copy_on_write_warning(log.parent):
+            host.note(f"Warning: {warning}")
         host.services.write_settings("metaserver", keys, f"\n{members}")
         flag = "--bootstrap" if own.founds_cluster else "--join"
         host.services.initialize("metaserver", flag, log, WAIT_SECONDS)

@@ -206,12 +206,13 @@ class StoreFeatures(_message.Message):
     def __init__(self, supported: _Optional[int] = ..., enabled: _Optional[int] = ...) -> None: ...
 
 class StoreReport(_message.Message):
-    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path", "features", "reverted_at_ms", "memory", "scrub_delay", "unfitness", "growth_obstacle")
+    __slots__ = ("usage", "replicas", "status_json", "failure", "io_path", "copy_on_write_path", "features", "reverted_at_ms", "memory", "scrub_delay", "unfitness", "growth_obstacle")
     USAGE_FIELD_NUMBER: _ClassVar[int]
     REPLICAS_FIELD_NUMBER: _ClassVar[int]
     STATUS_JSON_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     IO_PATH_FIELD_NUMBER: _ClassVar[int]
+    COPY_ON_WRITE_PATH_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
     REVERTED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     MEMORY_FIELD_NUMBER: _ClassVar[int]
@@ -223,13 +224,40 @@ class StoreReport(_message.Message):
     status_json: str
     failure: str
     io_path: str
+    copy_on_write_path: str
     features: StoreFeatures
     reverted_at_ms: int
     memory: StoreMemory
     scrub_delay: ScrubDelay
     unfitness: Unfitness
     growth_obstacle: str
-    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[StoreFeatures, _Mapping]] = ..., reverted_at_ms: _Optional[int] = ..., memory: _Optional[_Union[StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[Unfitness, _Mapping]] = ..., growth_obstacle: _Optional[str] = ...) -> None: ...
+    def __init__(self, usage: _Optional[_Union[StoreUsage, _Mapping]] = ..., replicas: _Optional[_Iterable[_Union[ReplicaReport, _Mapping]]] = ..., status_json: _Optional[str] = ..., failure: _Optional[str] = ..., io_path: _Optional[str] = ..., copy_on_write_path: _Optional[str] = ..., features: _Optional[_Union[StoreFeatures, _Mapping]] = ..., reverted_at_ms: _Optional[int] = ..., memory: _Optional[_Union[StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[Unfitness, _Mapping]] = ..., growth_obstacle: _Optional[str] = ...) -> None: ...
+
+class DiskFault(_message.Message):
+    __slots__ = ("kind", "path", "error", "reopen_error", "attempts", "given_up")
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        KIND_UNSPECIFIED: _ClassVar[DiskFault.Kind]
+        KIND_HUNG: _ClassVar[DiskFault.Kind]
+        KIND_ERROR: _ClassVar[DiskFault.Kind]
+        KIND_MISSING: _ClassVar[DiskFault.Kind]
+    KIND_UNSPECIFIED: DiskFault.Kind
+    KIND_HUNG: DiskFault.Kind
+    KIND_ERROR: DiskFault.Kind
+    KIND_MISSING: DiskFault.Kind
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    REOPEN_ERROR_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPTS_FIELD_NUMBER: _ClassVar[int]
+    GIVEN_UP_FIELD_NUMBER: _ClassVar[int]
+    kind: DiskFault.Kind
+    path: str
+    error: str
+    reopen_error: str
+    attempts: int
+    given_up: bool
+    def __init__(self, kind: _Optional[_Union[DiskFault.Kind, str]] = ..., path: _Optional[str] = ..., error: _Optional[str] = ..., reopen_error: _Optional[str] = ..., attempts: _Optional[int] = ..., given_up: _Optional[bool] = ...) -> None: ...
 
 class Unfitness(_message.Message):
     __slots__ = ("cause", "volume_id", "read_us", "peer_read_us")

@@ -162,7 +162,7 @@ class GetNodeStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
-    __slots__ = ("node_id", "role", "term", "leader_node_id", "leader_address", "cluster_id", "commit_index", "applied_index", "first_index", "last_index", "snapshot_index", "wal_bytes", "volume_count", "pid", "hostname", "grpc_address", "http_address", "members", "log_version", "version")
+    __slots__ = ("node_id", "role", "term", "leader_node_id", "leader_address", "cluster_id", "commit_index", "applied_index", "first_index", "last_index", "snapshot_index", "wal_bytes", "volume_count", "pid", "hostname", "grpc_address", "http_address", "members", "log_version", "version", "disk_fault")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
@@ -183,6 +183,7 @@ class NodeStatus(_message.Message):
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     LOG_VERSION_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
+    DISK_FAULT_FIELD_NUMBER: _ClassVar[int]
     node_id: bytes
     role: NodeRole
     term: int
@@ -203,7 +204,8 @@ class NodeStatus(_message.Message):
     members: _containers.RepeatedCompositeFieldContainer[MetaserverMember]
     log_version: int
     version: str
-    def __init__(self, node_id: _Optional[bytes] = ..., role: _Optional[_Union[NodeRole, str]] = ..., term: _Optional[int] = ..., leader_node_id: _Optional[bytes] = ..., leader_address: _Optional[str] = ..., cluster_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., wal_bytes: _Optional[int] = ..., volume_count: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., grpc_address: _Optional[str] = ..., http_address: _Optional[str] = ..., members: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., log_version: _Optional[int] = ..., version: _Optional[str] = ...) -> None: ...
+    disk_fault: _common_pb2.DiskFault
+    def __init__(self, node_id: _Optional[bytes] = ..., role: _Optional[_Union[NodeRole, str]] = ..., term: _Optional[int] = ..., leader_node_id: _Optional[bytes] = ..., leader_address: _Optional[str] = ..., cluster_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., wal_bytes: _Optional[int] = ..., volume_count: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., grpc_address: _Optional[str] = ..., http_address: _Optional[str] = ..., members: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., log_version: _Optional[int] = ..., version: _Optional[str] = ..., disk_fault: _Optional[_Union[_common_pb2.DiskFault, _Mapping]] = ...) -> None: ...
 
 class MetaserverMember(_message.Message):
     __slots__ = ("node_id", "grpc_address", "peer_address", "is_leader", "lag_entries", "state")
@@ -360,7 +362,7 @@ class PoolCondition(_message.Message):
     def __init__(self, pool_id: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., copysets_without_leader: _Optional[int] = ...) -> None: ...
 
 class Chunkserver(_message.Message):
-    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings", "io_path", "features", "disk_class", "maintenance_until_ms", "reverted_at_ms", "contradicted_count", "endangered_count", "memory", "scrub_delay", "unfitness", "growth_obstacle", "shared_disk")
+    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings", "io_path", "features", "disk_class", "maintenance_until_ms", "reverted_at_ms", "contradicted_count", "endangered_count", "memory", "scrub_delay", "unfitness", "growth_obstacle", "shared_disk", "disk_fault", "copy_on_write_path")
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ADMIN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -395,6 +397,8 @@ class Chunkserver(_message.Message):
     UNFITNESS_FIELD_NUMBER: _ClassVar[int]
     GROWTH_OBSTACLE_FIELD_NUMBER: _ClassVar[int]
     SHARED_DISK_FIELD_NUMBER: _ClassVar[int]
+    DISK_FAULT_FIELD_NUMBER: _ClassVar[int]
+    COPY_ON_WRITE_PATH_FIELD_NUMBER: _ClassVar[int]
     store_id: bytes
     data_address: str
     admin_address: str
@@ -429,7 +433,9 @@ class Chunkserver(_message.Message):
     unfitness: _common_pb2.Unfitness
     growth_obstacle: str
     shared_disk: str
-    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ..., reverted_at_ms: _Optional[int] = ..., contradicted_count: _Optional[int] = ..., endangered_count: _Optional[int] = ..., memory: _Optional[_Union[_common_pb2.StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[_common_pb2.ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[_common_pb2.Unfitness, _Mapping]] = ..., growth_obstacle: _Optional[str] = ..., shared_disk: _Optional[str] = ...) -> None: ...
+    disk_fault: _common_pb2.DiskFault
+    copy_on_write_path: str
+    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ..., reverted_at_ms: _Optional[int] = ..., contradicted_count: _Optional[int] = ..., endangered_count: _Optional[int] = ..., memory: _Optional[_Union[_common_pb2.StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[_common_pb2.ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[_common_pb2.Unfitness, _Mapping]] = ..., growth_obstacle: _Optional[str] = ..., shared_disk: _Optional[str] = ..., disk_fault: _Optional[_Union[_common_pb2.DiskFault, _Mapping]] = ..., copy_on_write_path: _Optional[str] = ...) -> None: ...
 
 class SetMaintenanceRequest(_message.Message):
     __slots__ = ("header", "store_ids", "off", "seconds")
@@ -558,6 +564,22 @@ class HeartbeatRequest(_message.Message):
     mark: bytes
     checked_mark: bytes
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., incarnation: _Optional[int] = ..., topology_version: _Optional[int] = ..., report: _Optional[_Union[_common_pb2.StoreReport, _Mapping]] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., report_number: _Optional[int] = ..., report_since: _Optional[int] = ..., gone_copyset_ids: _Optional[_Iterable[int]] = ..., version: _Optional[str] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., disk_class: _Optional[str] = ..., refusals: _Optional[_Union[DataRefusals, _Mapping]] = ..., mark: _Optional[bytes] = ..., checked_mark: _Optional[bytes] = ...) -> None: ...
+
+class ReportDiskFaultRequest(_message.Message):
+    __slots__ = ("header", "cluster_id", "store_id", "pid", "hostname", "fault")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    PID_FIELD_NUMBER: _ClassVar[int]
+    HOSTNAME_FIELD_NUMBER: _ClassVar[int]
+    FAULT_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    cluster_id: bytes
+    store_id: bytes
+    pid: int
+    hostname: str
+    fault: _common_pb2.DiskFault
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., fault: _Optional[_Union[_common_pb2.DiskFault, _Mapping]] = ...) -> None: ...
 
 class DataRefusals(_message.Message):
     __slots__ = ("count", "peer", "reason", "volume_id", "epoch")

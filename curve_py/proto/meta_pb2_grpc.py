@@ -95,6 +95,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.HeartbeatRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.HeartbeatResponse.FromString,
                 _registered_method=True)
+        self.ReportDiskFault = channel.unary_unary(
+                '/curve.v1.MetaService/ReportDiskFault',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.ReportDiskFaultRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
         self.ListChunkservers = channel.unary_unary(
                 '/curve.v1.MetaService/ListChunkservers',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.ListChunkserversRequest.SerializeToString,
@@ -630,6 +635,13 @@ class MetaServiceServicer:
 
     def Heartbeat(self, request, context):
         """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReportDiskFault(self, request, context):
+        """Takes the place of heartbeats while the store is closed because of its disk.
+        """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -1325,6 +1337,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.Heartbeat,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.HeartbeatRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.HeartbeatResponse.SerializeToString,
+            ),
+            'ReportDiskFault': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportDiskFault,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.ReportDiskFaultRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
             'ListChunkservers': grpc.unary_unary_rpc_method_handler(
                     servicer.ListChunkservers,
@@ -2067,6 +2084,33 @@ class MetaService:
             '/curve.v1.MetaService/Heartbeat',
             curve__py_dot_proto_dot_meta__pb2.HeartbeatRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.HeartbeatResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportDiskFault(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ReportDiskFault',
+            curve__py_dot_proto_dot_meta__pb2.ReportDiskFaultRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -7,7 +7,7 @@ the native thread is behind a bounded queue and an eventfd.
 from __future__ import annotations
 
 import importlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +30,13 @@ _EVENTS: dict[str, Callable[..., ports.RaftEvent]] = {
         ports.Stopped,
     )
 }
+_EXTENSION = "curve_py._native.metanode"
+_STOPPED = ports.NodeView("", 0, None, 0, 0, 0, 0, 0, ())
+
+
+def file_activity(device: int, inode: int) -> Mapping[str, int]:
+    """Implements disk_watch.ReadActivity for the node's WAL. Any thread."""
+    return dict(importlib.import_module(_EXTENSION).file_activity(device, inode))
 
 
 def open_native(
@@ -47,7 +54,7 @@ def open_native(
 ) -> NativeRaftNode:
     """Raises CurveError, also where the native part is not installed."""
     try:
-        native = importlib.import_module("curve_py._native.metanode")
+        native = importlib.import_module(_EXTENSION)
     except ImportError as error:
         raise ConfigError(
             f"The native part of the metaserver cannot be loaded: {error}.",
@@ -76,12 +83,18 @@ class NativeRaftNode:
 
     def __init__(self, native: Any) -> None:
         self._native = native
+        self._is_stopped = False
 
     def start(self) -> None:
         self._native.start()
 
     def stop(self) -> None:
+        self._is_stopped = True
         self._native.stop()
+
+    def close(self) -> None:
+        self._is_stopped = True
+        self._native.close()
 
     def fileno(self) -> int:
         return int(self._native.fileno())
@@ -122,6 +135,8 @@ class NativeRaftNode:
         self._native.snapshot_commit()
 
     def status(self) -> ports.NodeView:
+        if self._is_stopped:
+            return _STOPPED
         view: dict[str, Any] = self._native.status()
         return ports.NodeView(
             role=str(view["role"]),

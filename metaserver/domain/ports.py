@@ -147,6 +147,10 @@ class RaftNode(Protocol):
 
     def stop(self) -> None: ...
 
+    def close(self) -> None:
+        """Stops it, and releases its files and its port. Blocks while its disk hangs."""
+        ...
+
     def fileno(self) -> int:
         """An eventfd that is readable while events wait; `poll` clears it."""
         ...

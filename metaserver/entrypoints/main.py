@@ -17,7 +17,7 @@ from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
 from curve_py.access.protection import check_protection, record_protection
 from curve_py.config import load_settings
-from curve_py.errors import ConfigError, CurveError
+from curve_py.errors import ConfigError, CurveError, InternalError
 from curve_py.files import write_durably
 from curve_py.proto.access_pb2_grpc import (
     add_AccessServiceServicer_to_server,
@@ -35,6 +35,7 @@ from curve_py.service.instance import INSTANCE_FILE, Instance, Service, place_of
 from curve_py.service.keyring_servicer import KeyringServicer
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.meta_client import AsyncMetaClient
+from curve_py.service.reopening import Reopener
 from curve_py.service.server import GRACE_SECONDS, Server, listen, make_server
 from curve_py.service.structured_log import set_up_logging
 from curve_py.types import uuid_text
@@ -45,6 +46,7 @@ from metaserver.api.servicer import Servicer
 from metaserver.domain.ports import DAMAGE_REMEDY, RaftNode
 from metaserver.entrypoints.bootstrap import Parts, assemble, open_node
 from metaserver.entrypoints.metrics import MetaserverHttpPort, make_registry
+from metaserver.entrypoints.reopening import MetaserverFiles
 from metaserver.entrypoints.rest.on_demand import OnDemandApi
 from metaserver.entrypoints.settings import MetaserverSettings
 from metaserver.features.access.join_route import JoinRoute
@@ -95,7 +97,12 @@ async def _serve_unless_copy(
     async with AsyncMetaClient(addresses, credential) as client:
         holding = instance.attach_to(client)
         try:
-            await serve(settings, credential, stop)
+            files = MetaserverFiles(settings, credential, lambda: _member_list(settings).members)
+            reopener = Reopener(files, settings, stop)
+            await reopener.run(
+                open_node(settings, _member_list(settings).members, credential),
+                lambda node, ending: serve(settings, credential, ending, node, reopener),
+            )
         finally:
             holding.cancel()
 
@@ -145,15 +152,17 @@ async def serve(
     settings: MetaserverSettings,
     credential: Credential,
     stop: asyncio.Event,
-    node: RaftNode | None = None,
+    node: RaftNode,
+    reopener: Reopener[RaftNode] | None = None,
 ) -> None:
-    """Runs one metaserver until `stop` is set. `node` is given by tests only. Raises CurveError."""
+    """Serves one open node until `stop` is set. Raises CurveError."""
     listed = _member_list(settings)
-    node = node or open_node(settings, listed.members, credential)
     node.set_keyring(credential.keyring())
     node.set_members(listed.members, applied_term=0)  # the log may hold a newer list
     parts = assemble(node, listed, credential, settings)
     replicator = parts.replicator
+    if reopener:
+        replicator.disk_fault = lambda: reopener.fault
     if (mark := settings.data_dir / RESTORE_MARK).exists():
         replicator.on_restored = partial(mark.unlink, missing_ok=True)
     registry = make_registry(replicator, node, parts.cluster_metrics)
@@ -187,7 +196,13 @@ async def serve(
         address = listen(server, settings.grpc_listen)
         await server.start()
         _log.info("serving", extra={"grpc": address, "http": http_address})
-        await _run(parts, listed, settings, credential, stop)
+        try:
+            await _run(parts, listed, settings, credential, stop)
+        except InternalError:
+            if not (reopener and reopener.blames_disk()):
+                raise
+        if reopener and reopener.is_leaving:
+            await reopener.reopen(replicator.close)
     finally:
         auditing.cancel()
         await asyncio.wait([auditing])

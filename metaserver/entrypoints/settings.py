@@ -17,7 +17,7 @@ from curve_py.config import (
     NumericAddress,
     OptionalAddress,
     SectorBytes,
-    ServiceSettings,
+    StoreServerSettings,
     UserPath,
     Uuid,
     for_pydantic,
@@ -41,7 +41,7 @@ class MemberSettings(BaseModel):
     leaving: bool = Field(False, description="Removes this metaserver from the cluster.")
 
 
-class MetaserverSettings(ServiceSettings):
+class MetaserverSettings(StoreServerSettings):
     """Of one process."""
 
     data_dir: UserPath = Field(

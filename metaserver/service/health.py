@@ -92,6 +92,14 @@ class Heard:
     unanswered: Mapping[bytes, float] = field(default_factory=dict)  # since when orders fail
     silent_before: Mapping[bytes, float] = field(default_factory=dict)  # seconds, by other leaders
     in_maintenance: Set[bytes] = frozenset()  # no silence makes them gone
+    # Of stores that have sent no heartbeat since: when each fault was last reported, and the fault.
+    disk_faults: Mapping[bytes, tuple[float, pb.DiskFault]] = field(default_factory=dict)
+
+    def disk_fault(self, store_id: bytes) -> pb.DiskFault | None:
+        """It expires, because a chunkserver that has fallen silent will reopen nothing."""
+        reported_at, fault = self.disk_faults.get(store_id, (0.0, None))
+        is_fresh = self.now - reported_at <= DOWN_AFTER_SECONDS
+        return fault if fault and (is_fresh or fault.given_up) else None
 
     def unheard_seconds(self, store_id: bytes) -> float:
         """By this metaserver, since it leads."""
@@ -113,6 +121,8 @@ class Heard:
             return StoreState.GONE
         if heartbeat is not None and heartbeat.report.failure:
             return StoreState.FAILED
+        if fault := self.disk_fault(store_id):
+            return StoreState.FAILED if fault.given_up else StoreState.DOWN
         if silent > DOWN_AFTER_SECONDS:
             return StoreState.DOWN
         return StoreState.UP if heartbeat else StoreState.UNKNOWN
@@ -154,6 +164,7 @@ class Heard:
         are well by what these say. (A chunkserver beside it has its clock, and needs no network.)
         """
         silent = {s for s in store_ids if self.unheard_seconds(s) > after_seconds}
+        silent -= {s for s, (at, _) in self.disk_faults.items() if self.now - at <= after_seconds}
         heard = store_ids - silent
         if len(silent) <= len(heard):
             return False
@@ -194,6 +205,7 @@ class Health:
         self._removed: frozenset[bytes] = frozenset()
         self._unanswered: dict[bytes, float] = {}
         self._silent_before: dict[bytes, float] = {}
+        self._disk_faults: dict[bytes, tuple[float, pb.DiskFault]] = {}
         self.fence_refused: dict[int, NoSpaceError] = {}  # by volume: its last fence did not fit
         # Volumes whose deletion the copysets that they reached have applied, and others not yet.
         self.deleted_in_reach: set[int] = set()
@@ -214,6 +226,7 @@ class Health:
         self._heartbeats = {}
         self._leaders = {}
         self._unanswered = {}
+        self._disk_faults = {}
         self.fence_refused.clear()
         self.deleted_in_reach.clear()
         self.disk_classes.clear()
@@ -248,6 +261,7 @@ class Health:
         if not was_heard:
             self._unanswered.pop(store_id, None)
         self.reverted.pop(store_id, None)
+        self._disk_faults.pop(store_id, None)
         self._heartbeats[store_id] = Heartbeat(
             self._now(),
             order.number,
@@ -271,6 +285,18 @@ class Health:
         ):
             self._on_news()
         return order.number
+
+    def note_disk_fault(
+        self, store_id: bytes, pid: int, hostname: str, fault: pb.DiskFault
+    ) -> None:
+        """A fault is no heartbeat, so the store becomes gone if it lasts."""
+        before, heartbeat = self.state_of(store_id), self._heartbeats.get(store_id)
+        is_other = heartbeat is not None and (heartbeat.pid, heartbeat.hostname) != (pid, hostname)
+        if is_other and before is StoreState.UP:
+            return  # It is the disk of a copy.
+        self._disk_faults[store_id] = self._now(), fault
+        if self.state_of(store_id) is not before:
+            self._on_news()
 
     def check_silent(self, store_id: bytes) -> None:
         """A store that is said to be lost, by a process that cannot open it, must not be heard from
@@ -336,6 +362,7 @@ class Health:
         """It was taken out of the cluster."""
         self._removed |= {store_id}
         self._heartbeats.pop(store_id, None)
+        self._disk_faults.pop(store_id, None)
         self.reverted.pop(store_id, None)
 
     def heartbeat(self, store_id: bytes) -> Heartbeat | None:
@@ -373,6 +400,7 @@ class Health:
             heartbeats=dict(live.heartbeats),
             leaders=dict(live.leaders),
             unanswered=dict(live.unanswered),
+            disk_faults=dict(live.disk_faults),
         )
 
     def live(self) -> Heard:
@@ -387,6 +415,7 @@ class Health:
             self._unanswered,
             self._silent_before,
             self.in_maintenance,
+            self._disk_faults,
         )
 
 

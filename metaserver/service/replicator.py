@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import asdict
 from typing import cast
 
+from curve_py.disk_faults import describe_fault
 from curve_py.errors import (
     BusyError,
     ConflictError,
@@ -30,6 +31,7 @@ from curve_py.errors import (
     NotLeaderError,
     UnavailableError,
 )
+from curve_py.proto.common_pb2 import DiskFault
 from curve_py.service.native_events import NativeEvents
 from metaserver.domain import machine
 from metaserver.domain.codec import CodecError, encode_command
@@ -100,6 +102,7 @@ class Replicator:
         self.applied_term = 0
         self.snapshot_index = 0
         self.snapshot_failure = ""  # why the last one could not be written, "" if it was
+        self.disk_fault: Callable[[], DiskFault | None] = lambda: None
         self.duties: Sequence[Duty] = ()
         # If set, an empty state is to be restored and not founded. It is called once that is done.
         self.on_restored: Callable[[], None] | None = None
@@ -146,15 +149,20 @@ class Replicator:
 
     @property
     def leader_id(self) -> bytes | None:
-        return self._leader_id
+        return None if self.disk_fault() else self._leader_id
 
     def leader_address(self) -> str:
         """gRPC address of the leader; "" when unknown."""
-        return self._leader_addresses.get(self._leader_id, "") if self._leader_id else ""
+        return self._leader_addresses.get(self.leader_id, "") if self.leader_id else ""
+
+    def require_disk(self) -> None:
+        if fault := self.disk_fault():
+            raise UnavailableError(f"This metaserver is out of service: {describe_fault(fault)}.")
 
     def require_leader(self) -> None:
         if self._serving:
             return
+        self.require_disk()
         if self._events.stopped:
             raise UnavailableError("This metaserver is shutting down.")
         if self.awaits_restore:

@@ -63,7 +63,7 @@ RPCS = {
         RemoveChunkserver SetMaintenance RemoveGateway ChangeMetaservers ScheduleMetadata
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken
         EnableFeature AdoptBackups OrderHost ListHosts""",
-    "": """RegisterChunkserver Heartbeat ReportMisses RecordRefusal GetKeyringState
+    "": """RegisterChunkserver Heartbeat ReportDiskFault ReportMisses RecordRefusal GetKeyringState
         InstallKeyring AdmitNode""",
 }
 CHUNKSERVER_RPCS = """SetPeers FormCopysets FenceVolume DeleteVolume GetStoreStatus JoinCopysets

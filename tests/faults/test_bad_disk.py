@@ -135,27 +135,27 @@ def test_power_cut_of_all_disks_at_once(bad: Bad) -> None:
 
 
 @pytest.mark.parametrize("operation", ["write", "sync"])
-def test_a_disk_that_cannot_write_takes_its_store_out_of_service(bad: Bad, operation: str) -> None:
+def test_a_store_is_closed_while_its_disk_cannot_write(bad: Bad, operation: str) -> None:
     servers = bad.servers
-    with checked_load(servers, f"no-{operation}") as loads:
+    with checked_load(servers, f"no-{operation}") as loads, servers.connect() as cluster:
         more(loads, 100)
         log_file = servers.local.directory.log_file(bad.name)
-        before = log_file.stat().st_size
         bad.disk.order(fail=[operation])
-
-        def given_up() -> bool:
-            return b"store_failed" in log_file.read_bytes()[before:]
-
-        eventually(given_up, "the store takes itself out of service")
+        store = eventually(
+            lambda: servers.chunkserver(cluster, bad.name),
+            "the report of the error",
+            holds=lambda seen: seen.failure,
+        )
+        assert store.state == "down"  # "failed" would start a rebuild
+        assert str(bad.disk.mount) in store.failure
+        assert "EIO" in store.failure
         more(loads, 100)
-        servers.pid(
-            bad.name
-        )  # the process goes on, to say why; a disk that works again is too late
         bad.heal()
+        eventually(lambda: servers.chunkserver(cluster, bad.name).state == "up", "the reopening")
+        servers.caught_up()
+        servers.crash(servers.description.chunkservers[0].name)  # so that its replicas count
         more(loads, 100)
-        servers.crash(bad.name)
         bad.whole_again()
-        more(loads, 100)
     log = log_file.read_text()
     assert "Traceback" not in log, log[-2000:]
 

@@ -59,14 +59,14 @@ class BadDisk:
 class SmallDisk:
     """A mounted file system, and what fills it."""
 
-    def __init__(self, work: Path, mount: Path, size: int) -> None:
+    def __init__(self, work: Path, mount: Path, size: int, kind: str = "ext4") -> None:
         self.mount, image = mount, work / "image"
         self._filler = mount / "filler"
         with open(image, "wb") as file:
             file.truncate(size)
         mount.mkdir(parents=True, exist_ok=True)
         for command in (
-            ["mkfs.ext4", "-q", "-m", "0", str(image)],
+            [f"mkfs.{kind}", "-q", *(["-m", "0"] if kind == "ext4" else []), str(image)],
             ["mount", "-o", "loop", str(image), str(mount)],
         ):
             done = subprocess.run(command, capture_output=True, text=True, check=False)

@@ -1,18 +1,24 @@
-"""The findings about stores that do not serve: failed, down, gone or in maintenance."""
+"""The findings about faulty disks, and about stores that are down, gone or in maintenance."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
+from curve_py.disk_faults import describe_fault
+from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.common_pb2 import DiskFault
 from curve_py.rules.health.findings import (
     Finding,
+    finding,
 )
 from curve_py.rules.health.losses import giving_up
 from curve_py.rules.health.remedies import (
     Action,
+    Remedy,
     do,
+    if_lost,
     if_running,
     investigate,
     otherwise,
@@ -24,6 +30,7 @@ from curve_py.rules.health.remedies import (
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import (
     about,
+    counted,
     short_id,
     store_id,
 )
@@ -35,10 +42,70 @@ def disk_findings(survey: Survey) -> Iterator[Finding]:
             continue
         if store.maintenance_until_ms:
             yield _in_maintenance(store)
-            if store.state == pb.CHUNKSERVER_STATE_DOWN:
-                continue
-        if store.state != pb.CHUNKSERVER_STATE_UP:
+        if store.copy_on_write_path:
+            yield _copied_on_write(store)
+        is_excused = store.maintenance_until_ms and store.state == pb.CHUNKSERVER_STATE_DOWN
+        if store.HasField("disk_fault"):
+            yield _with_faulty_disk(store, survey)
+        elif store.state != pb.CHUNKSERVER_STATE_UP and not is_excused:
             yield _not_up(store, survey)
+    yield from metaserver_disk_findings(survey.nodes)
+
+
+def metaserver_disk_findings(nodes: Mapping[str, pb.NodeStatus | CurveError]) -> Iterator[Finding]:
+    """Needs no leader: each metaserver answers for itself."""
+    for address, node in nodes.items():
+        if isinstance(node, pb.NodeStatus) and node.HasField("disk_fault"):
+            replace = run("metaserver replace", address)
+            if not any(isinstance(n, pb.NodeStatus) and n.leader_node_id for n in nodes.values()):
+                replace = investigate("recover the metaservers as in docs/guides/recovery.md")
+            yield finding(
+                "metaserver_disk_fault",
+                address,
+                f"Metaserver {address} on {node.hostname} {_out_of_service(node.disk_fault)}.",
+                _repair(node.disk_fault, address, "the metaserver"),
+                if_lost([address], replace),
+            )
+
+
+def _with_faulty_disk(store: pb.Chunkserver, survey: Survey) -> Finding:
+    fault = store.disk_fault
+    return about(
+        store,
+        "chunkserver_failed" if fault.given_up else "chunkserver_disk_fault",
+        _out_of_service(fault),
+        _repair(fault, store_id(store), "the chunkserver"),
+        giving_up(store, survey),
+    )
+
+
+def _out_of_service(fault: DiskFault) -> str:
+    text = f"is out of service: {describe_fault(fault)}"
+    if fault.given_up:
+        text += f". It has given up after {counted(fault.attempts, 'attempt')} to reopen its store"
+    return text
+
+
+def _repair(fault: DiskFault, subject: str, server: str) -> Remedy:
+    first = step(Action.REPAIR_DISK, "that disk or its connection", subject)
+    is_full = "(ENOSPC)" in fault.error or "(EDQUOT)" in fault.error
+    if is_full and fault.kind == DiskFault.KIND_ERROR:
+        first = step(Action.FREE_SPACE, "in the file system or thin pool below it", subject)
+    if fault.given_up:
+        return do(first, step(Action.RESTART, server, subject))
+    return do(first, wait(f"until {server} has reopened its store"))
+
+
+def _copied_on_write(store: pb.Chunkserver) -> Finding:
+    subject = store_id(store)
+    rewrite = "rewrite that file as in 'A store on Btrfs' in docs/guides/disk-faults.md"
+    return about(
+        store,
+        "store_copy_on_write",
+        f"has {store.copy_on_write_path} on Btrfs with copy-on-write. Overwrites can fill that "
+        "file system and stop the store",
+        do(investigate(rewrite, subject)),
+    )
 
 
 def _in_maintenance(store: pb.Chunkserver) -> Finding:

@@ -72,6 +72,8 @@ CODES: dict[str, tuple[Severity, str]] = {
     "metaserver_down": (_WARN, "A metaserver does not answer this client."),
     "metaserver_cut_off": (_WARN, "A metaserver answers, but knows no leader."),
     "metaserver_changing": (_WARN, "A metaserver is joining, catching up or leaving."),
+    "metaserver_disk_fault": (_WARN, "A metaserver's disk hangs, fails or has vanished."),
+    "chunkserver_disk_fault": (_WARN, "A chunkserver's disk hangs, fails or has vanished."),
     "chunkserver_failed": (_WARN, "A store has taken itself out of service."),
     "chunkserver_gone": (
         _WARN,
@@ -100,6 +102,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         "Copysets have fewer healthy replicas than their pool wants, or no leader.",
     ),
     "recovery_stalled": (_WARN, "Replicas should move, and cannot or make no progress."),
+    "store_copy_on_write": (_WARN, "A store's data file is on Btrfs with copy-on-write."),
     "store_full": (_WARN, "A store refuses writes that need new space."),
     "authority_expired": (
         _ERROR,

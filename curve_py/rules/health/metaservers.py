@@ -56,20 +56,30 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
             if_decided("the cluster is on one machine", run("up")),
         )
     detail = f"no answer from {some(silent)}" if silent else "they answer, but no leader does"
+    until = "for the election"
+    if faulty := [address for address, node in nodes.items() if _has_faulty_disk(node)]:
+        detail = f"a faulty disk at {some(faulty)}" + (f", and {detail}" if silent else "")
+        until = "until the disks work again"
     return finding(
         "metaservers_no_quorum",
         "",
         f"The metaservers have no quorum: {detail}. {_WITHOUT_METASERVERS}",
-        do(*starts or [wait("for the election")]),
+        do(*starts or [wait(until)]),
         otherwise(*repairs),
         otherwise(investigate("check their logs and disks, and their peer addresses")),
     )
+
+
+def _has_faulty_disk(node: pb.NodeStatus | CurveError | None) -> bool:
+    return isinstance(node, pb.NodeStatus) and node.HasField("disk_fault")
 
 
 def metaserver_findings(survey: Survey) -> Iterator[Finding]:
     for member in survey.status.leader.members:
         address = member.grpc_address or uuid_text(member.node_id)
         node = survey.nodes.get(address)
+        if _has_faulty_disk(node):  # disks.py names it
+            continue
         reconnect = step(Action.REPAIR_NETWORK, "between it and the other metaservers", address)
         if isinstance(node, CurveError) and member.state != pb.MEMBER_STATE_LEAVING:
             why = "does not answer" if isinstance(node, _SILENT) else f"refuses: {node.message}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+from curve_py.disk_faults import describe_fault
 from curve_py.proto import common_pb2, meta_pb2
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.state import MetaState
@@ -65,6 +66,7 @@ def chunkserver_message(
         message.hostname = heartbeat.hostname
         message.failure = heartbeat.report.failure
         message.version = heartbeat.version
+        message.copy_on_write_path = heartbeat.report.copy_on_write_path
         message.io_path = heartbeat.report.io_path
         message.features.CopyFrom(heartbeat.report.features)
         message.damaged_count = sum(replica.damaged for replica in replicas)
@@ -79,6 +81,9 @@ def chunkserver_message(
             message.scrub_delay.CopyFrom(heartbeat.report.scrub_delay)
         if heartbeat.scrub_findings is not None:
             message.scrub_findings.CopyFrom(heartbeat.scrub_findings)
+    if fault := health.live().disk_fault(chunkserver.store_id):
+        message.disk_fault.CopyFrom(fault)
+        message.failure = describe_fault(fault)
     return message
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from curve_py.errors import ConflictError, ExistsError, FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.common_pb2 import Empty
 from curve_py.types import NODE_CHARACTERS_MAX, TRACE_MS_MAX, uuid_text
 from curve_py.volume_map import check_numeric_address, split_address
 from metaserver.api.convert import check_reference, request_id_of
@@ -190,6 +191,18 @@ class ChunkserverCalls(Calls):
                 )
             ],
         )
+
+    @rpc(SERVERS)
+    async def ReportDiskFault(self, request: pb.ReportDiskFaultRequest, _: Any) -> Empty:
+        self._replicator.require_leader()
+        self._meta.require_cluster(request.cluster_id)
+        known = self._state.chunkservers.get(request.store_id)
+        if known is None or known.is_removed:
+            raise NotFoundError("This chunkserver is not in the cluster.")
+        self._meta.health.note_disk_fault(
+            request.store_id, request.pid, request.hostname, request.fault
+        )
+        return Empty()
 
     @rpc(ALL)
     async def ListChunkservers(

@@ -7,6 +7,7 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
+from curve_py.disk_faults import describe_fault
 from curve_py.types import EventKind
 from metaserver.domain.event_texts import Text, store_names
 from metaserver.domain.health_view import StoreState
@@ -58,6 +59,8 @@ class Observer:
 
     def _reason(self, store_id: bytes, state: StoreState) -> str:
         heartbeat = self._health.heartbeat(store_id)
+        if fault := self._health.live().disk_fault(store_id):
+            return f"Its store is closed: {describe_fault(fault)}."
         if state is StoreState.FAILED and heartbeat is not None:
             return heartbeat.report.failure
         if state is StoreState.UP:

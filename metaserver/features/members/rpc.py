@@ -31,6 +31,7 @@ class MemberCalls(Calls):
 
     @rpc(ALL, on_followers=True)
     async def GetMemberView(self, request: pb.GetMemberViewRequest, _: Any) -> pb.MemberView:
+        self._replicator.require_disk()  # the leader counts every metaserver that answers as up
         listed = self._listed
         staying_first = sorted(listed.members, key=lambda member: member.leaving)
         return pb.MemberView(

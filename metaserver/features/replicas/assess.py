@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
+from curve_py.disk_faults import describe_fault
 from curve_py.proto import common_pb2 as pb
 from metaserver.domain.health_view import CopysetView, HealthView, StoreState, StoreView
 from metaserver.domain.tables import Tables
@@ -107,7 +108,9 @@ def _store_view(tables: Tables, heard: Heard, store_id: bytes) -> StoreView:
     heartbeat = heard.heartbeats.get(store_id)
     stalled = is_stalled(heard, store_id)
     why = ""
-    if state is StoreState.GONE:
+    if fault := heard.disk_fault(store_id):
+        why = f"is out of service ({describe_fault(fault)})"
+    elif state is StoreState.GONE:
         why = f"is gone (silent for more than {heard.gone_after_seconds:g} s)"
     elif state is StoreState.FAILED and heartbeat is not None:
         why = f"has failed ({heartbeat.report.failure.rstrip('.')})"

@@ -177,6 +177,7 @@ class StatusCalls(Calls):
             members=self._member_messages(view),
             log_version=log_version.LOG_VERSION,
             version=VERSION,
+            disk_fault=replicator.disk_fault(),
         )
 
     def _member_messages(self, view: NodeView) -> list[pb.MetaserverMember]:

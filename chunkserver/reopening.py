@@ -1,0 +1,77 @@
+"""The chunkserver's side of curve_py/service/reopening.py: its files, and the report of a fault.
+
+A chunkserver sends no heartbeats while its disk is faulty. Metaservers that are too old for the
+report therefore see it as down too. Thread: never the asyncio loop, which a hung disk can block.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import socket
+import threading
+import time
+
+from chunkserver.devices import readable_path
+from chunkserver.lost import is_absent
+from chunkserver.native import extension
+from chunkserver.ports import NativeStore
+from chunkserver.settings import ChunkserverSettings
+from chunkserver.store import open_store
+from curve_py.access.credential import Credential
+from curve_py.errors import ConflictError, CurveError
+from curve_py.proto.meta_pb2 import ReportDiskFaultRequest
+from curve_py.service.disk_watch import WatchedFile
+from curve_py.service.meta_client import MetaClient
+from curve_py.service.reopening import Reopener
+
+_CALL_SECONDS = 2.0
+
+
+class ChunkserverFiles:
+    """Implements StoreFiles for the store with which the process has started."""
+
+    def __init__(
+        self, settings: ChunkserverSettings, credential: Credential, native: NativeStore
+    ) -> None:
+        self._settings = settings
+        self._credential = credential
+        self._paths = (settings.wal.absolute(), settings.data.absolute())
+        self._store_id, self._cluster_id = native.store_id, native.cluster_id
+
+    def missing(self) -> str:
+        return next((str(path) for path in self._paths if is_absent(path, self._store_id)), "")
+
+    def open(self) -> NativeStore:
+        native = open_store(self._settings, self._credential)
+        if native.store_id != self._store_id:
+            native.close()
+            raise ConflictError(f"{self._settings.data} holds another store now.")
+        return native
+
+    def watched(self) -> list[WatchedFile]:
+        activity = extension().file_activity
+        return [WatchedFile(path, activity, readable_path(path)) for path in self._paths]
+
+    def close(self, store: NativeStore) -> None:
+        store.close()
+
+    def begin_reporting(self, reopener: Reopener[NativeStore]) -> None:
+        """Tells the metaservers of the fault for as long as it lasts. Never blocks."""
+        threading.Thread(
+            target=self._report, args=(reopener,), name="curve-disk-report", daemon=True
+        ).start()
+
+    def _report(self, reopener: Reopener[NativeStore]) -> None:
+        with MetaClient(self._settings.metaservers, self._credential) as client:
+            while (fault := reopener.fault) is not None:
+                request = ReportDiskFaultRequest(
+                    cluster_id=self._cluster_id,
+                    store_id=self._store_id,
+                    pid=os.getpid(),
+                    hostname=socket.gethostname(),
+                    fault=fault,
+                )
+                with contextlib.suppress(CurveError):
+                    client.call("ReportDiskFault", request, _CALL_SECONDS)
+                time.sleep(self._settings.heartbeat_interval_ms / 1000)
