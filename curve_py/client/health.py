@@ -1,7 +1,7 @@
 """The operations (calls.py) that collect what `curve health` and `curve status` judge.
 
-With metaservers of version 0.1.0, they use only the RPCs of that version. diagnosis.py
-turns the answers into findings.
+The leader runs `survey` and the rules (curve_py/rules/health). A client runs them itself if the
+leader is older than version 0.4.0, with only the RPCs of that leader's version.
 """
 
 from __future__ import annotations
@@ -9,24 +9,25 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any
 
 from curve_py.access.key import Role
 from curve_py.access.remedies import remedy_for
 from curve_py.client import gateway_operations, security_operations, share_operations
-from curve_py.client.calls import AskEach, Operation, Pause, Rpc
-from curve_py.client.gateway_records import GatewayList
+from curve_py.client.calls import AskEach, Operation, Pause, Result, Rpc
 from curve_py.client.keys import own_key
 from curve_py.client.share_records import ShareList
-from curve_py.errors import CurveError
+from curve_py.errors import CurveError, NotFoundError, UnsupportedError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.health_pb2 import GetHealthRequest
 from curve_py.rules.health.diagnosis import diagnose
 from curve_py.rules.health.disks import metaserver_disk_findings
 from curve_py.rules.health.findings import Finding, HealthReport, report_of
+from curve_py.rules.health.messages import health_report
 from curve_py.rules.health.metaservers import not_served
 from curve_py.rules.health.space import is_full
 from curve_py.rules.health.survey import Survey
+from curve_py.service.meta_client import HEALTH_SECONDS
 
 # Long enough for an election, and to get past two metaservers that hang.
 _ANSWER_SECONDS = 6.0
@@ -39,11 +40,22 @@ _LOOK_PAUSE_SECONDS = 0.5
 def check(addresses: Sequence[str]) -> Operation[HealthReport]:
     """`addresses` are those of the metaservers that the client knows."""
     try:
-        found = yield from survey(_ANSWER_SECONDS)
+        return (yield from verdict(_ANSWER_SECONDS))
     except CurveError as error:
         nodes = yield from ask_nodes(addresses)
         return report_of([not_served(error, nodes), *metaserver_disk_findings(nodes)])
-    return (yield from for_own_key(diagnose(found)))
+
+
+def verdict(timeout_seconds: float) -> Operation[HealthReport]:
+    """Raises CurveError if no leader of the metaservers answers in time."""
+    # This short call finds the leader, so that the long one does not wait for a hung metaserver.
+    cluster = yield Rpc("GetClusterInfo", pb.GetClusterInfoRequest(), timeout_seconds)
+    report = None
+    if cluster.evaluates_health:
+        with contextlib.suppress(UnsupportedError):  # an older metaserver leads by now
+            report = health_report((yield Rpc("GetHealth", GetHealthRequest(), HEALTH_SECONDS)))
+    report = report or diagnose((yield from survey(timeout_seconds)))
+    return (yield from for_own_key(report))
 
 
 def for_own_key(report: HealthReport) -> Operation[HealthReport]:
@@ -64,10 +76,10 @@ def for_own_key(report: HealthReport) -> Operation[HealthReport]:
     return replace(report, findings=told(report.findings), notices=told(report.notices))
 
 
-def survey(timeout_seconds: float) -> Operation[Survey]:
+def survey(timeout_seconds: float, *, waits_for_elections: bool = True) -> Operation[Survey]:
     """Raises CurveError if no leader of the metaservers answers in time."""
     status = yield Rpc("GetClusterStatus", pb.GetClusterStatusRequest(), timeout_seconds)
-    for _ in range(_LOOKS_AGAIN):
+    for _ in range(_LOOKS_AGAIN if waits_for_elections else 0):
         if status.copysets_with_leader == status.copysets_total and not Survey(status).is_early:
             break
         yield Pause(_LOOK_PAUSE_SECONDS)
@@ -76,22 +88,31 @@ def survey(timeout_seconds: float) -> Operation[Survey]:
     others = [m.grpc_address for m in leader.members if m.grpc_address and not m.is_leader]
     nodes = yield from ask_nodes(others)
     nodes |= {member.grpc_address: leader for member in leader.members if member.is_leader}
-    tasks = []
-    if status.recovery.running and not status.recovery.bytes_per_second:
-        listed = yield from _detail("ListTasks", pb.ListTasksRequest(), pb.ListTasksResponse())
-        tasks = list(listed.running)
-    copysets = yield from _copysets_on_full_stores(status)
-    scrubs = yield from _scrubs_of_release(status)
-    shares = (yield from _shares()) if status.share_count else ShareList()
-    gateways = GatewayList()
+    gaps: dict[str, str] = {}
+
+    def detail(name: str, operation: Operation[Result]) -> Operation[Result | None]:
+        """A missing detail is a finding of its own, and does not hide the others."""
+        try:
+            return (yield from operation)
+        except UnsupportedError:  # the leader's version has no such thing
+            return None
+        except CurveError as error:
+            gaps[name] = error.message
+            return None
+
+    tasks = yield from detail("the moves", _idle_tasks(status))
+    copysets = yield from detail("the copysets on full stores", _copysets_on_full_stores(status))
+    scrubs = yield from detail("the scrubs", _scrubs_of_release(status))
+    shares, gateways, security = None, None, None
+    if status.share_count:
+        shares = yield from detail("the shares", _shares())
     if status.gateway_count or status.export_count:
-        with contextlib.suppress(CurveError):
-            gateways = yield from gateway_operations.list_all(_ANSWER_SECONDS)
-    security = None
+        gateways = yield from detail("the gateways", gateway_operations.list_all(_ANSWER_SECONDS))
     if leader.version:  # 0.1.0 states none
-        with contextlib.suppress(CurveError):
-            security = yield from security_operations.status(_ANSWER_SECONDS)
-    return Survey(status, nodes, tasks, copysets, scrubs, shares, gateways, security)
+        security = yield from detail("the keyring", security_operations.status(_ANSWER_SECONDS))
+    return Survey(
+        status, nodes, tasks or (), copysets or (), scrubs or {}, shares, gateways, security, gaps
+    )
 
 
 def ask_nodes(addresses: Sequence[str]) -> Operation[dict[str, pb.NodeStatus | CurveError]]:
@@ -99,12 +120,10 @@ def ask_nodes(addresses: Sequence[str]) -> Operation[dict[str, pb.NodeStatus | C
     return dict(zip(addresses, answers, strict=True))
 
 
-def _detail(method: str, request: Any, empty: Any) -> Operation[Any]:
-    """Returns the answer, or `empty`: a detail that is missing must not hide the other findings."""
-    try:
-        return (yield Rpc(method, request, _ANSWER_SECONDS))
-    except CurveError:
-        return empty
+def _idle_tasks(status: pb.ClusterStatus) -> Operation[list[pb.Task]]:
+    if not status.recovery.running or status.recovery.bytes_per_second:
+        return []
+    return list((yield Rpc("ListTasks", pb.ListTasksRequest(), _ANSWER_SECONDS)).running)
 
 
 def _copysets_on_full_stores(status: pb.ClusterStatus) -> Operation[list[pb.Copyset]]:
@@ -114,21 +133,18 @@ def _copysets_on_full_stores(status: pb.ClusterStatus) -> Operation[list[pb.Copy
     for pool in status.pools:
         if full.intersection(pool.store_ids):
             request = pb.ListCopysetsRequest(pool_id=pool.id)
-            answer = yield from _detail("ListCopysets", request, pb.ListCopysetsResponse())
+            answer = yield Rpc("ListCopysets", request, _ANSWER_SECONDS)
             copysets += answer.copysets
     return copysets
 
 
 def _shares() -> Operation[ShareList]:
     """Returns the shares, with the directories of those whose server cannot enforce sizes."""
-    try:
-        listed = yield from share_operations.list_shares(_ANSWER_SECONDS)
-    except CurveError:
-        return ShareList()
+    listed = yield from share_operations.list_shares(_ANSWER_SECONDS)
     shares = list(listed.shares)
-    with contextlib.suppress(CurveError):
-        for index, share in enumerate(shares):
-            if share.directory_count and share.usage and not share.usage.enforces_sizes:
+    for index, share in enumerate(shares):
+        if share.directory_count and share.usage and not share.usage.enforces_sizes:
+            with contextlib.suppress(NotFoundError):  # it was deleted meanwhile
                 shares[index] = yield from share_operations.get(share.name, _ANSWER_SECONDS)
     return replace(listed, shares=tuple(shares))
 
@@ -143,5 +159,5 @@ def _scrubs_of_release(status: pb.ClusterStatus) -> Operation[dict[bytes, common
     if not stores:
         return {}
     request = pb.ScrubStoresRequest(store_ids=stores)
-    answer = yield from _detail("ScrubStores", request, pb.ScrubStoresResponse())
+    answer = yield Rpc("ScrubStores", request, _ANSWER_SECONDS)
     return {scrub.store_id: scrub for scrub in answer.stores}

@@ -2,6 +2,7 @@ from curve_py.proto import activity_pb2 as _activity_pb2
 from curve_py.proto import common_pb2 as _common_pb2
 from curve_py.proto import event_pb2 as _event_pb2
 from curve_py.proto import gateway_pb2 as _gateway_pb2
+from curve_py.proto import health_pb2 as _health_pb2
 from curve_py.proto import host_pb2 as _host_pb2
 from curve_py.proto import mirror_pb2 as _mirror_pb2
 from curve_py.proto import qos_pb2 as _qos_pb2
@@ -162,7 +163,7 @@ class GetNodeStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
-    __slots__ = ("node_id", "role", "term", "leader_node_id", "leader_address", "cluster_id", "commit_index", "applied_index", "first_index", "last_index", "snapshot_index", "wal_bytes", "volume_count", "pid", "hostname", "grpc_address", "http_address", "members", "log_version", "version", "disk_fault")
+    __slots__ = ("node_id", "role", "term", "leader_node_id", "leader_address", "cluster_id", "commit_index", "applied_index", "first_index", "last_index", "snapshot_index", "wal_bytes", "volume_count", "pid", "hostname", "grpc_address", "http_address", "members", "log_version", "version", "disk_fault", "snapshot_failure")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
@@ -184,6 +185,7 @@ class NodeStatus(_message.Message):
     LOG_VERSION_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     DISK_FAULT_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_FAILURE_FIELD_NUMBER: _ClassVar[int]
     node_id: bytes
     role: NodeRole
     term: int
@@ -205,23 +207,26 @@ class NodeStatus(_message.Message):
     log_version: int
     version: str
     disk_fault: _common_pb2.DiskFault
-    def __init__(self, node_id: _Optional[bytes] = ..., role: _Optional[_Union[NodeRole, str]] = ..., term: _Optional[int] = ..., leader_node_id: _Optional[bytes] = ..., leader_address: _Optional[str] = ..., cluster_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., wal_bytes: _Optional[int] = ..., volume_count: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., grpc_address: _Optional[str] = ..., http_address: _Optional[str] = ..., members: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., log_version: _Optional[int] = ..., version: _Optional[str] = ..., disk_fault: _Optional[_Union[_common_pb2.DiskFault, _Mapping]] = ...) -> None: ...
+    snapshot_failure: str
+    def __init__(self, node_id: _Optional[bytes] = ..., role: _Optional[_Union[NodeRole, str]] = ..., term: _Optional[int] = ..., leader_node_id: _Optional[bytes] = ..., leader_address: _Optional[str] = ..., cluster_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., wal_bytes: _Optional[int] = ..., volume_count: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., grpc_address: _Optional[str] = ..., http_address: _Optional[str] = ..., members: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., log_version: _Optional[int] = ..., version: _Optional[str] = ..., disk_fault: _Optional[_Union[_common_pb2.DiskFault, _Mapping]] = ..., snapshot_failure: _Optional[str] = ...) -> None: ...
 
 class MetaserverMember(_message.Message):
-    __slots__ = ("node_id", "grpc_address", "peer_address", "is_leader", "lag_entries", "state")
+    __slots__ = ("node_id", "grpc_address", "peer_address", "is_leader", "lag_entries", "state", "is_behind")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     GRPC_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     PEER_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     IS_LEADER_FIELD_NUMBER: _ClassVar[int]
     LAG_ENTRIES_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
+    IS_BEHIND_FIELD_NUMBER: _ClassVar[int]
     node_id: bytes
     grpc_address: str
     peer_address: str
     is_leader: bool
     lag_entries: int
     state: MemberState
-    def __init__(self, node_id: _Optional[bytes] = ..., grpc_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., is_leader: _Optional[bool] = ..., lag_entries: _Optional[int] = ..., state: _Optional[_Union[MemberState, str]] = ...) -> None: ...
+    is_behind: bool
+    def __init__(self, node_id: _Optional[bytes] = ..., grpc_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., is_leader: _Optional[bool] = ..., lag_entries: _Optional[int] = ..., state: _Optional[_Union[MemberState, str]] = ..., is_behind: _Optional[bool] = ...) -> None: ...
 
 class GetClusterInfoRequest(_message.Message):
     __slots__ = ("header",)
@@ -230,18 +235,20 @@ class GetClusterInfoRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterInfo(_message.Message):
-    __slots__ = ("cluster_id", "name", "created_at_ms", "metaservers", "copied_at_ms")
+    __slots__ = ("cluster_id", "name", "created_at_ms", "metaservers", "copied_at_ms", "evaluates_health")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     METASERVERS_FIELD_NUMBER: _ClassVar[int]
     COPIED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    EVALUATES_HEALTH_FIELD_NUMBER: _ClassVar[int]
     cluster_id: bytes
     name: str
     created_at_ms: int
     metaservers: _containers.RepeatedCompositeFieldContainer[MetaserverMember]
     copied_at_ms: int
-    def __init__(self, cluster_id: _Optional[bytes] = ..., name: _Optional[str] = ..., created_at_ms: _Optional[int] = ..., metaservers: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., copied_at_ms: _Optional[int] = ...) -> None: ...
+    evaluates_health: bool
+    def __init__(self, cluster_id: _Optional[bytes] = ..., name: _Optional[str] = ..., created_at_ms: _Optional[int] = ..., metaservers: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., copied_at_ms: _Optional[int] = ..., evaluates_health: _Optional[bool] = ...) -> None: ...
 
 class HoldNameRequest(_message.Message):
     __slots__ = ("header",)
@@ -286,7 +293,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies", "stalls", "long_migrations", "troubled_mirrors")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -317,6 +324,7 @@ class ClusterStatus(_message.Message):
     STALLS_FIELD_NUMBER: _ClassVar[int]
     LONG_MIGRATIONS_FIELD_NUMBER: _ClassVar[int]
     TROUBLED_MIRRORS_FIELD_NUMBER: _ClassVar[int]
+    STORE_LAGS_FIELD_NUMBER: _ClassVar[int]
     cluster: ClusterInfo
     leader: NodeStatus
     chunkservers: _containers.RepeatedCompositeFieldContainer[Chunkserver]
@@ -347,7 +355,8 @@ class ClusterStatus(_message.Message):
     stalls: _containers.RepeatedCompositeFieldContainer[VolumeStall]
     long_migrations: _containers.RepeatedScalarFieldContainer[str]
     troubled_mirrors: _containers.RepeatedCompositeFieldContainer[_mirror_pb2.Mirror]
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ...) -> None: ...
+    store_lags: _containers.RepeatedCompositeFieldContainer[_health_pb2.StoreLag]
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ...) -> None: ...
 
 class PoolCondition(_message.Message):
     __slots__ = ("pool_id", "copysets_degraded", "copysets_at_risk", "copysets_without_leader")

@@ -7,6 +7,7 @@ from curve_py.proto import activity_pb2 as curve__py_dot_proto_dot_activity__pb2
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 from curve_py.proto import event_pb2 as curve__py_dot_proto_dot_event__pb2
 from curve_py.proto import gateway_pb2 as curve__py_dot_proto_dot_gateway__pb2
+from curve_py.proto import health_pb2 as curve__py_dot_proto_dot_health__pb2
 from curve_py.proto import host_pb2 as curve__py_dot_proto_dot_host__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
 from curve_py.proto import mirror_pb2 as curve__py_dot_proto_dot_mirror__pb2
@@ -254,6 +255,11 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/GetVolumeConditions',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeConditionsRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.VolumeConditions.FromString,
+                _registered_method=True)
+        self.GetHealth = channel.unary_unary(
+                '/curve.v1.MetaService/GetHealth',
+                request_serializer=curve__py_dot_proto_dot_health__pb2.GetHealthRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_health__pb2.HealthReport.FromString,
                 _registered_method=True)
         self.OpenHeadroom = channel.unary_unary(
                 '/curve.v1.MetaService/OpenHeadroom',
@@ -850,6 +856,13 @@ class MetaServiceServicer:
 
     def GetVolumeConditions(self, request, context):
         """Health and used space of many volumes, with one call to each of their chunkservers.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetHealth(self, request, context):
+        """Evaluates the findings of `curve health` anew, which takes up to 15 s.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1497,6 +1510,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.GetVolumeConditions,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.GetVolumeConditionsRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.VolumeConditions.SerializeToString,
+            ),
+            'GetHealth': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetHealth,
+                    request_deserializer=curve__py_dot_proto_dot_health__pb2.GetHealthRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_health__pb2.HealthReport.SerializeToString,
             ),
             'OpenHeadroom': grpc.unary_unary_rpc_method_handler(
                     servicer.OpenHeadroom,
@@ -2948,6 +2966,33 @@ class MetaService:
             '/curve.v1.MetaService/GetVolumeConditions',
             curve__py_dot_proto_dot_meta__pb2.GetVolumeConditionsRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.VolumeConditions.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetHealth(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetHealth',
+            curve__py_dot_proto_dot_health__pb2.GetHealthRequest.SerializeToString,
+            curve__py_dot_proto_dot_health__pb2.HealthReport.FromString,
             options,
             channel_credentials,
             insecure,

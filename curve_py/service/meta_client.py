@@ -50,6 +50,7 @@ DEFAULT_TIMEOUT_SECONDS = 30.0
 # One try of a call that is answered at once, so that a stopped server does not take all the time.
 _TRY_SECONDS = 2.0
 _SLOW_TRY_SECONDS = 5.0
+HEALTH_SECONDS = 15.0  # for GetHealth, which waits for heartbeats, elections and other metaservers
 _REFRESH_TRY_SECONDS = 1.0
 _PAUSE_SECONDS = 0.05
 _PAUSE_SECONDS_MAX = 0.5
@@ -165,6 +166,8 @@ class _Attempts:
         self._timeout = timeout
         self._is_long = method in _LONG_METHODS
         self._try_seconds = _SLOW_TRY_SECONDS if method in _SLOW_METHODS else _TRY_SECONDS
+        if method == "GetHealth":
+            self._try_seconds = HEALTH_SECONDS
         self._began = 0.0
         self._pause = _PAUSE_SECONDS
         self._hints = 0

@@ -42,7 +42,7 @@ class StoreView:
 class CopysetView:
     leader: bytes | None = None  # None: nobody has reported to lead it lately
     # Members that serve: their chunkserver is up and the replica is neither damaged, nor being
-    # filled, nor apart.
+    # filled, nor apart, nor lagging.
     healthy: frozenset[bytes] = frozenset()
     size_bytes: int = 0  # of one replica
     # Who leads it by what its followers say, and has reached no metaserver lately.

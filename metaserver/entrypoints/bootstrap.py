@@ -79,6 +79,9 @@ from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.status.activity import ActivityMeter
 from metaserver.features.status.cluster_metrics import ClusterMetrics
 from metaserver.features.status.condition_rpc import ConditionCalls
+from metaserver.features.status.evaluation import HealthCalls
+from metaserver.features.status.health_metrics import HealthMetrics
+from metaserver.features.status.lag_watch import LagWatch
 from metaserver.features.status.rpc import StatusCalls
 from metaserver.features.status.transfer_metrics import TransferMetrics
 from metaserver.features.transfers.rpc import TransferCalls
@@ -189,6 +192,9 @@ def assemble(
     restore = MetadataRestore(replicator, Surveyor(gateway), security)
     activity = ActivityMeter(replicator, health, gateway.take_io_counters)
     cluster_metrics = ClusterMetrics(replicator, health, recovery.journal)
+    lags = LagWatch(health, node)
+    verdicts = HealthCalls(meta, credential, settings.advertised, lambda: servicer)
+    health_metrics = HealthMetrics(replicator, verdicts.evaluate)
     replicator.duties = [
         meta.found_cluster,  # first, because it empties `health`
         *membership.all(),
@@ -211,6 +217,8 @@ def assemble(
         security.lead,
         Observer(replicator, health).run,
         cluster_metrics.while_leading,
+        lags.while_leading,
+        health_metrics.while_leading,
     ]
     base = meta, credential
     inspections, hear = Inspections(replicator, gateway, health), restore.surveyor.hear
@@ -221,7 +229,17 @@ def assemble(
     )
     journal, address = recovery.journal, settings.advertised
     status = StatusCalls(
-        *base, node, listed, foreign_stores, journal, workers, notes, sightings, activity, address
+        *base,
+        node,
+        listed,
+        foreign_stores,
+        journal,
+        workers,
+        notes,
+        sightings,
+        activity,
+        address,
+        lags,
     )
     calls = [
         VolumeCalls(*base, shares.check_unmounted),
@@ -250,7 +268,8 @@ def assemble(
         GatewayMetrics(replicator, gateways.heartbeats),
         MirrorMetrics(replicator, sightings),
         TransferMetrics(replicator, workers, notes, cluster_metrics),
+        health_metrics,
     ]
-    servicer = Servicer(replicator, [*calls, exports, tasks, keys, status])
+    servicer: Servicer = Servicer(replicator, [*calls, exports, tasks, keys, status, verdicts])
     services = node, replicator, meta, recovery, security, gateway, child_worker
     return Parts(*services, status, servicer, cluster_metrics, collectors)

@@ -94,6 +94,7 @@ class Heard:
     in_maintenance: Set[bytes] = frozenset()  # no silence makes them gone
     # Of stores that have sent no heartbeat since: when each fault was last reported, and the fault.
     disk_faults: Mapping[bytes, tuple[float, pb.DiskFault]] = field(default_factory=dict)
+    lagging: Set[tuple[bytes, int]] = frozenset()  # by store and copyset: it does not follow
 
     def disk_fault(self, store_id: bytes) -> pb.DiskFault | None:
         """It expires, because a chunkserver that has fallen silent will reopen nothing."""
@@ -213,6 +214,7 @@ class Health:
         # copysets for whose sake it may not start (StoreMarks).
         self.reverted: dict[bytes, frozenset[int]] = {}
         self.stalls = Stalls(now)
+        self.lagging: frozenset[tuple[bytes, int]] = frozenset()  # set by LagWatch
         self.sync_orders = SyncOrders()
         self.disk_classes: dict[bytes, str] = {}  # as reported, which the state may not have yet
         self.in_maintenance: frozenset[bytes] = (
@@ -416,6 +418,7 @@ class Health:
             self._silent_before,
             self.in_maintenance,
             self._disk_faults,
+            self.lagging,
         )
 
 

@@ -39,7 +39,7 @@ RPCS = {
         ListPools ListCopysets GetVolume HoldName""",
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
         ListTransfers ListTrash ListNodes ListShares ListExports ScrubStores GetMirror
-        ListMirrors""",
+        ListMirrors GetHealth""",
     "APV": "ListEvents ListKeys",
     "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes",
     "AaPpVvN": "GetVolumeConditions GetShare GetExport ListVolumes",

@@ -17,11 +17,13 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.ports import free_addresses
+from curve_py.rules.health.findings import CODES, finding, report_of
+from curve_py.rules.health.remedies import do, wait
 from metaserver.features.gateways import metrics as gateway_metrics
 from metaserver.features.mirrors import metrics as mirror_metrics
 from metaserver.features.mirrors.sightings import STATES
 from metaserver.features.shares import metrics as share_metrics
-from metaserver.features.status import cluster_metrics
+from metaserver.features.status import cluster_metrics, health_metrics
 
 PROMTOOL = Path(os.environ.get("CURVE_BUILD", "build")) / "bin" / "promtool"
 ALERTS = Path(__file__).parents[2] / "deploy/helm/curve/files/alerts.yaml"
@@ -107,12 +109,18 @@ def test_every_series_that_an_alert_selects_is_exported(pages):
     for spec in mirror_metrics.METRICS:
         states = [(["m", state][: len(spec.labels)], 0) for state in STATES]
         exported += spec.family(states).samples
+    every_finding = report_of(finding(code, "", "", do(wait())) for code in CODES)
+    exported += (
+        each for family in health_metrics.measure(every_finding) for each in family.samples
+    )
     for group in yaml.safe_load(ALERTS.read_text())["groups"]:
         for rule in group["rules"]:
             selectors = re.findall(r"(\w+)\{(.*?)\}", rule["expr"])
             assert selectors, rule["alert"]
             # Prometheus itself adds the metric `up` and the labels `job` and `instance`.
             named = set(re.findall(r"\$labels\.(\w+)", rule["annotations"]["summary"]))
+            if "curve_health_finding" in rule["expr"]:
+                named = set()  # they come from several series; test_alerts.py checks them
             for name, matchers in (each for each in selectors if each[0] != "up"):
                 wanted = dict(re.findall(r'(\w+)!?="(\w+)"', matchers))
                 assert any(

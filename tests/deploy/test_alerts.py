@@ -4,11 +4,14 @@ tests/csi/test_metrics.py checks that the services export every series that a ru
 """
 
 import os
+import re
 import subprocess
 from pathlib import Path
 
 import pytest
 import yaml
+
+from curve_py.rules.health.findings import CODES
 
 ALERTS = Path(__file__).parents[2] / "deploy/helm/curve/files/alerts.yaml"
 RULES = {
@@ -41,11 +44,13 @@ def volume_io(inflight, reads, writes):
     ]
 
 
-def recovery(left_bytes, bytes_per_second):
-    return [
-        held("curve_recovery_left_bytes", left_bytes),
-        held("curve_recovery_bytes_per_second", bytes_per_second),
-    ]
+def found(code, values="1x400", subject="p", **labels):
+    labels |= {"code": code, "severity": CODES[code][0], "subject": subject}
+    return [series("curve_health_finding", values, **labels)]
+
+
+def of_finding(cause, minutes, **labels):
+    return minutes, labels, found(cause), found(cause, "1 stale") + found("not_strict")
 
 
 def fences(used):
@@ -55,37 +60,24 @@ def fences(used):
     ]
 
 
-def of_pool(metric, minutes, bad=3, good=0):
-    name = f"curve_pool_{metric}"
-    return minutes, POOL, [held(name, bad, **POOL)], [held(name, good, **POOL)]
+def sharing(place):
+    some, none = ([held(f"curve_pool_copysets_sharing_{place}", n, **POOL)] for n in (3, 0))
+    promised = found("failure_domain_shared")
+    return 60, POOL, some + promised, none + promised, some
 
 
 def degraded(count, planned):
     counts = {"degraded": count, "at_risk": count, "in_maintenance": planned}
-    return [held(f"curve_pool_copysets_{name}", value, **POOL) for name, value in counts.items()]
+    gauges = [held(f"curve_pool_copysets_{name}", value, **POOL) for name, value in counts.items()]
+    return gauges + (found("copysets_degraded") + found("copysets_at_risk") if count else [])
 
 
 def findings(kind, count):
     return [held("curve_cluster_scrub_findings", count, kind=kind)]
 
 
-def share_fill(used):
-    return [
-        held("curve_share_used_bytes", used, **SHARE),
-        held("curve_share_capacity_bytes", 100, **SHARE),
-    ]
-
-
 def takeovers(values, **labels):
     return [series("curve_share_takeovers_total", values, **SHARE, **labels)]
-
-
-def served(value):
-    return [held("curve_share_serving", value, **SHARE)]
-
-
-def share_servers(count):
-    return [held("curve_share_servers_up", count)]
 
 
 def of_export(metric, minutes, *values):
@@ -100,6 +92,26 @@ def transfers(kind, state, count=1):
 # For each alert: the minute at which it begins to fire, its labels, the series that make it fire,
 # and any number of sets of series that do not.
 CASES = {
+    "CurveHealthError": (
+        *of_finding("metadata_reverted", 2, code="metadata_reverted", subject="p"),
+        found("pool_full") + found("no_pool"),
+    ),
+    "CurveHealthWarning": (
+        *of_finding("metaserver_down", 5, code="metaserver_down", subject="p"),
+        found("chunkserver_maintenance") + found("metadata_reverted"),
+        [
+            *found("metaserver_down", subject="b:7101"),
+            held("curve_cluster_host_in_maintenance", 1, host="b"),
+        ],
+    ),
+    "CurveHealthNotEvaluated": (
+        5,
+        {},
+        [held("curve_metaserver_serving", 1)],
+        [held("curve_metaserver_serving", 1), held("curve_health_status", 0)],
+        [held("curve_metaserver_serving", 0)],
+    ),
+    "CurveMaintenanceLong": of_finding("chunkserver_maintenance", 180, subject="p"),
     "CurveNotScraped": (10, {"job": ""}, [held("up", 1, job="other")], [held("up", 0)]),
     "CurveServiceUnreachable": (
         5,
@@ -122,31 +134,9 @@ CASES = {
             held("curve_metaserver_serving", 1, instance="b"),
         ],
     ),
-    "CurveChunkserversNotUp": (
-        5,
-        {"state": "gone"},
-        [held("curve_cluster_chunkservers", 1, state="gone")],
-        [
-            held("curve_cluster_chunkservers", 3, state="up"),
-            held("curve_cluster_chunkservers", 0, state="down"),
-        ],
-        [
-            held("curve_cluster_chunkservers", 2, state="down"),
-            held("curve_cluster_chunkservers_in_maintenance", 2, state="down"),
-        ],
-    ),
-    "CurveChunkserversUnfit": (
-        15,
-        {},
-        [held("curve_cluster_chunkservers_unfit", 1)],
-        [held("curve_cluster_chunkservers_unfit", 0)],
-    ),
-    "CurveIoHangs": (
-        2,
-        {},
-        [held("curve_cluster_longest_stall_seconds", 40)],
-        [held("curve_cluster_longest_stall_seconds", 4)],
-    ),
+    "CurveChunkserversNotUp": of_finding("chunkserver_gone", 5, state="gone"),
+    "CurveChunkserversUnfit": of_finding("disk_slow", 15),
+    "CurveIoHangs": of_finding("io_hangs", 2),
     "CurveStoreOutOfService": (
         1,
         HERE,
@@ -155,10 +145,10 @@ CASES = {
     ),
     "CurveCopysetsDegraded": (15, POOL, degraded(3, 2), degraded(0, 0), degraded(3, 3)),
     "CurveCopysetsAtRisk": (30, POOL, degraded(3, 2), degraded(0, 0), degraded(3, 3)),
-    "CurveCopysetsWithoutLeader": of_pool("copysets_without_leader", 2),
-    "CurveReplicasShareServer": of_pool("copysets_sharing_server", 60),
-    "CurveReplicasShareZone": of_pool("copysets_sharing_zone", 60),
-    "CurveRecoveryStalled": (30, {}, recovery(4096, 0), recovery(4096, 1), recovery(0, 0)),
+    "CurveCopysetsWithoutLeader": of_finding("copysets_without_leader", 2, pool="p"),
+    "CurveReplicasShareServer": sharing("server"),
+    "CurveReplicasShareZone": sharing("zone"),
+    "CurveRecoveryStalled": of_finding("recovery_stalled", 30),
     "CurvePoolFillingUp": (
         65,  # a trend needs two of the samples that are five minutes apart
         POOL,
@@ -166,33 +156,19 @@ CASES = {
         [held("curve_pool_fill_ratio", "0.61+0.0001", **POOL)],
         [held("curve_pool_fill_ratio", "0.1+0.001", **POOL)],
     ),
-    "CurvePoolNearlyFull": of_pool("fill_ratio", 5, bad=0.86, good=0.84),
-    "CurvePoolFull": of_pool("copysets_full", 2),
+    "CurvePoolNearlyFull": of_finding("pool_nearly_full", 5, pool="p"),
+    "CurvePoolFull": of_finding("pool_full", 2, pool="p"),
     "CurveFenceSpaceLow": (15, HERE, fences(86), fences(84)),
-    "CurveMemoryLow": (
-        5,
-        {},
-        [held("curve_cluster_chunkservers_memory_low", 2)],
-        [held("curve_cluster_chunkservers_memory_low", 0)],
-    ),
-    "CurveScrubOverdue": (
-        60,
-        HERE,
-        [held("curve_chunkserver_scrub_overdue_seconds", 700)],
-        [held("curve_chunkserver_scrub_overdue_seconds", 0)],
-    ),
+    "CurveMemoryLow": of_finding("memory_low", 5),
+    "CurveScrubOverdue": of_finding("scrub_overdue", 60, store="p"),
     "CurveCorruptionFound": (
         2,
         {"kind": "chunks_differ"},
+        findings("chunks_differ", 1) + found("replicas_differ"),
         findings("chunks_differ", 1),
         findings("chunks_differ", 0) + findings("repairs_failed", 1),
     ),
-    "CurveCorruptionNotRepaired": (
-        2,
-        {},
-        findings("repairs_failed", 1),
-        findings("repairs_failed", 0) + findings("damaged_sectors", 1),
-    ),
+    "CurveCorruptionNotRepaired": of_finding("corruption_not_repaired", 2),
     "CurveDeviceLost": (
         1,
         HERE | {"state": "lost"},
@@ -216,14 +192,8 @@ CASES = {
         volume_io(inflight=1, reads="5+1", writes=5),
         volume_io(inflight=1, reads=5, writes="5+1"),
     ),
-    "CurveShareNotServed": (
-        2,
-        SHARE,
-        served(0),
-        served(1),
-        [series("curve_share_serving", "0 stale", **SHARE)],  # It was deleted.
-    ),
-    "CurveShareNearlyFull": (5, SHARE, share_fill(91), share_fill(89)),
+    "CurveShareNotServed": of_finding("share_not_served", 2, share="p"),
+    "CurveShareNearlyFull": of_finding("share_nearly_full", 5, share="p"),
     "CurveShareMovesOften": (
         10,
         SHARE,
@@ -231,66 +201,24 @@ CASES = {
         takeovers("0x9 3x40"),
         takeovers("50x9 stale") + takeovers("_x11 50x40", instance="b"),  # A new leader.
     ),
-    "CurveSharesWithoutSpareServer": (
-        15,
-        {},
-        share_servers(1) + served(1),
-        share_servers(2) + served(1),
-        share_servers(1),
-    ),
-    "CurveGatewayDown": (
-        5,
-        {"gateway": "g"},
-        [held("curve_gateway_up", 0, gateway="g")],
-        [held("curve_gateway_up", 1, gateway="g")],
-    ),
-    "CurveExportNotServed": of_export("serving", 2, "0x40", "1x40", "0 stale"),
-    "CurveExportWithoutStandby": of_export("paths_up", 15, "1x40", "2x40"),
+    "CurveSharesWithoutSpareServer": of_finding("shares_cannot_move", 15),
+    "CurveGatewayDown": of_finding("gateway_down", 5, gateway="p"),
+    "CurveExportNotServed": of_finding("export_not_served", 2, volume="p"),
+    "CurveExportWithoutStandby": of_finding("export_cannot_move", 15, volume="p"),
     "CurveExportMovesOften": of_export("failovers_total", 10, "0x9 6x40", "0x9 3x40"),
-    "CurveTransferFailed": (
-        5,
-        {"kind": "backup"},
-        transfers("backup", "failed"),
-        transfers("backup", "failed", 0) + transfers("backup", "running"),
-    ),
+    "CurveTransferFailed": of_finding("backup_failed", 5, kind="backup"),
     "CurveLoadStalled": (
         5,
         {},
-        transfers("load", "waiting"),
+        transfers("load", "queued"),
         transfers("load", "running") + transfers("backup", "waiting"),
         transfers("load", "queued", 0),
     ),
-    "CurveBackupStalled": (
-        30,
-        {},
-        transfers("metadata", "waiting"),
-        transfers("backup", "queued") + transfers("load", "waiting"),
-        transfers("backup", "waiting", 0),
-    ),
-    "CurveMirrorLagging": (
-        5,
-        {"mirror": "m"},
-        [held("curve_mirror_state", 1, mirror="m", state="lagging")],
-        [held("curve_mirror_state", 1, mirror="m", state="ok")],
-    ),
-    "CurveMirrorStopped": (
-        5,
-        {"mirror": "m"},
-        [held("curve_mirror_state", 1, mirror="m", state="split")],
-        [held("curve_mirror_state", 0, mirror="m", state="stopped")],
-    ),
-    "CurveBackupsDamaged": (
-        15,
-        {},
-        [held("curve_cluster_backups_damaged", 1)],
-        [held("curve_cluster_backups_damaged", 0)],
-    ),
-    "CurveBackupsOverdue": (
-        15,
-        {},
-        [held("curve_cluster_backups_overdue", 1)],
-        [held("curve_cluster_backups_overdue", 0)],
-    ),
+    "CurveBackupStalled": of_finding("backup_waiting", 30),
+    "CurveMirrorLagging": of_finding("mirror_lagging", 5, mirror="p"),
+    "CurveMirrorStopped": of_finding("mirror_split", 5, mirror="p"),
+    "CurveBackupsDamaged": of_finding("backup_damaged", 15),
+    "CurveBackupsOverdue": of_finding("backup_overdue", 15),
 }
 
 
@@ -337,16 +265,30 @@ def test_an_alert_fires_after_its_wait_and_only_for_its_cause(check, alert):
     )
 
 
+def test_every_finding_raises_one_alert_and_no_notice_does(check):
+    inputs, expected = [], []
+    for code, (severity, _) in CODES.items():
+        job = f"curve-{code}"
+        inputs += found(code, job=job)
+        inputs.append(held("curve_pool_copysets_sharing_server", 1, job=job, **POOL))
+        inputs.append(held("curve_cluster_scrub_findings", 1, job=job, kind="damaged_pages"))
+        if severity != "OK":
+            expected.append({"labels": f'{{job="{job}"}}', "value": 1})
+    query = 'count by (job) (ALERTS{alertstate="firing", job!=""})'
+    test = {"expr": query, "eval_time": "3h", "exp_samples": expected}
+    check({"input_series": inputs, "promql_expr_test": [test]})
+
+
 def test_a_change_of_leader_neither_ends_an_alert_nor_doubles_it(check):
-    name, alert = "curve_pool_copysets_degraded", "CurveCopysetsDegraded"
-    leaders = [series(name, "3x40 stale", **POOL), series(name, "_x43 3x20", instance="b", **POOL)]
+    code, alert = "copysets_degraded", "CurveCopysetsDegraded"
+    leaders = found(code, "1x40 stale") + found(code, "_x43 1x20", instance="b")
     throughout = [firing(alert, half_minutes / 2, POOL) for half_minutes in range(38, 50)]
     check({"input_series": leaders, "promql_expr_test": throughout})
 
 
 def test_the_last_sample_of_a_leader_raises_no_alert(check):
-    name, alert = "curve_pool_copysets_without_leader", "CurveCopysetsWithoutLeader"
-    leaders = [series(name, "0 8 stale", **POOL), series(name, "_x2 0x20", instance="b", **POOL)]
+    code, alert = "copysets_without_leader", "CurveCopysetsWithoutLeader"
+    leaders = found(code, "_ 1 stale")
     never = [firing(alert, half_minutes / 2, None) for half_minutes in range(12)]
     check({"input_series": leaders, "promql_expr_test": never})
 
@@ -355,17 +297,15 @@ def test_an_alert_says_what_happened_and_what_to_do(check):
     expected = {
         "exp_labels": {"job": "curve", "pool": "p", "severity": "warning"},
         "exp_annotations": {
-            "summary": "A store of pool p is 91.5% full.",
+            "summary": "A store of pool p is nearly full.",
             "remedy": "Add a chunkserver, delete volumes, or delete files and run fstrim.",
         },
     }
     test = {"alertname": "CurvePoolNearlyFull", "eval_time": "5m", "exp_alerts": [expected]}
-    fill = held("curve_pool_fill_ratio", 0.915, **POOL)
-    check({"input_series": [fill], "alert_rule_test": [test]})
+    check({"input_series": found("pool_nearly_full"), "alert_rule_test": [test]})
     promtool("check", "rules", "--lint-fatal", ALERTS)
     for alert, rule in RULES.items():
         assert rule["annotations"].keys() == {"summary", "remedy"}, alert
         assert rule["labels"]["severity"] in ("warning", "critical"), alert
-        for label in ("gateway", "instance", "kind", "pool", "share", "state", "volume"):
-            is_named = f"$labels.{label} " in rule["annotations"]["summary"]
-            assert not is_named or label in CASES[alert][1], alert
+        for label in re.findall(r"\$labels\.(\w+)", rule["annotations"]["summary"]):
+            assert label in CASES[alert][1], alert

@@ -31,7 +31,6 @@ from curve_py.local.agent import LocalAgent
 from curve_py.local.processes import SHARE_SERVER, Processes
 from curve_py.local.running import check_running
 from curve_py.local.share_server import LocalShareServer
-from curve_py.rules.health.diagnosis import diagnose
 from curve_py.rules.health.features import feature_states
 from curve_py.rules.health.survey import Survey
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
@@ -67,8 +66,9 @@ def run(
     try:
         check_running(directory)
         with Cluster.connect(directory.path) as cluster:
-            survey = calls.run(cluster.client, health.survey(DEFAULT_TIMEOUT_SECONDS))
-            report = calls.run(cluster.client, health.for_own_key(diagnose(survey)))
+            report = calls.run(cluster.client, health.verdict(DEFAULT_TIMEOUT_SECONDS))
+            look = health.survey(DEFAULT_TIMEOUT_SECONDS, waits_for_elections=False)
+            survey = calls.run(cluster.client, look)
     except UnavailableError:
         if not (json or elsewhere):  # of an error there is one object
             output.table({}, _COLUMNS, _rows(_services(directory, None)))

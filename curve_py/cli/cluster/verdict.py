@@ -11,7 +11,7 @@ from curve_py.cli.chunkserver.names import Names
 from curve_py.client import HealthReport
 from curve_py.rules.health.findings import Finding, Severity
 
-_SHOWN_PER_CODE_MAX = 10  # for people; JSON has all
+_SHOWN_PER_CODE_MAX = 10  # for people; JSON has more
 
 
 def health_fields(report: HealthReport, names: Names) -> dict[str, Any]:
@@ -28,4 +28,4 @@ def finding_lines(found: Sequence[Finding], names: Names) -> Iterator[str]:
             yield f"{rank:<5} {code}: {names.told(each.message)}"
             yield f"      {each.remedy}"
         if (more := len(findings) - _SHOWN_PER_CODE_MAX) > 0:
-            yield f"{rank:<5} {code}: {more} more; --json lists all."
+            yield f"{rank:<5} {code}: {more} more; --json lists them."

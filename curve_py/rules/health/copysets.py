@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from curve_py.rules.health.findings import (
@@ -9,8 +10,12 @@ from curve_py.rules.health.findings import (
     finding,
 )
 from curve_py.rules.health.remedies import (
+    Action,
+    Remedy,
     do,
     investigate,
+    otherwise,
+    step,
     wait,
 )
 from curve_py.rules.health.survey import Survey
@@ -21,15 +26,22 @@ from curve_py.rules.health.wording import (
 from curve_py.types import copyset_text
 
 _STALLED_SECONDS = 300
+# The scheduler's notes are sentences in every version. These endings say that a target is missing.
+_NEEDS_TARGET = re.compile(r"(add (one|a disk|chunkservers|or start one)|could take one)\.$")
 
 
 def copyset_findings(survey: Survey) -> Iterator[Finding]:
     for pool, condition in survey.pool_conditions():
+        # Only a leader can rebuild a replica. In a pool of one or two, any failure leaves none.
+        can_rebuild = condition.copysets_degraded > condition.copysets_without_leader
+        back = "back or rebuilt, which `curve task list` shows" if can_rebuild else "back"
         if count := condition.copysets_at_risk:
+            stopped = "have stopped or " if condition.copysets_without_leader else ""
             yield finding(
                 "copysets_at_risk",
                 pool.name,
-                f"{copysets_of(count, pool)} are at risk: they cannot bear another failure.",
+                f"{copysets_of(count, pool)} are at risk: they {stopped}cannot bear another "
+                "failure.",
                 do(wait("for the missing replicas before you stop another chunkserver")),
             )
         if count := condition.copysets_degraded:
@@ -37,9 +49,21 @@ def copyset_findings(survey: Survey) -> Iterator[Finding]:
                 "copysets_degraded",
                 pool.name,
                 f"{copysets_of(count, pool)} are degraded.",
-                do(wait("until their replicas are back or rebuilt, which `curve task list` shows")),
+                do(wait(f"until their replicas are {back}")),
             )
     yield from _recovery(survey)
+
+
+def _unblocking(note: str, survey: Survey) -> list[Remedy]:
+    if not _NEEDS_TARGET.search(note):
+        return [
+            do(wait("until the other findings are resolved")),
+            otherwise(investigate("remove that obstacle; see `curve task list`")),
+        ]
+    add = step(Action.ADD_CHUNKSERVER, "that can take the replicas")
+    if len(survey.stores_up) == len(survey.stores):
+        return [do(add)]
+    return [do(wait("until the chunkservers that other findings name are back")), otherwise(add)]
 
 
 def _recovery(survey: Survey) -> Iterator[Finding]:
@@ -48,7 +72,7 @@ def _recovery(survey: Survey) -> Iterator[Finding]:
             "recovery_stalled",
             "",
             note[:1].upper() + note[1:],
-            do(investigate("remove that obstacle"), wait("for the recovery")),
+            *_unblocking(note, survey),
         )
     started_before_ms = survey.now_ms - 1000 * _STALLED_SECONDS
     stalled = [task for task in survey.idle_tasks if task.started_at_ms < started_before_ms]

@@ -11,14 +11,21 @@ from collections.abc import Iterator
 from curve_py.rules.health.copysets import copyset_findings
 from curve_py.rules.health.disks import disk_findings
 from curve_py.rules.health.features import feature_findings
-from curve_py.rules.health.findings import Finding, HealthReport, report_of
+from curve_py.rules.health.findings import Finding, HealthReport, finding, report_of
 from curve_py.rules.health.gateways import gateway_findings
+from curve_py.rules.health.lags import lag_findings
 from curve_py.rules.health.losses import loss_findings
 from curve_py.rules.health.memory import memory_findings
 from curve_py.rules.health.metaservers import metaserver_findings
 from curve_py.rules.health.migrations import migration_findings
 from curve_py.rules.health.mirrors import mirror_findings
 from curve_py.rules.health.pools import pool_findings
+from curve_py.rules.health.remedies import (
+    do,
+    investigate,
+    otherwise,
+    wait,
+)
 from curve_py.rules.health.scrubs import scrub_findings
 from curve_py.rules.health.security import security_findings
 from curve_py.rules.health.services import service_findings
@@ -34,10 +41,23 @@ def diagnose(survey: Survey) -> HealthReport:
     return report_of(_findings(survey))
 
 
+def unknown(what: str, cause: str) -> Finding:
+    """Missing evidence is a finding, because it may hide any other."""
+    return finding(
+        "health_unknown",
+        "",
+        f"The state of {what} is unknown. {cause}",
+        do(wait("a moment and ask again")),
+        otherwise(investigate("see the log of the leading metaserver")),
+    )
+
+
 def _findings(survey: Survey) -> Iterator[Finding]:
+    yield from (unknown(*gap) for gap in survey.gaps.items())
     yield from copyset_findings(survey)
     yield from disk_findings(survey)
     yield from feature_findings(survey)
+    yield from lag_findings(survey)
     yield from loss_findings(survey)
     yield from memory_findings(survey)
     yield from metaserver_findings(survey)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
+from itertools import groupby, islice
 
 from curve_py.rules.health.remedies import Remedy, sentences
 
@@ -17,6 +18,9 @@ REVERT_NOTICE_HOURS = 24
 SLOW_REQUEST_SECONDS = 3
 LONG_MIGRATION_SECONDS = 3600
 HUNG_REQUEST_SECONDS = 30
+UNREACHED_SECONDS = 6  # a stopped chunkserver counts as down before that
+LAGGING_SECONDS = 20
+FINDINGS_PER_CODE_MAX = 500  # so that a report fits into one message
 MIRROR_LAG_INTERVALS, MIRROR_GRACE_SECONDS = 3, 15
 
 
@@ -59,6 +63,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         _ERROR,
         "A chunkserver is refused, because other metaservers with this cluster id gave it data.",
     ),
+    "health_unknown": (_WARN, "Some evidence could not be collected, so findings may be missing."),
     "io_slow": (_WARN, f"A request to a volume has waited for {SLOW_REQUEST_SECONDS} s or more."),
     "migration_unfinished": (
         _WARN,
@@ -69,8 +74,16 @@ CODES: dict[str, tuple[Severity, str]] = {
         _WARN,
         "A second copy of a service runs, as on a cloned host, and is refused.",
     ),
-    "metaserver_down": (_WARN, "A metaserver does not answer this client."),
+    "metaserver_down": (_WARN, "A metaserver does not answer."),
     "metaserver_cut_off": (_WARN, "A metaserver answers, but knows no leader."),
+    "metaserver_lagging": (
+        _WARN,
+        f"A metaserver has lacked an entry of the leader's log for {LAGGING_SECONDS} s.",
+    ),
+    "metaserver_snapshot_failing": (
+        _WARN,
+        "A metaserver cannot write its snapshot, so its log will fill up.",
+    ),
     "metaserver_changing": (_WARN, "A metaserver is joining, catching up or leaving."),
     "metaserver_disk_fault": (_WARN, "A metaserver's disk hangs, fails or has vanished."),
     "chunkserver_disk_fault": (_WARN, "A chunkserver's disk hangs, fails or has vanished."),
@@ -80,6 +93,14 @@ CODES: dict[str, tuple[Severity, str]] = {
         "A chunkserver has been silent for so long that its replicas are rebuilt elsewhere.",
     ),
     "chunkserver_down": (_WARN, "A chunkserver has sent no heartbeat for 5 s."),
+    "chunkserver_cut_off": (
+        _WARN,
+        "A chunkserver sends heartbeats, but its peers or the metaservers cannot reach it.",
+    ),
+    "replicas_lagging": (
+        _WARN,
+        f"Replicas on a chunkserver have lacked an entry of their log for {LAGGING_SECONDS} s.",
+    ),
     "disk_slow": (_WARN, "A store's disk is much slower than its peers', so it does not lead."),
     "link_bad": (_WARN, "Clients or peers reach a chunkserver badly, so it does not lead."),
     "chunkserver_maintenance": (_WARN, "A chunkserver is in maintenance, and may be stopped."),
@@ -209,6 +230,8 @@ def finding(code: str, subject: str, message: str, first: Remedy, *others: Remed
 def report_of(findings: Iterable[Finding]) -> HealthReport:
     order = {code: index for index, code in enumerate(CODES)}
     ordered = sorted(findings, key=lambda each: (each.severity is not _ERROR, order[each.code]))
+    groups = groupby(ordered, key=lambda each: each.code)
+    ordered = [each for _, group in groups for each in islice(group, FINDINGS_PER_CODE_MAX)]
     found = tuple(each for each in ordered if each.severity is not Severity.OK)
     notices = tuple(each for each in ordered if each.severity is Severity.OK)
     return HealthReport(found[0].severity if found else Severity.OK, found, notices)

@@ -12,6 +12,7 @@ from curve_py.rules.health.findings import (
 )
 from curve_py.rules.health.remedies import (
     Action,
+    Remedy,
     do,
     if_decided,
     if_lost,
@@ -30,6 +31,7 @@ from curve_py.types import uuid_text
 
 _SILENT = (UnavailableError, CurveTimeoutError)
 _WITHOUT_METASERVERS = "I/O does not need them, but nothing can be attached, changed or rebuilt."
+_RUNBOOK = "(docs/guides/recovery.md)"
 _CHANGES = {
     pb.MEMBER_STATE_BEING_FILLED: "being filled",
     pb.MEMBER_STATE_JOINING: "joining",
@@ -44,8 +46,13 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
     if refusal := next((each for each in refusals if not isinstance(each, _SILENT)), None):
         remedy = refusal.remedy or "See the log of the metaservers."
         return finding("metaservers_refuse", "", refusal.message, do(investigate(remedy)))
-    starts = [step(Action.START, f"metaserver {each}", each) for each in silent]
-    repairs = [step(Action.REPAIR_NETWORK, f"to {each}", each) for each in silent or nodes]
+    starts = [step(Action.START, "them", each) for each in silent]
+    repairs = [
+        step(Action.REPAIR_NETWORK, "to and between the metaservers", each) for each in nodes
+    ]
+    disks = [step(Action.REPAIR_DISK, "their disks", each) for each in silent]
+    rescues = [step(Action.RESCUE_METASERVER, "them", each) for each in silent]
+    restore = step(Action.RESTORE_METADATA, f"from a backup {_RUNBOOK}")
     if len(silent) == len(nodes):
         return finding(
             "metaservers_unreachable",
@@ -53,8 +60,15 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
             f"No metaserver answers: {some(silent)}. {_WITHOUT_METASERVERS}",
             do(*starts),
             otherwise(*repairs),
+            otherwise(*disks, *starts),
             if_decided("the cluster is on one machine", run("up")),
+            if_lost(silent, restore, disks="their disks are"),
         )
+    last_resorts = [otherwise(*disks, *starts)] if silent else []
+    last_resorts.append(otherwise(investigate("check their logs and their peer addresses")))
+    if 2 * len(silent) >= len(nodes):  # otherwise a majority has its data, and needs no rescue
+        elected = wait(f"for a leader {_RUNBOOK}")
+        last_resorts.append(if_lost(silent, *rescues, elected, disks="their disks are"))
     detail = f"no answer from {some(silent)}" if silent else "they answer, but no leader does"
     until = "for the election"
     if faulty := [address for address, node in nodes.items() if _has_faulty_disk(node)]:
@@ -66,7 +80,24 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
         f"The metaservers have no quorum: {detail}. {_WITHOUT_METASERVERS}",
         do(*starts or [wait(until)]),
         otherwise(*repairs),
-        otherwise(investigate("check their logs and disks, and their peer addresses")),
+        *last_resorts,
+    )
+
+
+def replacement(address: str) -> Remedy:
+    host = address.rpartition(":")[0].strip("[]")
+    if host.startswith("127."):  # `curve up` starts the new metaserver itself
+        return if_lost([address], run("metaserver replace", address))
+    return if_lost(
+        [address],
+        step(Action.STOP, "it", address),
+        investigate("move its data directory aside", address),
+        run(
+            "join --replace-metaserver",
+            address,
+            host=host,
+            note="for Kubernetes, see docs/guides/kubernetes-recovering.md",
+        ),
     )
 
 
@@ -89,8 +120,12 @@ def metaserver_findings(survey: Survey) -> Iterator[Finding]:
                 f"Metaserver {address} {why.rstrip('.')}.",
                 do(step(Action.START, "it", address)),
                 if_running(address, reconnect),
+                otherwise(
+                    step(Action.REPAIR_DISK, "its disk if that is faulty or full", address),
+                    step(Action.RESTART, "the metaserver", address),
+                ),
                 otherwise(investigate("check its log and its clock", address)),
-                if_lost([address], run("metaserver replace", address)),
+                replacement(address),
             )
         elif member.state in _CHANGES:
             yield finding(
@@ -103,3 +138,18 @@ def metaserver_findings(survey: Survey) -> Iterator[Finding]:
         elif isinstance(node, pb.NodeStatus) and not node.leader_node_id:
             message = f"Metaserver {address} runs, but knows no leader."
             yield finding("metaserver_cut_off", address, message, do(reconnect))
+        elif member.is_behind:
+            message = f"Metaserver {address} runs, but does not keep up with the leader's log."
+            repair = step(Action.REPAIR_DISK, "its disk", address)
+            restart = step(Action.RESTART, "the metaserver", address)
+            yield finding(
+                "metaserver_lagging", address, message, do(reconnect), otherwise(repair, restart)
+            )
+        if isinstance(node, pb.NodeStatus) and node.snapshot_failure:
+            yield finding(
+                "metaserver_snapshot_failing",
+                address,
+                f"Metaserver {address} cannot write its snapshot. {node.snapshot_failure}",
+                do(step(Action.FREE_SPACE, "under its data directory", address)),
+                otherwise(step(Action.REPAIR_DISK, "its disk", address)),
+            )

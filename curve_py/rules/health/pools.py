@@ -34,6 +34,9 @@ def pool_findings(survey: Survey) -> Iterator[Finding]:
         yield from _pool_settings(pool)
     if not (survey.status.pools or survey.status.foreign_chunkservers):
         remedy = if_decided("all chunkservers have started", run("pool create"))
+        if len(survey.stores) < 3:
+            add = step(Action.ADD_CHUNKSERVER, "until there are three")
+            remedy = do(add, run("pool create"))
         yield finding("no_pool", "", "The cluster has no pool.", remedy)
 
 

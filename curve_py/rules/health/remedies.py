@@ -11,6 +11,7 @@ import shlex
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
+from itertools import groupby
 
 
 class Action(StrEnum):
@@ -26,6 +27,9 @@ class Action(StrEnum):
     FREE_SPACE = "free_space"
     REPAIR_NETWORK = "repair_network"
     ADD_CHUNKSERVER = "add_chunkserver"
+    DELETE_DATA = "delete_data"
+    RESCUE_METASERVER = "rescue_metaserver"
+    RESTORE_METADATA = "restore_metadata"
     WAIT = "wait"
     INVESTIGATE = "investigate"
 
@@ -42,9 +46,18 @@ ACTIONS: dict[Action, tuple[str, str]] = {
         "put back the current disk of {}",
         "Stop the server, and give it the disk with its newest data instead of an older copy.",
     ),
-    Action.FREE_SPACE: ("free space {}", "Free space in the file system that holds the store."),
+    Action.FREE_SPACE: ("free space {}", "Free space in the file system with the server's data."),
     Action.REPAIR_NETWORK: ("repair the network {}", "Let the server and its peers communicate."),
     Action.ADD_CHUNKSERVER: ("add a chunkserver {}", "Add a chunkserver with an empty disk."),
+    Action.DELETE_DATA: ("delete data {}", "Delete data of the pool, or of a pool on the store."),
+    Action.RESCUE_METASERVER: (
+        "rescue {}",
+        "Start the metaserver with an empty data directory and `--rescue`.",
+    ),
+    Action.RESTORE_METADATA: (
+        "restore the metadata {}",
+        "Restore a backup of the metadata onto empty metaservers.",
+    ),
     Action.WAIT: ("wait {}", "The cluster does the rest, once the other findings are resolved."),
     Action.INVESTIGATE: ("{}", "A person must look, decide or act, as `text` says."),
 }
@@ -150,7 +163,8 @@ def _remedy(
     what: str = "",
     subjects: tuple[str, ...] = (),
 ) -> Remedy:
-    *earlier, last = (each.text for each in steps)
+    # Steps that differ only in their subject are printed once: "start them".
+    *earlier, last = (text for text, _ in groupby(each.text for each in steps))
     clauses = [CONDITIONS[condition][0].format(what), *earlier, f"then {last}" if earlier else last]
     text = ", ".join(filter(None, clauses))
     return Remedy(condition, f"{text[:1].upper()}{text[1:]}.", steps, subjects)

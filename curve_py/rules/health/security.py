@@ -38,16 +38,14 @@ def security_findings(status: SecurityStatus, now_ms: int) -> Iterator[Finding]:
         yield finding("security_change_waiting", "", message, remedy)
     days = (status.authority_expires_at_ms - now_ms) // _DAY_MS
     if status.authority_expires_at_ms and days < AUTHORITY_WARNING_DAYS:
+        leader_host = status.keyring_file.partition(":")[0]
+        rotate = run("security rotate-ca", host=leader_host, note="see docs/guides/access.md")
+        if status.managed:
+            rotate = investigate("raise the chart's value security.caRotation")
         when = "has expired, so" if days < 0 else f"expires within {days + 1} days, and then"
         yield finding(
             "authority_expired" if days < 0 else "authority_expiring",
             "",
             f"The certificate authority {when} no key and no browser can call the servers.",
-            do(
-                run(
-                    "security rotate-ca",
-                    host=status.keyring_file.partition(":")[0],
-                    note="see docs/guides/access.md",
-                )
-            ),
+            do(rotate),
         )

@@ -12,6 +12,7 @@ from curve_py.rules.health.findings import (
 )
 from curve_py.rules.health.remedies import (
     Action,
+    Remedy,
     do,
     if_decided,
     investigate,
@@ -21,17 +22,11 @@ from curve_py.rules.health.remedies import (
 from curve_py.rules.health.survey import Survey
 from curve_py.rules.health.wording import (
     about,
+    store_id,
 )
 
 # A store of version 0.1.0 does not say that it is full. It refuses writes at about 98 %.
 _RELEASE_FULL_PERCENT = 97
-_ADD_SPACE = (
-    do(step(Action.ADD_CHUNKSERVER)),
-    if_decided(
-        "some data is not needed",
-        investigate("delete volumes or snapshots, or run fstrim where files were deleted"),
-    ),
-)
 
 
 def space_findings(survey: Survey) -> Iterator[Finding]:
@@ -39,6 +34,11 @@ def space_findings(survey: Survey) -> Iterator[Finding]:
         yield from _store(store)
     for pool in survey.status.pools:
         yield from _pool_space(pool, survey)
+
+
+def _more_space(subject: str) -> list[Remedy]:
+    delete = step(Action.DELETE_DATA, "(volumes, snapshots, or files followed by fstrim)", subject)
+    return [do(step(Action.ADD_CHUNKSERVER)), if_decided("some data is not needed", delete)]
 
 
 def is_full(chunkserver: pb.Chunkserver) -> bool:
@@ -58,13 +58,16 @@ def _percent(chunkserver: pb.Chunkserver) -> int:
 
 def _store(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
     percent = _percent(chunkserver)
+    remedies = _more_space(store_id(chunkserver))
     if is_full(chunkserver):
-        yield about(chunkserver, "store_full", "is full", *_ADD_SPACE)
+        yield about(chunkserver, "store_full", "is full", *remedies)
     elif percent >= NEARLY_FULL_PERCENT:
-        yield about(chunkserver, "store_nearly_full", f"is {percent} % full", *_ADD_SPACE)
+        yield about(chunkserver, "store_nearly_full", f"is {percent} % full", *remedies)
     if obstacle := chunkserver.growth_obstacle:
         remedy = do(investigate("remove that obstacle"), run("disk grow", host=chunkserver.server))
-        yield about(chunkserver, "store_not_grown", f"has not grown: {obstacle}", remedy)
+        restart = step(Action.RESTART, "it instead", store_id(chunkserver))
+        by_files = if_decided("its host was set up by files or by Kubernetes", restart)
+        yield about(chunkserver, "store_not_grown", f"has not grown: {obstacle}", remedy, by_files)
 
 
 def _pool_space(pool: pb.Pool, survey: Survey) -> Iterator[Finding]:
@@ -73,7 +76,7 @@ def _pool_space(pool: pb.Pool, survey: Survey) -> Iterator[Finding]:
     copysets = [each for each in survey.copysets if each.pool_id == pool.id]
     refusing = sum(_refuses(each, full) for each in copysets)
     percent = 100 if full else max(map(_percent, stores), default=0)
-    remedies = list(_ADD_SPACE)
+    remedies = _more_space(pool.name)
     if pool.trash_count:
         purge = run("trash purge --all --yes --pool", pool.name)
         remedies.append(if_decided("the volumes in the trash are not needed", purge))

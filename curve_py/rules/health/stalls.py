@@ -53,7 +53,9 @@ def _suspicion(stall: pb.Stall, store: pb.Chunkserver | None) -> tuple[str, list
             "The client reaches several of its chunkservers badly, so its own link is suspected.",
             [do(_repair_link("the client's host and the chunkservers"))],
         )
-    if stall.suspect == pb.STALL_SUSPECT_NO_LEADER or store is None:
+    # The client may still take a store for the leader that has stopped or restarted since.
+    leads = store is not None and store.state == pb.CHUNKSERVER_STATE_UP and store.leader_count
+    if stall.suspect == pb.STALL_SUSPECT_NO_LEADER or store is None or not leads:
         return (
             "The client finds no leader.",
             [

@@ -29,6 +29,7 @@ class Survey:
     shares: ShareList | None = None  # if the cluster has any
     gateways: GatewayList | None = None  # likewise
     security: SecurityStatus | None = None  # if the metaservers know it
+    gaps: Mapping[str, str] = field(default_factory=dict)  # the details that failed, and why
     now_ms: int = field(default_factory=lambda: time.time_ns() // 1_000_000)
 
     @property

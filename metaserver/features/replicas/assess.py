@@ -79,6 +79,7 @@ def is_same(tables: Tables, now: Heard, before: Heard) -> bool:
     """Of both, `assess` makes the same view."""
     return (
         now.since == before.since
+        and now.lagging == before.lagging
         and now.leaders == before.leaders
         and now.heartbeats.keys() == before.heartbeats.keys()
         and all(
@@ -155,6 +156,8 @@ def _copyset_view(heard: Heard, copyset: Copyset, up: frozenset[bytes]) -> Copys
         contradicted |= report.contradicted
         if leader is not None and store_id != leader and _is_apart(heard, store_id, report, leader):
             apart.append(store_id)
+        elif store_id != leader and (store_id, copyset.copyset_id) in heard.lagging:
+            continue
         elif report.role != pb.REPLICA_ROLE_SYNCING and not report.damaged:
             healthy.append(store_id)
     unheard = None if known else heard.unheard_leader_of(copyset)

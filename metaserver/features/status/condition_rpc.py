@@ -26,6 +26,7 @@ from metaserver.domain.tables import Tables
 from metaserver.features.gateways.duties import Gateways
 from metaserver.features.shares.duties import Shares
 from metaserver.features.status.copyset_condition import CopysetCounts, degraded_copysets
+from metaserver.features.status.pool_space import refuses_writes
 from metaserver.features.transfers.workers import Workers
 from metaserver.features.volumes.records import Volume
 from metaserver.service.acting_key import acting_key, is_visible
@@ -51,11 +52,15 @@ class ConditionCalls(Calls):
             pool_id: {s for c in state.copysets_of(state.pools[pool_id]) for s in c.replicas}
             for pool_id in {volume.pool_id for volume in volumes}
         }
+        heard = self._meta.health.heard()
+        full = {i for i, heartbeat in heard.heartbeats.items() if heartbeat.report.usage.full}
+        unheard = {i for i in state.chunkservers if heard.state_of(i) is StoreState.UNKNOWN}
         degraded, space = await asyncio.gather(
-            asyncio.to_thread(degraded_copysets, Tables.of(state), self._meta.health.heard()),
+            asyncio.to_thread(degraded_copysets, Tables.of(state), heard),
             self._space(set().union(*stores_of.values()), [each.volume_id for each in volumes]),
         )
         troubled_pools = {copyset_id >> 32 for copyset_id in degraded}
+        troubled_pools |= {pool_id for pool_id, stores in stores_of.items() if stores & full}
         stalled = {volume_id for volume_id, _ in self._meta.health.stalls.current()}
         answer = pb.VolumeConditions()
         for volume_id in (each.volume_id for each in volumes):
@@ -68,7 +73,12 @@ class ConditionCalls(Calls):
             counts = sum(
                 (degraded.get(c.copyset_id, CopysetCounts()) for c in reach), CopysetCounts()
             )
-            health, problem = self._health(volume, counts, is_stalled=volume_id in stalled)
+            is_full = bool(full) and any(refuses_writes(each, full) for each in reach)
+            health, problem = self._health(
+                volume, counts, is_stalled=volume_id in stalled, is_full=is_full
+            )
+            if unheard and any(unheard.intersection(each.replicas) for each in reach):
+                health, problem = "unknown", "A new leader has not heard all its chunkservers yet."
             condition = answer.volumes.add(volume_id=volume_id, health=health, problem=problem)
             copies: float = state.pools[volume.pool_id].replica_count
             if not is_whole:
@@ -99,12 +109,14 @@ class ConditionCalls(Calls):
         return found
 
     def _health(
-        self, volume: Volume, counts: CopysetCounts, *, is_stalled: bool
+        self, volume: Volume, counts: CopysetCounts, *, is_stalled: bool, is_full: bool
     ) -> tuple[str, str]:
         """The worst that is true of the volume, and why."""
         state = self._state
         if counts.without_leader:
             return "unavailable", f"{counts.without_leader} of its copysets have no leader. {_SEE}"
+        if volume.volume_id in state.snapshots.damaged:
+            return "damaged", f"A forced reconfiguration has lost a part of it. {_SEE}"
         if load := state.load_of(volume.volume_id):
             word, _, progress = self._workers.view(load)
             if word in ("failed", "waiting"):
@@ -115,6 +127,8 @@ class ConditionCalls(Calls):
             export and self._gateways.heartbeats.problem_of(export, volume)
         ):
             return "not served", problem
+        if is_full:
+            return "full", f"Some of its copysets refuse writes that need new space. {_SEE}"
         if is_stalled:
             return "stalled", f"A client reports requests that get no answer. {_SEE}"
         if counts.at_risk:

@@ -8,7 +8,7 @@ Pure; it reads copies that no longer change, so it may run off the loop.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from curve_py.proto.common_pb2 import StoreUsage
@@ -67,7 +67,7 @@ def space_by_pool(
             fill_ratio=max(map(_fill_ratio, reported), default=0.0),
             overcommit_ratio=promised / capacity_bytes if capacity_bytes else 0.0,
             stores_full=len(full & stores.keys()),
-            copysets_full=_count_full(copysets[pool_id], full),
+            copysets_full=sum(refuses_writes(each, full) for each in copysets[pool_id]),
             headroom_bytes=min((usage.headroom_bytes for usage in reported), default=0),
         )
     return spaces
@@ -84,5 +84,6 @@ def _fill_ratio(usage: StoreUsage) -> float:
     return min(1.0, (usage.used_bytes + usage.reserved_bytes) / usage.capacity_bytes)
 
 
-def _count_full(copysets: Iterable[Copyset], full: set[bytes]) -> int:
-    return sum(2 * len(full.intersection(c.replicas)) >= len(c.replicas) for c in copysets)
+def refuses_writes(copyset: Copyset, full: set[bytes]) -> bool:
+    """Whether the `full` stores leave it no majority with free space."""
+    return 2 * len(full.intersection(copyset.replicas)) >= len(copyset.replicas)

@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any
+from typing import Any, TypeVar
 
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2
@@ -41,6 +42,7 @@ from metaserver.features.replicas.convert import progress_message
 from metaserver.features.replicas.journal import Journal
 from metaserver.features.status.activity import ActivityMeter
 from metaserver.features.status.copyset_condition import CopysetCounts, count_by_pool
+from metaserver.features.status.lag_watch import LagWatch
 from metaserver.features.transfers.convert import transfer_message
 from metaserver.features.transfers.records import DamagedBackup, Transfer, TransferKind
 from metaserver.features.transfers.workers import Workers
@@ -63,6 +65,7 @@ _MEMBER_STATES = {
 _COPIES_MAX = 100
 
 _TROUBLES_MAX = 20  # of each kind in the status of the cluster
+_Item = TypeVar("_Item")
 
 
 @dataclass
@@ -76,6 +79,7 @@ class StatusCalls(Calls):
     _sightings: Sightings
     _activity: ActivityMeter
     _grpc_address: str
+    _lags: LagWatch
     http_address: str = ""  # known once the port is bound
 
     @rpc(ALL, on_followers=True)
@@ -128,10 +132,12 @@ class StatusCalls(Calls):
             features_enabled=state.agreement.enabled,
             features_automatic=automatic_features(state),
             copies=list(islice(self._meta.instances.copies(), _COPIES_MAX)),
+            store_lags=self._lags.store_lags(),
             stalls=islice(stalls, _TROUBLES_MAX),
             long_migrations=islice(_long_migrations(state), _TROUBLES_MAX),
             troubled_mirrors=[
-                mirror_message(state, self._sightings, m) for m in islice(troubled, _TROUBLES_MAX)
+                mirror_message(state, self._sightings, m)
+                for m in _of_each_kind(troubled, lambda m: self._sightings.verdict(m).state)
             ],
         )
         _narrow_status(state, answer)
@@ -144,7 +150,9 @@ class StatusCalls(Calls):
 
     def _cluster_info(self) -> pb.ClusterInfo:
         cluster = self._state.cluster
-        info = pb.ClusterInfo(metaservers=self._member_messages(self._node.status()))
+        info = pb.ClusterInfo(
+            metaservers=self._member_messages(self._node.status()), evaluates_health=True
+        )
         if cluster is not None:
             info.cluster_id = cluster.cluster_id
             info.name = cluster.name
@@ -168,6 +176,7 @@ class StatusCalls(Calls):
             first_index=view.first_index,
             last_index=view.last_index,
             snapshot_index=replicator.snapshot_index,
+            snapshot_failure=replicator.snapshot_failure,
             wal_bytes=view.wal_bytes,
             volume_count=state.plain_volume_count,
             pid=os.getpid(),
@@ -191,11 +200,22 @@ class StatusCalls(Calls):
                 grpc_address=member.grpc_address,
                 peer_address=member.peer_address,
                 is_leader=member.node_id == self._replicator.leader_id,
+                is_behind=self._lags.is_metaserver_behind(member.node_id),
                 lag_entries=lags.get(member.node_id, 0),
                 state=_MEMBER_STATES[standing(member, view)],
             )
             for member in [*self._listed.members, *others]
         ]
+
+
+def _of_each_kind(items: Iterable[_Item], kind_of: Callable[[_Item], Hashable]) -> Iterator[_Item]:
+    """Limits each kind by itself, so that many troubles of one kind cannot hide another."""
+    counts: Counter[Hashable] = Counter()
+    for item in items:
+        kind = kind_of(item)
+        counts[kind] += 1
+        if counts[kind] <= _TROUBLES_MAX:
+            yield item
 
 
 def pool_condition_message(pool_id: int, counts: CopysetCounts) -> pb.PoolCondition:
@@ -213,7 +233,7 @@ def snapshot_summary(state: MetaState) -> snapshot_pb2.SnapshotSummary:
         snapshot_pb2.FailedSchedule(
             volume_name=volumes[i].name, schedule=schedule_message(state, schedule)
         )
-        for i in sorted(index.failing)[:_TROUBLES_MAX]
+        for i in sorted(i for i in index.failing if is_visible(state, i))[:_TROUBLES_MAX]
         for schedule in volumes[i].schedules
         if schedule.failure
     ]
@@ -249,28 +269,31 @@ def _transfer_summary(
         )
     )
     troubled = (t for t in unpaused if workers.view(t)[0] in ("failed", "waiting"))
+    own = (t for t in troubled if is_task_visible(state, t.transfer_id))
+    shown = _of_each_kind(own, lambda t: (t.kind, workers.view(t)[0]))
+    late = (each for each in overdue(state, now_ms()) if _is_own(state, each[0]))
     return transfer_pb2.TransferSummary(
-        troubled=[transfer_message(workers, each) for each in islice(troubled, _TROUBLES_MAX)],
+        troubled=[transfer_message(workers, each) for each in shown],
         orphaned=orders_message(state, orphaned, _TROUBLES_MAX),
         damaged=map(damaged_message, damaged[-_TROUBLES_MAX:]),
         overdue=[
             transfer_pb2.OverdueBackup(
                 volume_name=name, schedule=each.name, backed_up_at_ms=each.backed_up_at_ms
             )
-            for name, each in islice(overdue(state, now_ms()), _TROUBLES_MAX)
+            for name, each in islice(late, _TROUBLES_MAX)
         ],
     )
 
 
-def _narrow_status(state: MetaState, answer: pb.ClusterStatus) -> None:
-    def is_own(name: str) -> bool:
-        volume = state.find_volume(name, 0)
-        return volume is not None and is_visible(state, volume.volume_id)
+def _is_own(state: MetaState, name: str) -> bool:
+    if not own_pool():
+        return True
+    volume = state.find_volume(name, 0)
+    return volume is not None and is_visible(state, volume.volume_id)
 
-    narrow(answer.snapshots.damaged_names, is_own)
-    narrow(answer.snapshots.failed_schedules, lambda each: is_own(each.volume_name))
-    narrow(answer.transfers.overdue, lambda each: is_own(each.volume_name))
-    narrow(answer.transfers.orphaned.orders, lambda each: is_own(each.volume))
-    narrow(answer.transfers.troubled, lambda each: is_task_visible(state, each.id))
+
+def _narrow_status(state: MetaState, answer: pb.ClusterStatus) -> None:
+    narrow(answer.snapshots.damaged_names, lambda name: _is_own(state, name))
+    narrow(answer.transfers.orphaned.orders, lambda each: _is_own(state, each.volume))
     if own_pool():
         answer.transfers.orphaned.omitted_count = 0

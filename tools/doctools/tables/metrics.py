@@ -12,13 +12,14 @@ from metaserver.entrypoints import metrics as metaserver
 from metaserver.features.gateways import metrics as gateway_metrics
 from metaserver.features.mirrors import metrics as mirror_metrics
 from metaserver.features.shares import metrics as share_metrics
-from metaserver.features.status import cluster_metrics, transfer_metrics
+from metaserver.features.status import cluster_metrics, health_metrics, transfer_metrics
 from node_agent import metrics as agent
 
 from doctools.markdown import code, codes, prose, table
 
 _METRICS = {
     "cluster": (
+        *health_metrics.METRICS,
         *cluster_metrics.METRICS,
         *share_metrics.METRICS,
         *gateway_metrics.METRICS,

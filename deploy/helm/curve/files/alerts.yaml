@@ -8,8 +8,65 @@
 # the labels that name the leader, and `last_over_time` bridges a change of leader, so that an alert
 # neither resolves nor starts its wait again. Each `for` is longer than that bridge.
 #
+# The leader decides what is wrong, and exports it as curve_health_finding. An alert about a finding
+# adds only a delay and labels. The two general alerts list the codes that have an alert of their own.
+#
 # A chunkserver in maintenance may be down. It raises no alert unless I/O stops or another one fails.
 groups:
+  - name: curve-health
+    rules:
+      - alert: CurveHealthError
+        expr: |-
+          max by (job, code, subject) (last_over_time(
+            curve_health_finding{job=~"curve.*", severity="ERROR",
+            code!~"copysets_without_leader|corruption_not_repaired|export_not_served|io_hangs",
+            code!~"load_failed|load_waiting|pool_full|share_not_served"}[90s]))
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster reports the error {{ $labels.code }}.
+          remedy: "`curve health` gives the cause and the remedy."
+      - alert: CurveHealthWarning
+        expr: |-
+          max by (job, code, subject) (last_over_time(
+            curve_health_finding{job=~"curve.*", severity="WARN",
+            code!~"backup_damaged|backup_failed|backup_overdue|backup_waiting|chunkserver_down",
+            code!~"chunkserver_failed|chunkserver_gone|chunkserver_maintenance|copysets_at_risk",
+            code!~"copysets_degraded|corruption_found|disk_slow|export_cannot_move",
+            code!~"failure_domain_shared|gateway_down|link_bad|memory_low|mirror_lagging",
+            code!~"mirror_split|mirror_stopped|pool_nearly_full|recovery_stalled",
+            code!~"replicas_differ|scrub_overdue|share_nearly_full|shares_cannot_move"}[90s]))
+          unless on (job, code, subject) (
+            label_replace(
+              last_over_time(curve_health_finding{job=~"curve.*", code="metaserver_down"}[90s]),
+              "host", "$1", "subject", `\[?(.*?)\]?:\d+`)
+            and on (job, host) last_over_time(curve_cluster_host_in_maintenance{job=~"curve.*"}[90s]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster reports the warning {{ $labels.code }}.
+          remedy: "`curve health` gives the cause and the remedy."
+      - alert: CurveHealthNotEvaluated
+        expr: |-
+          max by (job) (last_over_time(curve_metaserver_serving{job=~"curve.*"}[90s])) == 1
+          unless on (job) curve_health_status{job=~"curve.*"}
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The leading metaserver exports no findings, so most alerts cannot fire.
+          remedy: >-
+            Run `curve health`, and read the leader's log. Upgrade metaservers that are older than
+            version 0.4.0.
+      - alert: CurveMaintenanceLong
+        expr: |-
+          max by (job, subject) (last_over_time(
+            curve_health_finding{job=~"curve.*", code="chunkserver_maintenance"}[90s]))
+        for: 3h
+        labels: { severity: warning }
+        annotations:
+          summary: Store {{ $labels.subject }} is still in maintenance, and is not rebuilt elsewhere.
+          remedy: When the work is done, run `curve chunkserver maintenance off ID`.
+
   - name: curve-availability
     rules:
       - alert: CurveNotScraped
@@ -45,16 +102,13 @@ groups:
             metaservers are lost" in docs/guides/recovery.md.
       - alert: CurveChunkserversNotUp
         expr: |-
-          max by (job, state) (last_over_time(
-            curve_cluster_chunkservers{job=~"curve.*", state!="up"}[90s])) > 0
-          unless max by (job, state) (last_over_time(
-            curve_cluster_chunkservers{job=~"curve.*", state="down"}[90s]))
-          == max by (job, state) (last_over_time(
-            curve_cluster_chunkservers_in_maintenance{job=~"curve.*"}[90s]))
+          max by (job, state) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code=~"chunkserver_down|chunkserver_gone|chunkserver_failed"}[90s]),
+            "state", "$1", "code", "chunkserver_(.*)"))
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Chunkservers in the state {{ $labels.state }}: {{ $value }}."
+          summary: Chunkservers are in the state {{ $labels.state }}.
           remedy: >-
             `curve health` names them. Start them again, or see "Replacing a disk" and "A dead
             host" in docs/guides/recovery.md.
@@ -68,24 +122,28 @@ groups:
             `curve health` shows the cause. See "Replacing a disk" in docs/guides/recovery.md.
       - alert: CurveChunkserversUnfit
         expr: |-
-          max by (job) (last_over_time(curve_cluster_chunkservers_unfit{job=~"curve.*"}[90s])) > 0
+          max by (job) (last_over_time(
+            curve_health_finding{job=~"curve.*", code=~"disk_slow|link_bad"}[90s]))
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Chunkservers that avoid leading, because of a slow disk or link: {{ $value }}."
+          summary: Chunkservers avoid leading, because of a slow disk or link.
           remedy: >-
             `curve health` names them. See "A slow disk or a bad link" in docs/guides/recovery.md.
       - alert: CurveIoHangs
         expr: |-
-          max by (job) (last_over_time(curve_cluster_longest_stall_seconds{job=~"curve.*"}[90s])) > 30
+          max by (job) (last_over_time(
+            curve_health_finding{job=~"curve.*", code="io_hangs"}[90s]))
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: A request to a volume has waited for {{ $value | humanizeDuration }}.
+          summary: A request to a volume gets no answer.
           remedy: "`curve health` names the volume, and the disk or link that is suspected."
       - alert: CurveCopysetsDegraded
         expr: |-
-          max by (job, pool) (last_over_time(curve_pool_copysets_degraded{job=~"curve.*"}[90s])) > 0
+          max by (job, pool) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="copysets_degraded"}[90s]),
+            "pool", "$1", "subject", "(.*)"))
           unless max by (job, pool) (last_over_time(
             curve_pool_copysets_degraded{job=~"curve.*"}[90s]))
           == max by (job, pool) (last_over_time(
@@ -93,13 +151,15 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Copysets of pool {{ $labels.pool }} that lack a healthy replica: {{ $value }}."
+          summary: Copysets of pool {{ $labels.pool }} lack a healthy replica.
           remedy: >-
             Run `curve health`. `curve task list` shows the rebuild or what it waits for. A cluster
             with no spare chunkserver needs a new one.
       - alert: CurveCopysetsAtRisk
         expr: |-
-          max by (job, pool) (last_over_time(curve_pool_copysets_at_risk{job=~"curve.*"}[90s])) > 0
+          max by (job, pool) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="copysets_at_risk"}[90s]),
+            "pool", "$1", "subject", "(.*)"))
           unless max by (job, pool) (last_over_time(
             curve_pool_copysets_degraded{job=~"curve.*"}[90s]))
           == max by (job, pool) (last_over_time(
@@ -107,20 +167,21 @@ groups:
         for: 30m
         labels: { severity: critical }
         annotations:
-          summary: "Copysets of pool {{ $labels.pool }} that one more failure stops: {{ $value }}."
+          summary: One more failure stops copysets of pool {{ $labels.pool }}.
           remedy: >-
             Stop no other chunkserver. Start the ones that `curve health` names, or add one so that
             their replicas can be rebuilt.
       - alert: CurveCopysetsWithoutLeader
         expr: |-
-          max by (job, pool) (last_over_time(
-            curve_pool_copysets_without_leader{job=~"curve.*"}[90s])) > 0
+          max by (job, pool) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="copysets_without_leader"}[90s]),
+            "pool", "$1", "subject", "(.*)"))
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: >-
-            Copysets of pool {{ $labels.pool }} without a leader: {{ $value }}. Their I/O waits, and
-            the volumes that use them cannot be attached.
+            Copysets of pool {{ $labels.pool }} have no leader. Their I/O waits, and the volumes
+            that use them cannot be attached.
           remedy: >-
             Start the chunkservers that `curve health` names. If their disks are lost, see "When a
             copyset has lost its majority" in docs/guides/recovery.md.
@@ -128,6 +189,9 @@ groups:
         expr: |-
           max by (job, pool) (last_over_time(
             curve_pool_copysets_sharing_server{job=~"curve.*"}[90s])) > 0
+          and max by (job, pool) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="failure_domain_shared"}[90s]),
+            "pool", "$1", "subject", "(.*)"))
         for: 1h
         labels: { severity: warning }
         annotations:
@@ -137,6 +201,9 @@ groups:
         expr: |-
           max by (job, pool) (last_over_time(
             curve_pool_copysets_sharing_zone{job=~"curve.*"}[90s])) > 0
+          and max by (job, pool) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="failure_domain_shared"}[90s]),
+            "pool", "$1", "subject", "(.*)"))
         for: 1h
         labels: { severity: warning }
         annotations:
@@ -144,12 +211,12 @@ groups:
           remedy: Start chunkservers in more zones. The replicas then move apart by themselves.
       - alert: CurveRecoveryStalled
         expr: |-
-          max by (job) (last_over_time(curve_recovery_left_bytes{job=~"curve.*"}[90s])) > 0
-          and max by (job) (last_over_time(curve_recovery_bytes_per_second{job=~"curve.*"}[90s])) == 0
+          max by (job) (last_over_time(
+            curve_health_finding{job=~"curve.*", code="recovery_stalled"}[90s]))
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: Replicas are to be rebuilt or moved, but no data is being copied.
+          summary: Replicas are to be rebuilt or moved, but cannot be or make no progress.
           remedy: "`curve task list` says what each move waits for."
 
   - name: curve-space
@@ -166,15 +233,19 @@ groups:
           remedy: Add a chunkserver, delete volumes, or delete files and run fstrim.
       - alert: CurvePoolNearlyFull
         expr: |-
-          max by (job, pool) (last_over_time(curve_pool_fill_ratio{job=~"curve.*"}[90s])) > 0.85
+          max by (job, pool) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="pool_nearly_full"}[90s]),
+            "pool", "$1", "subject", "(.*)"))
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A store of pool {{ $labels.pool }} is {{ $value | humanizePercentage }} full.
+          summary: A store of pool {{ $labels.pool }} is nearly full.
           remedy: Add a chunkserver, delete volumes, or delete files and run fstrim.
       - alert: CurvePoolFull
         expr: |-
-          max by (job, pool) (last_over_time(curve_pool_copysets_full{job=~"curve.*"}[90s])) > 0
+          max by (job, pool) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="pool_full"}[90s]),
+            "pool", "$1", "subject", "(.*)"))
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -193,11 +264,12 @@ groups:
           remedy: Delete volumes, or add chunkservers so that each store has fewer copysets.
       - alert: CurveMemoryLow
         expr: |-
-          max by (job) (last_over_time(curve_cluster_chunkservers_memory_low{job=~"curve.*"}[90s])) > 0
+          max by (job) (last_over_time(
+            curve_health_finding{job=~"curve.*", code="memory_low"}[90s]))
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Chunkservers that will soon need more memory than they can get: {{ $value }}."
+          summary: Chunkservers will soon need more memory than they can get.
           remedy: >-
             `curve health` names them. Add memory or raise their limit, or add chunkservers on other
             hosts. See "Memory" in docs/guides/sizing.md.
@@ -208,6 +280,8 @@ groups:
         expr: |-
           max by (job, kind) (last_over_time(
             curve_cluster_scrub_findings{job=~"curve.*", kind!="repairs_failed"}[90s])) > 0
+          and on (job) max by (job) (last_over_time(
+            curve_health_finding{job=~"curve.*", code=~"corruption_found|replicas_differ"}[90s]))
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -218,20 +292,23 @@ groups:
       - alert: CurveCorruptionNotRepaired
         expr: |-
           max by (job) (last_over_time(
-            curve_cluster_scrub_findings{job=~"curve.*", kind="repairs_failed"}[90s])) > 0
+            curve_health_finding{job=~"curve.*", code="corruption_not_repaired"}[90s]))
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "Corrupt sectors that no other replica could supply: {{ $value }}."
+          summary: No other replica could supply some corrupt sectors.
           remedy: >-
             Bring all chunkservers up, and run `curve scrub start`. See "Corruption" in
             docs/guides/recovery.md.
       - alert: CurveScrubOverdue
-        expr: curve_chunkserver_scrub_overdue_seconds{job=~"curve.*"} > 0
+        expr: |-
+          max by (job, store) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="scrub_overdue"}[90s]),
+            "store", "$1", "subject", "(.*)"))
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: The scrub of {{ $labels.instance }} has missed its interval.
+          summary: The scrub of store {{ $labels.store }} has missed its interval.
           remedy: >-
             `curve scrub status` shows its progress. Check the disk, add chunkservers, or raise the
             store option `scrub_interval_s`.
@@ -272,7 +349,9 @@ groups:
     rules:
       - alert: CurveShareNotServed
         expr: |-
-          max by (job, share) (last_over_time(curve_share_serving{job=~"curve.*"}[90s])) == 0
+          max by (job, share) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="share_not_served"}[90s]),
+            "share", "$1", "subject", "(.*)"))
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -282,13 +361,13 @@ groups:
             log of the one that fails.
       - alert: CurveShareNearlyFull
         expr: |-
-          max by (job, share) (last_over_time(curve_share_used_bytes{job=~"curve.*"}[90s]))
-          / max by (job, share) (last_over_time(curve_share_capacity_bytes{job=~"curve.*"}[90s]))
-          > 0.9
+          max by (job, share) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="share_nearly_full"}[90s]),
+            "share", "$1", "subject", "(.*)"))
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Share {{ $labels.share }} is {{ $value | humanizePercentage }} full.
+          summary: Share {{ $labels.share }} has little space or few inodes left.
           remedy: >-
             Delete files, or grow the share: raise the request of its claim, or run `curve share
             resize NAME SIZE`.
@@ -305,8 +384,8 @@ groups:
             raise the metaservers' `share_failover_seconds`.
       - alert: CurveSharesWithoutSpareServer
         expr: |-
-          max by (job) (last_over_time(curve_share_servers_up{job=~"curve.*"}[90s])) == 1
-          and count by (job) (last_over_time(curve_share_serving{job=~"curve.*"}[90s]))
+          max by (job) (last_over_time(
+            curve_health_finding{job=~"curve.*", code="shares_cannot_move"}[90s]))
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -319,7 +398,9 @@ groups:
     rules:
       - alert: CurveGatewayDown
         expr: |-
-          max by (job, gateway) (last_over_time(curve_gateway_up{job=~"curve.*"}[90s])) == 0
+          max by (job, gateway) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="gateway_down"}[90s]),
+            "gateway", "$1", "subject", "(.*)"))
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -327,7 +408,9 @@ groups:
           remedy: Start it. If it is gone for good, run `curve gateway remove NAME`.
       - alert: CurveExportNotServed
         expr: |-
-          max by (job, volume) (last_over_time(curve_export_serving{job=~"curve.*"}[90s])) == 0
+          max by (job, volume) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="export_not_served"}[90s]),
+            "volume", "$1", "subject", "(.*)"))
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -337,7 +420,9 @@ groups:
             of the one that fails.
       - alert: CurveExportWithoutStandby
         expr: |-
-          max by (job, volume) (last_over_time(curve_export_paths_up{job=~"curve.*"}[90s])) == 1
+          max by (job, volume) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="export_cannot_move"}[90s]),
+            "volume", "$1", "subject", "(.*)"))
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -360,9 +445,9 @@ groups:
     rules:
       - alert: CurveTransferFailed
         expr: |-
-          max by (job, kind) (
-            last_over_time(curve_cluster_transfers{job=~"curve.*", state="failed"}[90s])
-          ) > 0
+          max by (job, kind) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code=~"backup_failed|load_failed"}[90s]),
+            "kind", "$1", "code", "(.*)_failed"))
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -371,9 +456,10 @@ groups:
             `curve health` gives the cause. After a failed load, reads of the missing data fail.
       - alert: CurveLoadStalled
         expr: |-
-          max by (job) (
-            last_over_time(curve_cluster_transfers{job=~"curve.*", kind="load", state=~"queued|waiting"}[90s])
-          ) > 0
+          max by (job) (last_over_time(
+            curve_health_finding{job=~"curve.*", code="load_waiting"}[90s]))
+          or max by (job) (last_over_time(
+            curve_cluster_transfers{job=~"curve.*", kind="load", state="queued"}[90s])) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -382,9 +468,8 @@ groups:
             `curve task list` gives the cause. Make the source reachable, or start a worker.
       - alert: CurveBackupStalled
         expr: |-
-          max by (job) (
-            last_over_time(curve_cluster_transfers{job=~"curve.*", kind!="load", state="waiting"}[90s])
-          ) > 0
+          max by (job) (last_over_time(
+            curve_health_finding{job=~"curve.*", code="backup_waiting"}[90s]))
         for: 30m
         labels: { severity: warning }
         annotations:
@@ -393,9 +478,9 @@ groups:
             `curve task list` gives the cause. The backup continues by itself once that is removed.
       - alert: CurveMirrorLagging
         expr: |-
-          max by (job, mirror) (
-            last_over_time(curve_mirror_state{job=~"curve.*", state="lagging"}[90s])
-          ) > 0
+          max by (job, mirror) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code="mirror_lagging"}[90s]),
+            "mirror", "$1", "subject", "(.*)"))
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -404,9 +489,9 @@ groups:
             `curve mirror show` in both clusters says what the mirror waits for.
       - alert: CurveMirrorStopped
         expr: |-
-          max by (job, mirror) (
-            last_over_time(curve_mirror_state{job=~"curve.*", state=~"split|stopped"}[90s])
-          ) > 0
+          max by (job, mirror) (label_replace(last_over_time(
+            curve_health_finding{job=~"curve.*", code=~"mirror_split|mirror_stopped"}[90s]),
+            "mirror", "$1", "subject", "(.*)"))
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -415,7 +500,8 @@ groups:
             `curve health` gives the cause and the remedy.
       - alert: CurveBackupsDamaged
         expr: |-
-          max by (job) (last_over_time(curve_cluster_backups_damaged{job=~"curve.*"}[90s])) > 0
+          max by (job) (last_over_time(
+            curve_health_finding{job=~"curve.*", code="backup_damaged"}[90s]))
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -424,7 +510,8 @@ groups:
             `curve health` names it. Check the repository's storage, and repair or delete the backup.
       - alert: CurveBackupsOverdue
         expr: |-
-          max by (job) (last_over_time(curve_cluster_backups_overdue{job=~"curve.*"}[90s])) > 0
+          max by (job) (last_over_time(
+            curve_health_finding{job=~"curve.*", code="backup_overdue"}[90s]))
         for: 15m
         labels: { severity: warning }
         annotations:

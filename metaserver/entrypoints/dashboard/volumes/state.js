@@ -7,7 +7,13 @@ import { usePoll } from "../poll.js";
 import { Badge } from "../widgets/indicators.js";
 
 const INTERVAL_MS = 5000; // Each request reaches every chunkserver of the volumes' pools.
-const TONES = { healthy: "ok", degraded: "warn", "at risk": "warn", "load waits": "warn" };
+const TONES = {
+  healthy: "ok",
+  degraded: "warn",
+  "at risk": "warn",
+  "load waits": "warn",
+  unknown: "warn",
+};
 
 /** @type {(volumeIds: number[]) => Map<number, api.Answer> | undefined} No old answer is kept. */
 export function useConditions(volumeIds) {

@@ -8,7 +8,7 @@ from chunkserver.scrub_findings import ScrubFindings
 from curve_py.client import health, records
 from curve_py.client.calls import AskEach, Pause
 from curve_py.errors import UnavailableError
-from curve_py.proto import common_pb2
+from curve_py.proto import access_pb2, common_pb2, health_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.diagnosis import diagnose
 from curve_py.rules.health.survey import Survey
@@ -183,7 +183,13 @@ def test_a_new_leader_does_not_judge_copysets():
 
 
 def check(*statuses, **answers):
-    """Runs the operation with these answers; an RPC that has none fails."""
+    """Runs the operation against an older leader. An RPC whose answer is None fails."""
+    answers = {
+        "GetClusterInfo": pb.ClusterInfo(),
+        "GetSecurity": access_pb2.SecurityStatus(),
+        "ListCopysets": pb.ListCopysetsResponse(),
+        "ScrubStores": pb.ScrubStoresResponse(),
+    } | answers
     operation, statuses = health.check(["m:1"]), list(statuses)
     try:
         step = next(operation)
@@ -192,12 +198,39 @@ def check(*statuses, **answers):
                 step = operation.send([])
             elif step.method == "GetClusterStatus":
                 step = operation.send(statuses.pop(0))
-            elif step.method in answers:
+            elif answers.get(step.method) is not None:
                 step = operation.send(answers[step.method])
             else:
                 step = operation.throw(UnavailableError("It took too long."))
     except StopIteration as end:
         return [each.code for each in end.value.findings]
+
+
+@pytest.mark.parametrize(
+    "method", ["GetSecurity", "ScrubStores", "ListShares", "ListExports", "ListTasks"]
+)
+def test_a_detail_that_fails_is_not_ok_and_hides_nothing(method):
+    status = healthy()
+    status.share_count = int(method == "ListShares")
+    status.export_count = int(method == "ListExports")
+    status.recovery.running = int(method == "ListTasks")
+    status.copysets_degraded = 1
+    assert check(status, **{method: None}) == ["health_unknown", "copysets_degraded"]
+
+
+def test_an_expired_authority_is_an_error_beside_warnings():
+    status = healthy()
+    status.copysets_degraded = 1
+    expired = access_pb2.SecurityStatus(authority_expires_at_ms=1)
+    assert check(status, GetSecurity=expired) == ["authority_expired", "copysets_degraded"]
+
+
+def test_a_client_shows_the_findings_of_a_later_version():
+    report = health_pb2.HealthReport(health="FATAL")
+    remedy = {"condition": "new", "text": "Cool it.", "steps": [{"action": "cool"}]}
+    report.findings.add(code="too_hot", severity="FATAL", remedies=[remedy])
+    leader = pb.ClusterInfo(evaluates_health=True)
+    assert check(GetClusterInfo=leader, GetHealth=report) == ["too_hot"]
 
 
 def test_a_change_of_leader_is_no_finding():

@@ -1,0 +1,76 @@
+from curve_py.proto import common_pb2 as _common_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class GetHealthRequest(_message.Message):
+    __slots__ = ("header",)
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
+
+class HealthReport(_message.Message):
+    __slots__ = ("health", "findings", "notices")
+    HEALTH_FIELD_NUMBER: _ClassVar[int]
+    FINDINGS_FIELD_NUMBER: _ClassVar[int]
+    NOTICES_FIELD_NUMBER: _ClassVar[int]
+    health: str
+    findings: _containers.RepeatedCompositeFieldContainer[HealthFinding]
+    notices: _containers.RepeatedCompositeFieldContainer[HealthFinding]
+    def __init__(self, health: _Optional[str] = ..., findings: _Optional[_Iterable[_Union[HealthFinding, _Mapping]]] = ..., notices: _Optional[_Iterable[_Union[HealthFinding, _Mapping]]] = ...) -> None: ...
+
+class HealthFinding(_message.Message):
+    __slots__ = ("code", "severity", "subject", "message", "remedies")
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    SEVERITY_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    REMEDIES_FIELD_NUMBER: _ClassVar[int]
+    code: str
+    severity: str
+    subject: str
+    message: str
+    remedies: _containers.RepeatedCompositeFieldContainer[Remedy]
+    def __init__(self, code: _Optional[str] = ..., severity: _Optional[str] = ..., subject: _Optional[str] = ..., message: _Optional[str] = ..., remedies: _Optional[_Iterable[_Union[Remedy, _Mapping]]] = ...) -> None: ...
+
+class Remedy(_message.Message):
+    __slots__ = ("condition", "text", "steps", "subjects")
+    CONDITION_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    STEPS_FIELD_NUMBER: _ClassVar[int]
+    SUBJECTS_FIELD_NUMBER: _ClassVar[int]
+    condition: str
+    text: str
+    steps: _containers.RepeatedCompositeFieldContainer[RemedyStep]
+    subjects: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, condition: _Optional[str] = ..., text: _Optional[str] = ..., steps: _Optional[_Iterable[_Union[RemedyStep, _Mapping]]] = ..., subjects: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RemedyStep(_message.Message):
+    __slots__ = ("action", "text", "subject", "argv", "host")
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    ARGV_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    action: str
+    text: str
+    subject: str
+    argv: _containers.RepeatedScalarFieldContainer[str]
+    host: str
+    def __init__(self, action: _Optional[str] = ..., text: _Optional[str] = ..., subject: _Optional[str] = ..., argv: _Optional[_Iterable[str]] = ..., host: _Optional[str] = ...) -> None: ...
+
+class StoreLag(_message.Message):
+    __slots__ = ("store_id", "unreached_count", "behind_count", "takes_no_orders")
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    UNREACHED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    BEHIND_COUNT_FIELD_NUMBER: _ClassVar[int]
+    TAKES_NO_ORDERS_FIELD_NUMBER: _ClassVar[int]
+    store_id: bytes
+    unreached_count: int
+    behind_count: int
+    takes_no_orders: bool
+    def __init__(self, store_id: _Optional[bytes] = ..., unreached_count: _Optional[int] = ..., behind_count: _Optional[int] = ..., takes_no_orders: _Optional[bool] = ...) -> None: ...

@@ -1,0 +1,103 @@
+"""The leader's verdict on the cluster, for `curve health` and for the metrics.
+
+The leader runs the survey and the rules that a client runs against older metaservers. It answers
+the survey's calls itself, for the caller's key, so a verdict shows nothing that the key could not
+list. Invariant: a request gets OK only after every store has sent a heartbeat since it arrived.
+Thread: the asyncio loop; the rules run in a worker thread.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from curve_py.access.credential import Credential
+from curve_py.client import health
+from curve_py.client.calls import run_async
+from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
+from curve_py.proto import health_pb2 as pb
+from curve_py.rules.health.diagnosis import diagnose, unknown
+from curve_py.rules.health.findings import HealthReport, report_of
+from curve_py.rules.health.messages import report_message
+from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, HEALTH_SECONDS, AsyncMetaClient
+from curve_py.types import PROTOCOL_VERSION
+from metaserver.api.rpc import VIEWERS, Calls, rpc
+from metaserver.api.servicer import Servicer
+from metaserver.domain.health_view import StoreState
+from metaserver.service.health import DOWN_AFTER_SECONDS
+from metaserver.service.passes import until
+
+_log = logging.getLogger(__name__)
+
+
+class _OwnClient(AsyncMetaClient):
+    """Takes calls for the leader to this process's handlers, and never to another leader."""
+
+    def __init__(self, address: str, credential: Credential, servicer: Servicer) -> None:
+        super().__init__([address], credential)
+        self._servicer = servicer
+
+    async def call(
+        self,
+        method: str,
+        request: Any,
+        timeout: float = DEFAULT_TIMEOUT_SECONDS,  # noqa: ASYNC109
+    ) -> Any:
+        request.header.protocol_version = PROTOCOL_VERSION
+        try:
+            async with asyncio.timeout(timeout):
+                return await getattr(self._servicer, method)(request, None)
+        except TimeoutError:
+            raise CurveTimeoutError(f"{method} took more than {timeout:g} s.") from None
+
+    def _start_refreshing(self) -> None:
+        """The leader knows the list of metaservers."""
+
+
+@dataclass
+class HealthCalls(Calls):
+    _grpc_address: str
+    _servicer: Callable[[], Servicer]  # it is composed later, and includes these calls
+
+    @rpc(VIEWERS)
+    async def GetHealth(self, request: pb.GetHealthRequest, _: Any) -> pb.HealthReport:
+        try:
+            report = await self.evaluate(is_requested=True)
+        except CurveError:
+            raise
+        except Exception as error:
+            _log.exception("the health of the cluster could not be evaluated")
+            cause = f"The leader's evaluation ended with {type(error).__name__}."
+            report = report_of([unknown("the cluster", cause)])
+        return report_message(report)
+
+    async def evaluate(self, *, is_requested: bool = False) -> HealthReport:
+        """Raises CurveError if this node does not lead, and TimeoutError. Only a request waits for
+        new heartbeats and for elections in copysets, because alerts have their own delays.
+        """
+        self._replicator.require_leader()
+        since = self._meta.health.live().now if is_requested else -math.inf
+        async with asyncio.timeout(HEALTH_SECONDS - 1):
+            await until(self._replicator, lambda: self._has_evidence(since), DOWN_AFTER_SECONDS + 1)
+            async with _OwnClient(self._grpc_address, self._credential, self._servicer()) as client:
+                operation = health.survey(HEALTH_SECONDS, waits_for_elections=is_requested)
+                survey = await run_async(client, operation)
+            report = await asyncio.to_thread(diagnose, survey)
+        self._replicator.require_leader()
+        return report
+
+    def _has_evidence(self, since: float) -> bool:
+        """Whether all stores were heard after `since`, or one is known not to be up."""
+        stores = [i for i, store in self._state.chunkservers.items() if not store.is_removed]
+        try:
+            self._meta.health.check_heard(stores)
+        except UnavailableError:  # the silence may be due to this node's election or stall
+            return False
+        heard = self._meta.health.live()
+        if any(heard.state_of(each) is not StoreState.UP for each in stores):
+            return True
+        return all(heard.heartbeats[each].received_at >= since for each in stores)

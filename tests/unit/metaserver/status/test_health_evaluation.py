@@ -1,0 +1,136 @@
+"""The leader's evaluation of health: its evidence, its metrics, and followers that lag."""
+
+from copy import deepcopy
+from dataclasses import replace
+
+import httpx
+import pytest
+from harness.models.native import FakeStore
+from harness.wait import eventually_async
+from prometheus_client.parser import text_string_to_metric_families
+
+from curve_py.client import health
+from curve_py.client.calls import run_async
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health.diagnosis import unknown
+from curve_py.rules.health.findings import report_of
+from metaserver.features.status import evaluation, health_metrics, lag_watch
+from metaserver.features.status.lag_watch import Followers, Position
+
+
+@pytest.fixture(autouse=True)
+def quickly(monkeypatch):
+    monkeypatch.setattr(health_metrics, "EVALUATION_SECONDS", 0.2)
+    monkeypatch.setattr(lag_watch, "_LOOK_SECONDS", 0.1)
+
+
+@pytest.fixture(autouse=True)
+def without_corruption(monkeypatch):
+    status = FakeStore.status
+    monkeypatch.setattr(FakeStore, "status", lambda store: status(store) | {"counters": {}})
+
+
+async def codes(cluster):
+    report = await run_async(cluster.client, health.check(cluster.addresses))
+    return {each.code for each in report.findings}
+
+
+async def until_well(cluster):
+    await eventually_async(lambda: codes(cluster), holds=lambda found: not found)
+
+
+async def until_exported(cluster, number, expected):
+    """`expected` has the verdict under (), and the findings by their labels, without notices."""
+    async with httpx.AsyncClient(timeout=120) as http:
+
+        async def scrape():
+            page = (await http.get(f"http://{cluster.http[number]}/metrics")).text
+            return {
+                tuple(sample.labels.values()): sample.value
+                for family in text_string_to_metric_families(page)
+                for sample in family.samples
+                if family.name.startswith("curve_health") and sample.labels.get("severity") != "OK"
+            }
+
+        await eventually_async(scrape, holds=lambda found: found == expected)
+
+
+async def test_only_the_present_leader_exports_findings_and_only_fresh_ones(cluster, monkeypatch):
+    await cluster.ready()
+    await until_exported(cluster, 0, {(): 0})
+    await cluster.stop(2)
+    down = {(): 1, ("metaserver_down", "WARN", cluster.addresses[2]): 1}
+    await until_exported(cluster, 0, down)
+    monkeypatch.setattr(health_metrics, "STALE_SECONDS", 3600)
+    cluster.group.elect(cluster.group.nodes[1])
+    await until_exported(cluster, 1, down)
+    await until_exported(cluster, 0, {})
+    with monkeypatch.context() as broken:
+        broken.setattr(evaluation, "diagnose", lambda _: 1 / 0)
+        broken.setattr(health_metrics, "STALE_SECONDS", 1)
+        await until_exported(cluster, 1, {})
+        assert await codes(cluster) == {"health_unknown"}
+    await until_exported(cluster, 1, down)
+
+
+async def test_the_first_request_after_a_stop_is_not_ok(cluster):
+    await cluster.ready()
+    await until_well(cluster)
+    await cluster.stop(cluster.stores[2])
+    assert "chunkserver_down" in await codes(cluster)
+
+
+async def test_a_follower_that_only_its_leader_misses_is_named(cluster, monkeypatch):
+    monkeypatch.setattr(lag_watch, "LAGGING_SECONDS", 0.2)
+    monkeypatch.setattr(lag_watch, "UNREACHED_SECONDS", 0.2)
+    await cluster.ready()
+    leader = next(each for each in cluster.stores if any(map(each.leads, each.formed)))
+    follower = next(each for each in cluster.stores if each is not leader)
+    status = leader.status()
+    peer = {"store_id": follower.store_id, "lag_entries": 0, "role": "voter", "active": False}
+    next(each for each in status["copysets"] if each["role"] == "leader")["peers"] = [peer]
+    leader.status = lambda: deepcopy(status)
+    for code in ("chunkserver_cut_off", "replicas_lagging"):
+        expected = {code, "copysets_degraded", "copysets_at_risk"}
+        await eventually_async(lambda: codes(cluster), holds=expected.__eq__)
+        peer.update(active=True, lag_entries=2)
+    peer.update(lag_entries=0)
+    await until_well(cluster)
+
+
+async def test_a_volume_is_not_healthy_in_a_full_pool(cluster):
+    await cluster.ready()
+    request = pb.GetVolumeConditionsRequest(volume_ids=[(await cluster.create("v")).id])
+
+    async def word():
+        return (await cluster.call("GetVolumeConditions", request)).volumes[0].health
+
+    for store, code, expected in zip(
+        cluster.stores, ("store_full", "pool_full"), ("healthy", "full"), strict=False
+    ):
+        store.status = (store.status() | {"full": True}).copy
+        await eventually_async(lambda: codes(cluster), holds={code}.issubset)
+        assert await word() == expected
+
+
+def test_a_busy_follower_is_not_behind_but_one_that_loses_ground_is():
+    followers = Followers()
+    for now in range(1, 200, 3):
+        index = 1000 * now
+        positions = {
+            "busy": Position(index, 900),
+            "slow": Position(index, index * 9 // 10),
+            "stuck": Position(5, 1),
+            "hiccup": Position(5, 0, answers=now % 2 == 0),
+            "silent": Position(5, 0, answers=False),
+        }
+        followers.note(now, positions)
+        assert not {"busy", "hiccup"} & (followers.behind | followers.unreached)
+    assert (followers.behind, followers.unreached) == ({"slow", "stuck"}, {"silent"})
+
+
+def test_the_series_of_a_code_are_bounded():
+    report = report_of(replace(unknown("it", ""), subject=f"v{n}") for n in range(300))
+    samples = health_metrics.measure(report)[1].samples
+    assert len(samples) == health_metrics.SUBJECTS_MAX + 1
+    assert sum(each.value for each in samples) == 300

@@ -1,0 +1,190 @@
+"""Every finding has steps, and the real parser accepts each of their commands."""
+
+import ast
+import re
+import shlex
+import time
+from pathlib import Path
+
+import pytest
+import typer
+
+from curve_py.cli.tree import app
+from curve_py.client.gateway_records import GatewayList, export_info, gateway_info
+from curve_py.client.security_operations import SecurityStatus
+from curve_py.client.share_records import ShareList, share_info, share_server_info
+from curve_py.errors import UnauthenticatedError, UnavailableError
+from curve_py.proto import gateway_pb2, share_pb2
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.health import diagnosis
+from curve_py.rules.health.findings import CODES, FINDINGS_PER_CODE_MAX, report_of
+from curve_py.rules.health.messages import health_report, report_message
+from curve_py.rules.health.metaservers import not_served
+from curve_py.rules.health.survey import Survey
+
+from doctools import commands
+
+ROOT = typer.main.get_command(app)
+NOW_MS = int(1000 * time.time())
+SILENT = UnavailableError("No answer.")
+DOWN = pb.CHUNKSERVER_STATE_DOWN
+STORES = [
+    {"usage": {"full": True}, "growth_obstacle": "a partition follows"},
+    {"usage": {"capacity_bytes": 100, "used_bytes": 90}},
+    {"state": DOWN},
+    {"state": DOWN, "disk_fault": {"kind": "KIND_ERROR"}, "copy_on_write_path": "/data"},
+    {"state": DOWN, "maintenance_until_ms": NOW_MS},
+    {"state": DOWN, "endangered_count": 1},
+    {"state": pb.CHUNKSERVER_STATE_GONE},
+    {"state": pb.CHUNKSERVER_STATE_FAILED, "failure": "EIO."},
+    {"damaged_count": 2, "contradicted_count": 1, "reverted_at_ms": NOW_MS},
+    {"reverted_at_ms": NOW_MS},
+    {"unfitness": {"cause": "disk"}, "scrub_delay": {"overdue_seconds": 60}},
+    {"unfitness": {"cause": "link"}, "scrub_delay": {"overdue_seconds": 60, "running": True}},
+    {"scrub_findings": {"repairs_failed": 1, "damaged_pages": 1, "chunks_differ": 1}},
+    {"memory": {"used_bytes": 99, "limits": [{"id": 1, "free_bytes": 1}]}},
+    {
+        "capacity_bytes": 1 << 40,
+        "memory": {
+            "used_bytes": 1,
+            "needed_full_bytes": 99,
+            "limits": [{"id": 2, "free_bytes": 9}],
+        },
+    },
+]
+IDS = [bytes([number + 1]) * 16 for number in range(len(STORES))]
+
+
+def troubled_servers():
+    status = pb.ClusterStatus(metadata_reverted=True, foreign_chunkservers=["f:1"])
+    for store_id, fields in zip(IDS, STORES, strict=True):
+        usual = {"state": pb.CHUNKSERVER_STATE_UP, "server": "s", "leader_count": 1}
+        status.chunkservers.add(store_id=store_id, **usual | fields)
+    status.store_lags.add(store_id=IDS[0], unreached_count=1, behind_count=1, takes_no_orders=True)
+    status.pools.add(id=1, name="p", replica_count=1, store_ids=IDS, trash_count=1)
+    pool = status.pools.add(id=2, name="q", replica_count=3, store_ids=IDS, provisionable_bytes=0)
+    pool.copysets_forming = pool.replicas_fewest = pool.replicas_misplaced = 1
+    pool.failure_domain, pool.copysets_sharing_server = "server", 1
+    counts = status.pool_conditions.add(pool_id=2)
+    counts.copysets_degraded = counts.copysets_at_risk = counts.copysets_without_leader = 1
+    status.recovery.notes.extend(["There is no other chunkserver: add one.", "Nobody leads."])
+    status.copies.add(name="c", refusal="It is a copy.", remedy="Stop it.")
+    for suspect in pb.StallSuspect.values():
+        status.stalls.add(
+            stall={"suspect": suspect, "store_id": IDS[0], "waited_ms": suspect << 15}
+        )
+    nodes = {
+        "127.0.0.1:1": SILENT,
+        "10.0.0.1:1": SILENT,
+        "faulty:1": pb.NodeStatus(disk_fault={"kind": "KIND_ERROR"}),
+        "alone:1": pb.NodeStatus(version="9"),
+        "full:1": pb.NodeStatus(leader_node_id=IDS[0], snapshot_failure="No space."),
+    }
+    for address in nodes:
+        status.leader.members.add(grpc_address=address, is_behind=True)
+    status.leader.members.add(grpc_address="new:1", state=pb.MEMBER_STATE_JOINING)
+    return Survey(status, nodes, [pb.Task()], gaps={"the shares": "It took too long."})
+
+
+def troubled_volumes():
+    status = pb.ClusterStatus(long_migrations=["v"], leader={"log_version": 1000})
+    status.snapshots.damaged_names.append("v@s")
+    status.snapshots.damaged_count = 2
+    status.snapshots.failed_schedules.add(volume_name="v")
+    transfers = status.transfers
+    for kind in ("load", "backup"):
+        for state in ("failed", "waiting"):
+            transfers.troubled.add(id=7, kind=kind, state=state, error_kind="unauthenticated")
+    for order in ({}, {"volume": "v", "task_id": 7}, {"volume": "v", "schedule": "1h"}):
+        transfers.orphaned.orders.add(paused=bool(order), **order)
+    transfers.damaged.add(backup="v@s", url="/my backups")
+    transfers.overdue.add(volume_name="v")
+    for state in ("lagging", "split", "stopped"):
+        status.troubled_mirrors.add(name="m", state=state)
+    share = share_pb2.Share(name="s", problem="No.", report={"warning": "No.", "total_bytes": 1})
+    share.directories.add(enforce_size=True)
+    shares = ShareList((share_info(share),), (share_server_info(share_pb2.ShareServer(up=True)),))
+    exports = ({"problem": "No."}, {}, {"ready": True, "paths": [{"connected_hosts": ["h"]}, {}]})
+    gateways = GatewayList(
+        (gateway_info(gateway_pb2.Gateway(name="g", state="down")),),
+        tuple(export_info(gateway_pb2.Export(name="v", **each)) for each in exports),
+    )
+    return Survey(status, shares=shares, gateways=gateways)
+
+
+def troubled_keyring(expires_at_ms, *, managed):
+    security = SecurityStatus(
+        False, False, 1, ("s",), False, ("w",), managed, "", expires_at_ms, "h:/k"
+    )
+    return Survey(pb.ClusterStatus(chunkservers=[{"store_id": IDS[0]}]), security=security)
+
+
+@pytest.fixture(scope="module")
+def findings():
+    keyrings = troubled_keyring(1, managed=False), troubled_keyring(NOW_MS + 10**9, managed=True)
+    reports = map(diagnosis.diagnose, (troubled_servers(), troubled_volumes(), *keyrings))
+    others = (SILENT, pb.NodeStatus(), UnauthenticatedError("The secret differs."))
+    return [
+        *(each for report in reports for each in (*report.findings, *report.notices)),
+        *(not_served(SILENT, {"a:1": SILENT, "b:1": other}) for other in others),
+    ]
+
+
+def parse(words):
+    command, words = ROOT, list(words)
+    while isinstance(command, typer.core.TyperGroup):
+        command = command.get_command(typer.Context(command), words.pop(0))
+    command.make_context("curve", words)
+
+
+def test_the_examples_have_every_code(findings):
+    assert {each.code for each in findings} == CODES.keys()
+
+
+def test_each_command_is_complete_and_is_the_printed_one(findings):
+    for found in findings:
+        assert found.remedies, found
+        for step in (step for remedy in found.remedies for step in remedy.steps):
+            assert step.text[1:] in found.remedy
+            assert bool(step.argv) == (step.action == "run"), step
+            if step.argv:
+                assert f"`{shlex.join(step.argv)}`" in found.remedy
+                assert not any(re.fullmatch("[A-Z]*", word) for word in step.argv), step
+                parse(step.argv[1:])
+        for mention in re.findall("`curve (.*?)`", found.remedy):
+            assert not commands.fault(commands.CommandLine(0, tuple(shlex.split(mention)), True))
+
+
+def test_the_verbs_and_flags_of_all_branches_exist():
+    verbs = [
+        call.args[0].value
+        for path in Path(diagnosis.__file__).parent.glob("*.py")
+        for call in ast.walk(ast.parse(path.read_text()))
+        if isinstance(call, ast.Call)
+        and ast.unparse(call.func) == "run"
+        and isinstance(call.args[0], ast.Constant)
+    ]
+    assert verbs
+    for verb in verbs:
+        assert not commands.fault(commands.CommandLine(0, tuple(verb.split()), True)), verb
+
+
+def test_data_is_discarded_only_after_a_loss_or_a_decision(findings):
+    harmful = {"--lost", "--accept-loss", "delete", "purge", "delete_data", "replace_disk"}
+    harmful |= {"rescue_metaserver", "restore_metadata"}
+    for remedy in (remedy for found in findings for remedy in found.remedies):
+        if any(harmful & {step.action, *step.argv} for step in remedy.steps):
+            assert remedy.condition in ("disk_lost", "decision"), remedy
+
+
+def test_a_report_crosses_the_network_unchanged_and_is_bounded(findings):
+    report = report_of(findings)
+    assert health_report(report_message(report)) == report
+    assert len(report_of(findings[:1] * 10_000).findings) == FINDINGS_PER_CODE_MAX
+
+
+def test_a_store_that_leads_nothing_is_not_blamed_for_a_stall():
+    survey = troubled_servers()
+    assert any("That disk" in each.message for each in diagnosis.diagnose(survey).findings)
+    survey.status.chunkservers[0].leader_count = 0
+    assert not any("its leader," in each.message for each in diagnosis.diagnose(survey).findings)
