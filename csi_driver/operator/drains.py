@@ -1,105 +1,102 @@
 """Keeps one disruption budget for all servers, so that a drain is safe and comes to an end.
 
-While every replica is healthy, the budget lets one Pod go. That eviction chooses the node. From
-then on the budget is zero, and the operator exempts the other servers of a cordoned node by a
-label, if no Raft group needs them. One budget for both kinds of server keeps two drains from each
-taking what the other one needs. Blocks, and raises the Kubernetes client's errors.
+While the metaservers say that any one server may stop, the budget lets one Pod go. That eviction
+chooses the node. From then on the budget is zero. The operator takes a turn for the other servers
+of that cordoned node, and exempts them by a label. One budget for both kinds of server keeps two
+drains from each taking what the other one needs. Blocks, and raises the Kubernetes client's errors.
 """
 
 from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import Iterator, Sequence, Set
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence, Set
+from functools import partial
 
 from lightkube.resources.core_v1 import ConfigMap, Pod
 from lightkube.resources.policy_v1 import PodDisruptionBudget
 
-from csi_driver.operator.catch_up import all_copysets, can_vote
+from csi_driver.operator.catch_up import DRAIN, ROLLOUT, View, look
 from csi_driver.operator.places import Place
 from csi_driver.operator.release import COMPONENT_LABEL, INSTANCE_LABEL, Release, unless_gone
-from curve_py.errors import CurveError
+from curve_py.client.calls import run
+from curve_py.client.stops import end_turn, request_stop
+from curve_py.errors import ConflictError, CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
 
 MAY_STOP = "curve.storage/may-stop"
-_LAG_ENTRIES_MAX = 1024
-_CALL_SECONDS = 5.0
 _log = logging.getLogger(__name__)
 
-
-@dataclass(frozen=True, slots=True)
-class Group:
-    """A copyset, or the metaservers."""
-
-    size: int
-    voting: frozenset[str]  # the Pods of its replicas that are up and vote
-    healthy: frozenset[str]  # those of them that keep up, and are not in maintenance
+TakeTurn = Callable[[Set[str], Set[str]], bool]  # given a node's Pods, and all that have stopped
 
 
-def may_stop(groups: Set[Group], pods: Set[str], stopping: Set[str]) -> bool:
-    """Whether these Pods of one node can stop in addition to those in `stopping`.
-
-    A group whose majority is on that node can never spare them, so it only has to be whole
-    elsewhere. Its owner has accepted that its I/O waits for a single node.
-    """
-    for group in groups:
-        here, remaining = len(group.voting & pods), len(group.healthy - pods - stopping)
-        if here and 2 * remaining <= group.size and remaining + here < group.size:
-            return False
-    return True
-
-
-def exempt_pods(places: Sequence[Place], cordoned: Set[str], groups: Set[Group] | None) -> set[str]:
-    """`groups` is None if the metaservers have no leader."""
+def exempt_pods(places: Sequence[Place], cordoned: Set[str], ask: TakeTurn | None) -> set[str]:
+    """Those that have stopped, and those of one node. Without a leader, `ask` is None."""
     stopped = {place.name for place in places if not place.has_started}
     begun = {place.node for place in places if place.name in stopped}
-    exempt: set[str] = set()
+    exempt = stopped & {place.name for place in places if place.node in cordoned}
     for node in sorted(cordoned, key=lambda node: (node not in begun, node)):
         pods = {place.name for place in places if place.node == node}
-        if groups is None:  # only if this drain has taken the metaservers' majority
+        if ask is None:  # only if this drain has taken the metaservers' majority
             is_safe = node in begun and all(p.is_ready for p in places if p.name not in pods)
         else:
-            is_safe = may_stop(groups, pods, exempt | (stopped - pods))
-        exempt |= pods if is_safe else pods & stopped
+            is_safe = bool(pods - stopped) and ask(pods, stopped)
+        if is_safe:
+            return exempt | pods
     return exempt
 
 
+def take_turn(client: MetaClient, view: View, pods: Set[str], stopped: Set[str]) -> bool:
+    """It begins no maintenance, which would hold up rebuilds while a node is only cordoned."""
+    stopping, leaving = view.servers_in(pods), view.servers_in(stopped)
+    with contextlib.suppress(CurveError):
+        if pods & stopped:  # a rollout would wait for a Pod that cannot return to this node
+            run(client, end_turn(ROLLOUT))
+        run(client, request_stop(pb.STOP_NEED_MAJORITY, stopping, leaving=leaving, holder=DRAIN))
+        return True
+    return False
+
+
+def _can_spare_any(client: MetaClient) -> bool:
+    with contextlib.suppress(CurveError):
+        run(client, request_stop(pb.STOP_NEED_ALL, holder=DRAIN, stays_open=True))
+        return True
+    return False
+
+
 class Drains:
-    def __init__(self, release: Release, name: str, metaservers: Sequence[str]) -> None:
+    def __init__(self, release: Release, name: str) -> None:
         """`name` is that of the budget, and of the chart's ConfigMap that owns it."""
-        self._release, self._name, self._metaservers = release, name, metaservers
+        self._release, self._name = release, name
 
     def update(self, client: MetaClient, places: Sequence[Place], cordoned: Set[str]) -> None:
         places = [place for place in places if place.pod or place.node in cordoned]
-        groups: set[Group] | None = None
-        is_whole = False
-        with contextlib.suppress(CurveError):
-            status = client.call("GetClusterStatus", pb.GetClusterStatusRequest(), _CALL_SECONDS)
-            metaservers = self._metaserver_group(client)
-            is_whole = (
-                len(metaservers.healthy) == metaservers.size
-                and not status.copysets_degraded
-                and not any(each.maintenance_until_ms for each in status.chunkservers)
-                and all(place.is_ready for place in places if place.pod)
-            )
-            if cordoned and not is_whole:
-                groups = {metaservers, *_copyset_groups(client, status)}
-        self._set_budget(1 if is_whole else 0)
-        self._label(places, set() if is_whole else exempt_pods(places, cordoned, groups))
-
-    def _metaserver_group(self, client: MetaClient) -> Group:
-        healthy = set()
-        for address in self._metaservers:
+        try:
+            view = look(client)
+        except ConflictError:  # the leader knows too little yet
+            self.hold(places)
+            return
+        except CurveError:
+            self._set_budget(0)
+            self._label(places, exempt_pods(places, cordoned, None))
+            return
+        exempt: set[str] = set()
+        if all(place.is_ready for place in places if place.pod) and _can_spare_any(client):
+            self._label(places, exempt)
+            self._set_budget(1)
+        else:
+            self._set_budget(0)
+            exempt = exempt_pods(places, cordoned, partial(take_turn, client, view))
+            self._label(places, exempt)
+        if not any(place.has_started and place.name in exempt for place in places):
             with contextlib.suppress(CurveError):
-                node = client.ask(address, "GetNodeStatus", pb.GetNodeStatusRequest())
-                if (
-                    node.role in (pb.NODE_ROLE_FOLLOWER, pb.NODE_ROLE_LEADER)
-                    and node.leader_node_id
-                ):
-                    healthy.add(node.hostname)
-        return Group(len(self._metaservers), frozenset(healthy), frozenset(healthy))
+                run(client, end_turn(DRAIN))
+
+    def hold(self, places: Sequence[Place]) -> None:
+        """Allows no eviction of a running server until the next `update`."""
+        self._set_budget(0)
+        self._label([place for place in places if place.has_started], set())
 
     def _set_budget(self, unavailable_max: int) -> None:
         api, namespace = self._release.api, self._release.namespace
@@ -156,20 +153,3 @@ class Drains:
                     self._release.api.patch(Pod, place.name, patch, namespace=found.namespace)
                 if is_exempt:
                     _log.info("may be evicted", extra={"pod": place.name, "node": place.node})
-
-
-def _copyset_groups(client: MetaClient, status: pb.ClusterStatus) -> Iterator[Group]:
-    pods = {
-        each.store_id: each.hostname
-        for each in status.chunkservers
-        if each.state == pb.CHUNKSERVER_STATE_UP
-    }
-    resting = {each.store_id for each in status.chunkservers if each.maintenance_until_ms}
-    for copyset in all_copysets(client, status):
-        leader = next((r for r in copyset.replicas if r.store_id == copyset.leader_store_id), None)
-        peers = leader.report.peers if leader else ()
-        doubted = resting | {peer.store_id for peer in peers if peer.syncing or not peer.active}
-        doubted |= {r.store_id for r in copyset.replicas if r.lag_entries > _LAG_ENTRIES_MAX}
-        voting = {r.store_id: pods[r.store_id] for r in copyset.replicas if can_vote(r, pods)}
-        healthy = (pod for store_id, pod in voting.items() if store_id not in doubted)
-        yield Group(len(copyset.replicas), frozenset(voting.values()), frozenset(healthy))

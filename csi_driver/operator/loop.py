@@ -20,7 +20,6 @@ from lightkube.resources.core_v1 import PersistentVolumeClaim, Pod
 from prometheus_client import CollectorRegistry
 
 from csi_driver.operator import auto_stores, host_directories
-from csi_driver.operator.catch_up import CatchUp, NotCaughtUpError, look
 from csi_driver.operator.claim_growth import ClaimGrowth
 from csi_driver.operator.drains import Drains
 from csi_driver.operator.failover import Failover
@@ -33,7 +32,7 @@ from csi_driver.operator.rollout import next_to_restart
 from csi_driver.operator.security import Security
 from csi_driver.operator.unused_keys import delete_unused_keys
 from curve_py.access.credential import Credential
-from curve_py.errors import CurveError
+from curve_py.errors import ConflictError, CurveError
 from curve_py.host_errors import explain
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.meta_client import MetaClient
@@ -71,11 +70,10 @@ class Operator:
         self._metaservers = metaservers
         self._settings = settings
         self._nodes = Nodes(release.api)
-        self._drains = Drains(release, settings.budget, metaservers)
+        self._drains = Drains(release, settings.budget)
         self._growth = ClaimGrowth(release, settings.claim_size)
         self._security = security
         self._client: MetaClient | None = None
-        self._catch_up: CatchUp | None = None
         self._sweep_due = 0.0
         self._is_complete = False
         self._state = Health(False, "The operator is starting.")
@@ -98,16 +96,14 @@ class Operator:
     def _try_pass(self) -> Health:
         try:
             return self._pass()
-        except NotCaughtUpError as waiting:
-            return Health(False, f"Waiting: {waiting}")
+        except ConflictError as waiting:
+            problem = f"Waiting: {waiting}"
         except NotAppliedError:
             problem = "Waiting: The StatefulSets are not those of this revision of the release."
         except (CurveError, OSError) as error:
             problem = str(explain(error))
         except httpx2.HTTPError as error:
             problem = f"A call of the Kubernetes API failed: {error}"
-        if self._catch_up:
-            self._catch_up.reset()
         return Health(False, problem)
 
     def _pass(self) -> Health:
@@ -117,9 +113,8 @@ class Operator:
         if stop_predecessors(self._release, all_pods, self._settings.pod_name):
             return Health(False, "Waiting: The operator of the previous revision stops.")
         keyring = self._security.publish()
-        if self._client is None or self._catch_up is None:
+        if self._client is None:
             client = self._client = MetaClient(self._metaservers, Credential(keyring))
-            self._catch_up = CatchUp(lambda: look(client, self._metaservers))
             if self._settings.node_failover:
                 api, driver_name = self._release.api, self._founding.driver_name
                 own = MetaClient(self._metaservers, client.credential)
@@ -139,8 +134,11 @@ class Operator:
             return Health(False, "Waiting: The cluster forms when all metaservers have started.")
         if outdated or not self._is_complete:
             self._is_complete = False
-            if chosen := next_to_restart(pods, self._catch_up):
-                self._catch_up.reset()
+            if chosen := next_to_restart(pods, self._client):
+                if any(pod.is_running for pod in chosen):
+                    self._drains.hold(places_of(claims, self._release.pods()))
+                    if self._release.server_pods() != pods:  # an eviction has come first
+                        return Health(False, "Waiting: The servers' Pods have changed.")
                 self._restart(chosen)
                 return Health(False, f"Restarted {', '.join(pod.name for pod in chosen)}.")
             self._is_complete = True

@@ -1,46 +1,64 @@
 """Chooses which server Pods restart next after `helm upgrade`.
 
 The StatefulSets are OnDelete, because Kubernetes knows nothing of replicas: it would restart one
-Pod of every zone at once. Invariant: a running server is stopped only after all replicas have
-caught up, and servers that stop together share no copyset. The choice depends only on the state of
-the cluster, so an operator that restarts carries on. Pure, but for the CatchUp that it is given.
+Pod of every zone at once. Invariant: a running server is stopped only in a turn that the
+metaservers have granted, and servers that stop together share no copyset. The choice depends only
+on the state of the cluster, so an operator that restarts carries on. Blocks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence, Set
 
-from csi_driver.operator.catch_up import CatchUp, NotCaughtUpError, View
+from csi_driver.operator.catch_up import ROLLOUT, View, look
 from csi_driver.operator.release import ServerPod
+from curve_py.client.calls import run
+from curve_py.client.stops import end_turn, gather, request_stop
+from curve_py.errors import ConflictError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.stopping import stragglers
+from curve_py.service.meta_client import MetaClient
 
 
-def next_to_restart(pods: Sequence[ServerPod], catch_up: CatchUp) -> list[ServerPod]:
-    """An empty list means that the rollout is complete. Raises NotCaughtUpError."""
-    outdated = [pod for pod in pods if pod.is_outdated]
+def next_to_restart(pods: Sequence[ServerPod], client: MetaClient) -> list[ServerPod]:
+    """An empty list means that the rollout is complete. Raises CurveError while it must wait."""
     # Restarting these costs nothing, and it is how a corrected release replaces a broken one.
-    if stopped := [pod for pod in outdated if not pod.is_running]:
+    if stopped := [pod for pod in pods if pod.is_outdated and not pod.is_running]:
         return stopped
     if stopped := [pod for pod in pods if not pod.is_running]:
-        catch_up.reset()
-        raise NotCaughtUpError(f"The Pod {stopped[0].name} is not running.")
-    view = catch_up.check()
+        raise ConflictError(f"The Pod {stopped[0].name} is not running.")
+    view, evidence = look(client), run(client, gather())
+    copysets: dict[str, set[int]] = {}
+    for copyset_id, voters in evidence.voters:
+        for store_id in voters:
+            copysets.setdefault(view.pods.get(store_id, ""), set()).add(copyset_id)
+    chosen = choose(pods, view, copysets, {view.pods.get(s, "") for s in stragglers(evidence)})
+    run(client, end_turn(ROLLOUT))
+    if chosen:
+        stopping = view.servers_in(pod.name for pod in chosen)
+        run(client, request_stop(pb.STOP_NEED_ALL, stopping, holder=ROLLOUT, hand_over=True))
+    else:
+        run(client, request_stop(pb.STOP_NEED_NONE))
+    return chosen
+
+
+def choose(
+    pods: Sequence[ServerPod], view: View, copysets: Mapping[str, set[int]], straggling: Set[str]
+) -> list[ServerPod]:
     for pod in pods:
         # A new version that cannot join stops the rollout, also after its replicas were rebuilt.
-        is_absent = pod.component == "chunkserver" and pod.name not in view.copysets_by_host
-        if is_absent and not pod.is_outdated:
-            raise NotCaughtUpError(f"The chunkserver {pod.name} is not up; see its log.")
-    if outdated and view.in_maintenance:  # it may be stopped at any moment, with its whole node
-        raise NotCaughtUpError(
-            f"The chunkserver {view.in_maintenance[0]} is in maintenance, so no server restarts."
-        )
+        if pod.component == "chunkserver" and not pod.is_outdated and pod.name not in view.up:
+            raise ConflictError(f"The chunkserver {pod.name} is not up; see its log.")
+    outdated = [pod for pod in pods if pod.is_outdated]
     if metaservers := [pod for pod in outdated if pod.component == "metaserver"]:
         return [min(metaservers, key=lambda pod: pod.name == view.leading_metaserver)]
     has_zones = len({pod.zone for pod in pods if pod.component == "chunkserver"}) > 1
-    return _one_failure_domain(outdated, has_zones, view)
+    first = [pod for pod in outdated if pod.name in straggling]
+    return _one_failure_domain(first or outdated, has_zones, copysets)
 
 
 def _one_failure_domain(
-    outdated: Sequence[ServerPod], has_zones: bool, view: View
+    outdated: Sequence[ServerPod], has_zones: bool, held: Mapping[str, set[int]]
 ) -> list[ServerPod]:
     """The chunkservers of the first zone or node, as far as they share no copyset."""
     ordered = sorted(outdated, key=lambda pod: (pod.zone, pod.node, pod.name))
@@ -48,7 +66,7 @@ def _one_failure_domain(
     affected: set[int] = set()
     for pod in ordered:
         first = ordered[0]
-        copysets = view.copysets_by_host.get(pod.name, set())
+        copysets = held.get(pod.name, set())
         is_beside = pod.zone == first.zone if has_zones else pod.node == first.node
         if is_beside and affected.isdisjoint(copysets):
             chosen.append(pod)

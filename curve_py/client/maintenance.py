@@ -8,11 +8,13 @@ from collections.abc import Sequence
 from curve_py.client import operations
 from curve_py.client.calls import Operation, Pause, feature_call
 from curve_py.client.records import ChunkserverInfo, chunkserver_info, store_id_bytes
+from curve_py.client.stops import request_stop
 from curve_py.durations import parse_duration
 from curve_py.errors import ConflictError, CurveTimeoutError, InvalidError
 from curve_py.proto import meta_pb2 as pb
 
 _HAND_OVER_SECONDS = 120.0
+_SETTLE_SECONDS = 5.0  # a copyset looks unwell while its leadership moves
 _POLL_SECONDS = 0.25
 
 
@@ -24,9 +26,9 @@ def begin(
         raise InvalidError("A maintenance lasts at least a second.", "Write a time like 30m.")
     servers = yield from _change(store_ids, pb.SetMaintenanceRequest(seconds=seconds))
     if wait:
-        yield from _check_majorities(servers)
+        yield from _check_again(servers)
         servers = yield from _await_hand_over({each.store_id for each in servers})
-        yield from _check_majorities(servers)
+        yield from _check_again(servers)
     return servers
 
 
@@ -43,18 +45,16 @@ def _change(
     return [chunkserver_info(each) for each in answer.chunkservers if each.store_id in wanted]
 
 
-def _check_majorities(servers: Sequence[ChunkserverInfo]) -> Operation[None]:
-    """The metaservers check only when a maintenance begins. Another store may have failed since."""
-    stopping = {each.store_id for each in servers if each.state == "up"}
-    for copyset in (yield from operations.copysets(0)):
-        voters = [each for each in copyset.replicas if each.role != "learner"]
-        others = [each for each in voters if each.store_id not in stopping]
-        if len(others) < len(voters) and 2 * sum(r.state == "up" for r in others) <= len(voters):
-            raise ConflictError(
-                "The maintenance is in force, but stopping now would stop the I/O of copyset "
-                f"{copyset.name}, because another of its replicas is not up.",
-                "See `curve health`, then repeat the command.",
-            )
+def _check_again(servers: Sequence[ChunkserverInfo]) -> Operation[None]:
+    """Another store may have failed since the maintenance began."""
+    stopping = {store_id_bytes(each.store_id) for each in servers if each.state == "up"}
+    try:
+        yield from request_stop(pb.STOP_NEED_IO, stopping, patience_seconds=_SETTLE_SECONDS)
+    except ConflictError as error:
+        raise ConflictError(
+            f"The maintenance is in force, but do not stop yet. {error.message}",
+            "See `curve health`, then repeat the command.",
+        ) from None
 
 
 def _await_hand_over(store_ids: set[str]) -> Operation[list[ChunkserverInfo]]:

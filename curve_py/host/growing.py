@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import contextlib
 import shutil
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from curve_py.client import ChunkserverInfo
+from curve_py.client.calls import run
+from curve_py.client.records import store_id_bytes
+from curve_py.client.stops import end_turn, request_stop
 from curve_py.errors import ConflictError, InvalidError
 from curve_py.features import GUARDS
 from curve_py.host import own_disks
@@ -23,13 +24,13 @@ from curve_py.host.partitions import device_bytes, extend_data_partition, sysfs_
 from curve_py.host.record import DiskRecord
 from curve_py.host.retiring import settled_stores
 from curve_py.host.settings_files import set_key
+from curve_py.proto.meta_pb2 import STOP_NEED_MAJORITY
 from curve_py.signatures import read_store
 from curve_py.sizes import format_size
 from curve_py.user_files import read_toml
 
 _MIB = 1024**2
 _STEP_BYTES_MIN = 4 * _MIB  # less is the rounding of a partition table
-_MAINTENANCE = "10m"
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +48,7 @@ def grow_disk(host: Host, disk: DiskRecord, size_bytes: int | None) -> Growth:
     had_bytes = _store_bytes(data, disk)
     to_bytes = _possible_bytes(host, disk, data, had_bytes, size_bytes)
     if to_bytes < had_bytes + _STEP_BYTES_MIN:
-        _end_standing_by(host, disk)
+        run(host.cluster.client, end_turn(_holder(host, disk)))  # of an interrupted command
         return Growth(disk.service, had_bytes, had_bytes)
     host.cluster.enable_feature(GUARDS.name)
     with _standing_by(host, disk):
@@ -112,40 +113,31 @@ def _possible_bytes(
 
 @contextlib.contextmanager
 def _standing_by(host: Host, disk: DiskRecord) -> Iterator[None]:
-    """Moves the leadership away for the time of a restart."""
-    others = [s for s in settled_stores(host.cluster) if s.life != "removed"]
+    """Takes the turn, and moves the leadership away for the time of a restart."""
+    settled_stores(host.cluster)
     store = own_disks.store_of(host, disk)
     try:
         if host.services.uses_systemd and store and store.state == "up":
-            disk.is_standing_by |= not store.maintenance_until_ms  # the operator's own one stays
-            host.save()
-            _begin_maintenance(host, store, others)
+            host.note(f"Waiting until the cluster can spare {disk.service}.")
+            request = request_stop(
+                STOP_NEED_MAJORITY,
+                {store_id_bytes(store.store_id)},
+                holder=_holder(host, disk),
+                hand_over=True,
+                patience_seconds=WAIT_SECONDS,
+            )
+            run(host.cluster.client, request)
+            if any(pool.replicas_fewest < 3 for pool in host.cluster.pools()):
+                host.note(
+                    "A pool has fewer than three replicas, so its I/O waits during the restart."
+                )
         yield
     finally:
-        _end_standing_by(host, disk)
+        run(host.cluster.client, end_turn(_holder(host, disk)))
 
 
-def _begin_maintenance(host: Host, store: ChunkserverInfo, others: list[ChunkserverInfo]) -> None:
-    try:
-        if not store.maintenance_until_ms:
-            host.cluster.begin_maintenance([store.store_id], _MAINTENANCE)
-    except ConflictError:
-        has_few = any(pool.replicas_fewest < 3 for pool in host.cluster.pools())
-        if not has_few or any(each.state != "up" for each in others):
-            raise
-        host.note("A pool has fewer than three replicas, so its I/O waits during the restart.")
-
-
-def _end_standing_by(host: Host, disk: DiskRecord) -> None:
-    """The next disk's turn must not come while the replicas of this one are behind."""
-    if not (disk.is_standing_by and (store := own_disks.store_of(host, disk))):
-        return
-    deadline = time.monotonic() + WAIT_SECONDS
-    while _is_catching_up(host, store) and time.monotonic() < deadline:
-        time.sleep(0.5)
-    host.cluster.end_maintenance([store.store_id])
-    disk.is_standing_by = False
-    host.save()
+def _holder(host: Host, disk: DiskRecord) -> str:
+    return f"the growth of {disk.service} on {host.record.name}"
 
 
 def _restart(host: Host, disk: DiskRecord) -> str:
@@ -160,12 +152,3 @@ def _restart(host: Host, disk: DiskRecord) -> str:
     host.wait_for(disk.service, is_restarted)
     store = own_disks.store_of(host, disk)
     return store.growth_obstacle if store else ""
-
-
-def _is_catching_up(host: Host, store: ChunkserverInfo) -> bool:
-    return any(
-        replica.state != "up" or replica.role not in ("leader", "follower")
-        for copyset in host.cluster.copysets()
-        for replica in copyset.replicas
-        if replica.store_id == store.store_id
-    )

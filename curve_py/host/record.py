@@ -27,7 +27,6 @@ class DiskRecord(BaseModel):
     store_count: int = 1  # for which a whole disk is divided
     position: int = 0  # of this store's two partitions among those of the others
     initialized: bool = False
-    is_standing_by: bool = False  # `curve disk grow` has begun a maintenance, and is to end it
     taken_back: str = ""  # the id of the store that was on it already; it is never formatted
 
     @property

@@ -3,9 +3,10 @@
 The command reaches its own host directly, and the others through their node agents. A host of an
 earlier release takes no orders, so the command waits until that host has run it too.
 
-Invariants: a service is restarted only while the cluster can spare it. Every command takes the
-steps in one fixed order, and passes a step only when that service is current and ready. Several
-commands at once therefore need no lock, and an interrupted one can be repeated. Blocks.
+Invariants: a server is restarted only in a turn that the leader has granted. The turn is named
+after the service, so any command can finish the step of an interrupted one. Every command passes a
+step only when that service is current and ready. Their fixed order keeps several commands apart
+under a leader that is too old to grant turns. Blocks.
 """
 
 from __future__ import annotations
@@ -17,16 +18,21 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from curve_py.client import Cluster
+from curve_py.client.calls import run
+from curve_py.client.stops import end_turn, gather, request_stop
 from curve_py.errors import (
+    ConflictError,
     CurveError,
     CurveTimeoutError,
     ForbiddenError,
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.host.layout import METASERVER_PORTS, chunkserver_ports
 from curve_py.host.restarting import HostServices, kind_of
 from curve_py.proto import host_pb2 as pb
 from curve_py.proto import meta_pb2
+from curve_py.rules.stopping import Server, stragglers
 from curve_py.version import VERSION
 from curve_py.volume_map import split_address
 
@@ -83,7 +89,7 @@ class Upgrade:
                 self._renew(host, kind)
         for host in sorted(stores.difference(self._hosts())):
             self.outcome.left.append(f"The agent of {host} takes no orders. Run the command there.")
-        self._wait(partial(self._why_not_spare, "chunkserver"))
+        self._wait(partial(self._why_unsettled, "chunkserver"))
         running = (each for each in self.cluster.chunkservers() if each.state == "up")
         for host, version in sorted({(each.server, each.version) for each in running}):
             if version != VERSION:
@@ -112,11 +118,13 @@ class Upgrade:
         """Returns when the host's services of this kind are current and ready, or must be left."""
         self._wait(partial(self._next_of, host, kind))
 
-    def _next_of(self, host: str, kind: str) -> str:
+    def _next_of(self, host: str, kind: str, only: str = "") -> str:
         """Begins the next restart if that is safe. Returns what it waits for, or ""."""
         services = [each for each in self._order(host).services if kind_of(each.name) == kind]
+        services = [each for each in services if only in ("", each.name)]
         for service in sorted(services, key=lambda each: each.name):
             called = f"{service.name} on {host}"
+            is_server = kind in ("metaserver", "chunkserver")
             if service.stopped or service.obstacle:
                 sentence = f"The {called} was not restarted. {service.obstacle}"
                 if service.obstacle and sentence not in self.outcome.left:
@@ -124,7 +132,12 @@ class Upgrade:
             elif service.outdated and called in self.outcome.restarted and service.ready:
                 return f"The {called} is still outdated. Check which program its unit starts."
             elif service.outdated:
-                if cause := self._why_not_spare(kind):
+                cause = (
+                    self._take_turn(host, service.name) if is_server else self._why_unsettled(kind)
+                )
+                if cause:
+                    if kind == "chunkserver" and not only:
+                        self._renew_stragglers()
                     return f"The {called} cannot be spared yet. {cause}"
                 self.note(f"Restarting the {called}.")
                 with contextlib.suppress(UnavailableError):  # an agent cannot report its own end
@@ -133,21 +146,57 @@ class Upgrade:
                 return f"The {called} is restarting."
             elif not service.ready:
                 return f"The {called} is not ready. See its log there: journalctl -u 'curve-*'"
+            if is_server:
+                run(self.cluster.client, end_turn(_holder(host, service.name)))
         return ""
 
-    def _why_not_spare(self, kind: str) -> str:
+    def _renew_stragglers(self) -> None:
+        """Restarts the outdated chunkservers that hold the next one up, ahead of the order."""
+        evidence = run(self.cluster.client, gather())
+        found = stragglers(evidence)
+        hosts = {store.server for store in evidence.stores.values() if store.store_id in found}
+        for host in sorted(hosts.intersection(self._hosts())):
+            for service in self._order(host).services:
+                if (
+                    service.outdated
+                    and kind_of(service.name) == "chunkserver"
+                    and found & self._servers_of(host, service.name)
+                    and not self._take_turn(host, service.name)
+                ):
+                    self._wait(partial(self._next_of, host, "chunkserver", service.name))
+
+    def _take_turn(self, host: str, service: str) -> str:
+        """Returns why the server may not stop, or ""."""
+        stopping, holder = self._servers_of(host, service), _holder(host, service)
+        request = request_stop(meta_pb2.STOP_NEED_ALL, stopping, holder=holder, hand_over=True)
+        try:
+            run(self.cluster.client, request)
+        except ConflictError as refusal:
+            return refusal.message
+        return ""
+
+    def _servers_of(self, host: str, service: str) -> set[Server]:
+        """Empty if its usual address does not identify it. The turn is then for any one server."""
+        status = self.cluster.client.call("GetClusterStatus", meta_pb2.GetClusterStatusRequest())
+        ip = self._hosts().get(host)
+        if service == "metaserver":
+            place = ip, METASERVER_PORTS["grpc_listen"]
+            addresses = filter(None, (member.grpc_address for member in status.leader.members))
+            return {address for address in addresses if split_address(address) == place}
+        place = ip, chunkserver_ports(int(service.rpartition("-")[2]))["data_listen"]
+        there = [
+            store.store_id
+            for store in status.chunkservers
+            if split_address(store.data_address) == place
+            and store.life != meta_pb2.CHUNKSERVER_LIFE_REMOVED
+        ]
+        return set(there if len(there) == 1 else ())
+
+    def _why_unsettled(self, kind: str) -> str:
         if kind == "agent":  # its successor must attach the volumes again, which needs an answer
             self.cluster.client.call("GetClusterInfo", meta_pb2.GetClusterInfoRequest())
             return ""
-        members = self.cluster.membership().list().members
-        if down := [each.grpc_address for each in members if not each.is_up]:
-            return f"The metaserver {down[0]} is down."
-        status = self.cluster.status()
-        if kind == "metaserver":
-            unready = [m for m in status.metaservers if m.state not in ("leader", "follower")]
-            return f"The metaserver {unready[0].grpc_address} is catching up." if unready else ""
-        if status.copysets_degraded:
-            return f"{status.copysets_degraded} copysets are degraded. See: curve health"
+        run(self.cluster.client, request_stop(meta_pb2.STOP_NEED_NONE))
         findings = self.cluster.health().findings if _LATER_KINDS[kind] else ()
         return next((each.message for each in findings if each.code in _LATER_KINDS[kind]), "")
 
@@ -195,6 +244,10 @@ class Upgrade:
 
 class _StuckError(CurveTimeoutError):
     """A step has waited for too long."""
+
+
+def _holder(host: str, service: str) -> str:
+    return f"the upgrade of {service} on {host}"
 
 
 def _run_there(host: str) -> str:

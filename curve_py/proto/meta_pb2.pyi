@@ -51,6 +51,14 @@ class ChunkserverLife(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     CHUNKSERVER_LIFE_DRAINING: _ClassVar[ChunkserverLife]
     CHUNKSERVER_LIFE_REMOVED: _ClassVar[ChunkserverLife]
 
+class StopNeed(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    STOP_NEED_UNSPECIFIED: _ClassVar[StopNeed]
+    STOP_NEED_IO: _ClassVar[StopNeed]
+    STOP_NEED_MAJORITY: _ClassVar[StopNeed]
+    STOP_NEED_ALL: _ClassVar[StopNeed]
+    STOP_NEED_NONE: _ClassVar[StopNeed]
+
 class PoolState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     POOL_STATE_UNSPECIFIED: _ClassVar[PoolState]
@@ -123,6 +131,11 @@ CHUNKSERVER_LIFE_UNSPECIFIED: ChunkserverLife
 CHUNKSERVER_LIFE_IN_SERVICE: ChunkserverLife
 CHUNKSERVER_LIFE_DRAINING: ChunkserverLife
 CHUNKSERVER_LIFE_REMOVED: ChunkserverLife
+STOP_NEED_UNSPECIFIED: StopNeed
+STOP_NEED_IO: StopNeed
+STOP_NEED_MAJORITY: StopNeed
+STOP_NEED_ALL: StopNeed
+STOP_NEED_NONE: StopNeed
 POOL_STATE_UNSPECIFIED: PoolState
 POOL_STATE_FORMING: PoolState
 POOL_STATE_READY: PoolState
@@ -445,6 +458,46 @@ class Chunkserver(_message.Message):
     disk_fault: _common_pb2.DiskFault
     copy_on_write_path: str
     def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ..., reverted_at_ms: _Optional[int] = ..., contradicted_count: _Optional[int] = ..., endangered_count: _Optional[int] = ..., memory: _Optional[_Union[_common_pb2.StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[_common_pb2.ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[_common_pb2.Unfitness, _Mapping]] = ..., growth_obstacle: _Optional[str] = ..., shared_disk: _Optional[str] = ..., disk_fault: _Optional[_Union[_common_pb2.DiskFault, _Mapping]] = ..., copy_on_write_path: _Optional[str] = ...) -> None: ...
+
+class Servers(_message.Message):
+    __slots__ = ("store_ids", "metaservers")
+    STORE_IDS_FIELD_NUMBER: _ClassVar[int]
+    METASERVERS_FIELD_NUMBER: _ClassVar[int]
+    store_ids: _containers.RepeatedScalarFieldContainer[bytes]
+    metaservers: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, store_ids: _Optional[_Iterable[bytes]] = ..., metaservers: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class RequestStopRequest(_message.Message):
+    __slots__ = ("header", "need", "stopping", "leaving", "holder", "hand_over", "stays_open")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NEED_FIELD_NUMBER: _ClassVar[int]
+    STOPPING_FIELD_NUMBER: _ClassVar[int]
+    LEAVING_FIELD_NUMBER: _ClassVar[int]
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    HAND_OVER_FIELD_NUMBER: _ClassVar[int]
+    STAYS_OPEN_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    need: StopNeed
+    stopping: Servers
+    leaving: Servers
+    holder: str
+    hand_over: bool
+    stays_open: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., need: _Optional[_Union[StopNeed, str]] = ..., stopping: _Optional[_Union[Servers, _Mapping]] = ..., leaving: _Optional[_Union[Servers, _Mapping]] = ..., holder: _Optional[str] = ..., hand_over: _Optional[bool] = ..., stays_open: _Optional[bool] = ...) -> None: ...
+
+class RequestStopResponse(_message.Message):
+    __slots__ = ("leader_count",)
+    LEADER_COUNT_FIELD_NUMBER: _ClassVar[int]
+    leader_count: int
+    def __init__(self, leader_count: _Optional[int] = ...) -> None: ...
+
+class EndTurnRequest(_message.Message):
+    __slots__ = ("header", "holder")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    HOLDER_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    holder: str
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., holder: _Optional[str] = ...) -> None: ...
 
 class SetMaintenanceRequest(_message.Message):
     __slots__ = ("header", "store_ids", "off", "seconds")

@@ -121,6 +121,16 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.SetMaintenanceRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.ListChunkserversResponse.FromString,
                 _registered_method=True)
+        self.RequestStop = channel.unary_unary(
+                '/curve.v1.MetaService/RequestStop',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.RequestStopRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.RequestStopResponse.FromString,
+                _registered_method=True)
+        self.EndTurn = channel.unary_unary(
+                '/curve.v1.MetaService/EndTurn',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.EndTurnRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
         self.ListTasks = channel.unary_unary(
                 '/curve.v1.MetaService/ListTasks',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.ListTasksRequest.SerializeToString,
@@ -675,6 +685,20 @@ class MetaServiceServicer:
     def SetMaintenance(self, request, context):
         """Begins, extends or ends the maintenance of all these chunkservers, or of none. Answered once committed; a chunkserver
         may be stopped when ListChunkservers shows leader_count 0. CONFLICT: stopping them would stop I/O.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RequestStop(self, request, context):
+        """May these servers stop now? Since version 0.4.0. CONFLICT: the cluster needs them, or another holder has the turn.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def EndTurn(self, request, context):
+        """Ends the holder's turn and the maintenance that belongs to it. It is no error if the holder has none.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1375,6 +1399,16 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.SetMaintenance,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.SetMaintenanceRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.ListChunkserversResponse.SerializeToString,
+            ),
+            'RequestStop': grpc.unary_unary_rpc_method_handler(
+                    servicer.RequestStop,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.RequestStopRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.RequestStopResponse.SerializeToString,
+            ),
+            'EndTurn': grpc.unary_unary_rpc_method_handler(
+                    servicer.EndTurn,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.EndTurnRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
             'ListTasks': grpc.unary_unary_rpc_method_handler(
                     servicer.ListTasks,
@@ -2237,6 +2271,60 @@ class MetaService:
             '/curve.v1.MetaService/SetMaintenance',
             curve__py_dot_proto_dot_meta__pb2.SetMaintenanceRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.ListChunkserversResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RequestStop(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/RequestStop',
+            curve__py_dot_proto_dot_meta__pb2.RequestStopRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.RequestStopResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def EndTurn(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/EndTurn',
+            curve__py_dot_proto_dot_meta__pb2.EndTurnRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -63,6 +63,7 @@ _LONG_METHODS = frozenset(
         "EnableFeature",
         "OrderHost",
         "ReadMetadata",
+        "RequestStop",
         "RestoreMetadata",
         "StepMirror",
         "TakeHostOrder",

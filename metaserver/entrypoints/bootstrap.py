@@ -221,6 +221,7 @@ def assemble(
         health_metrics.while_leading,
     ]
     base = meta, credential
+    maintenance = Maintenance(meta, partial(log_version.ask_statuses, listed.members, credential))
     inspections, hear = Inspections(replicator, gateway, health), restore.surveyor.hear
     exports, tasks, keys = (
         GatewayCalls(*base, gateways),
@@ -252,7 +253,7 @@ def assemble(
         CloneCalls(*base, clones, shares, notes),
         MirrorCalls(*base, sightings, taker, shares),
         MirrorStepCalls(*base, sightings, taker),
-        ChunkserverCalls(*base, marks, foreign_stores, Maintenance(meta), inspections, hear),
+        ChunkserverCalls(*base, marks, foreign_stores, maintenance, inspections, hear),
         PoolCalls(*base, pools, Headroom(replicator, gateway, health)),
         ReplicaCalls(*base, journal, write_offs, workers),
         SecurityCalls(*base, security),

@@ -62,7 +62,7 @@ RPCS = {
     "A": """CreatePool GrowPool UpdatePool DeletePool RecoverCopysets StartEvents DrainChunkserver
         RemoveChunkserver SetMaintenance RemoveGateway ChangeMetaservers ScheduleMetadata
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken
-        EnableFeature AdoptBackups OrderHost ListHosts""",
+        EnableFeature AdoptBackups OrderHost ListHosts RequestStop EndTurn""",
     "": """RegisterChunkserver Heartbeat ReportDiskFault ReportMisses RecordRefusal GetKeyringState
         InstallKeyring AdmitNode""",
 }

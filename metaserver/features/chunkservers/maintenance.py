@@ -1,94 +1,157 @@
-"""Refuses a maintenance that would stop I/O, and ends one whose time is over.
+"""Grants maintenances and turns by the rule of curve_py/rules/stopping.py, and lets them expire.
 
-The check goes by what the heartbeats say of the other replicas, and runs in a worker thread on
-copies. The scheduler moves the leadership away. Thread: the asyncio loop.
+Invariant: each grant is judged after all earlier ones are committed. The rule runs in a worker
+thread on copies. The scheduler moves the leadership away. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Set
+import time
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence, Set
 
-from curve_py.proto import common_pb2 as pb
+from curve_py.errors import ConflictError, CurveError, NotFoundError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.stopping import Evidence, Server, check_stop
 from metaserver.domain.health_view import StoreState
-from metaserver.domain.results import RefusedError
 from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.commands.lives import need_chunkserver
 from metaserver.features.chunkservers.commands.maintenance import (
     ExpireMaintenance,
     SetMaintenance,
-    check_majority,
     entering,
 )
+from metaserver.features.chunkservers.convert import chunkserver_message
+from metaserver.features.chunkservers.turns import Turn, begin_turn, end_turn, present_turn
 from metaserver.features.replicas.records import MoveStep
 from metaserver.service.health import Health, Heard
-from metaserver.service.metaserver import Metaserver, error_of, now_ms
+from metaserver.service.metaserver import Metaserver, now_ms
 from metaserver.service.passes import Pace, on_change, repeat
 from metaserver.service.replicator import Replicator
 
-LAG_ENTRIES_MAX = 1024  # a follower under load is always behind by the writes in flight
 _LOOK_AGAIN_SECONDS = 1.2  # more than the interval of heartbeats
+_OPEN_SECONDS = 10.0  # by then the holder of an open answer has asked again
+_POLL_SECONDS = 0.1
+
+Nodes = Mapping[str, pb.NodeStatus | CurveError]
 
 
 class Maintenance:
-    """One per process."""
+    """One per process. Its methods raise CurveError."""
 
-    def __init__(self, metaserver: Metaserver) -> None:
+    def __init__(self, metaserver: Metaserver, ask_nodes: Callable[[], Awaitable[Nodes]]) -> None:
         self._meta = metaserver
-        self._turn = asyncio.Lock()  # each check sees the requests before it
+        self._ask_nodes = ask_nodes
+        self._granting = asyncio.Lock()
+        self._open_until = 0.0
 
     async def set(self, command: SetMaintenance) -> None:
-        """Commits the command. Raises CurveError."""
+        """Begins, extends or ends a person's maintenance."""
         try:
             await self._try(command)
-        except RefusedError:
+        except ConflictError:
             # A report from the middle of a change of leader shows followers as inactive.
             await asyncio.sleep(_LOOK_AGAIN_SECONDS)
-            try:
-                await self._try(command)
-            except RefusedError as error:
-                raise error_of(error.refusal) from None
+            await self._try(command)
 
     async def _try(self, command: SetMaintenance) -> None:
-        async with self._turn:
-            state, health = await self._meta.replicator.read_barrier(), self._meta.health
+        async with self._granting:
+            state = await self._meta.replicator.read_barrier()
             stopping = entering(state.chunkservers, command)
             if stopping and command.request_id not in state.remembered:
-                health.check_heard(state.chunkservers)
-                await asyncio.to_thread(check_stop, Tables.of(state), health.heard(), stopping)
+                servers = pb.Servers(store_ids=stopping)
+                await self._judge(pb.RequestStopRequest(need=pb.STOP_NEED_IO, stopping=servers), {})
             await self._meta.change(command)
 
+    async def request_stop(self, request: pb.RequestStopRequest) -> int:
+        """Returns the number of copysets that the stores have yet to hand over."""
+        replicator, health = self._meta.replicator, self._meta.health
+        await self._turn_for(request)
+        if request.need == pb.STOP_NEED_IO:
+            await asyncio.sleep(self._open_until - time.monotonic())
+        if not request.stays_open:
+            await self._hear_all_again()
+        nodes = await self._ask_nodes()
+        if unknown := {*request.stopping.metaservers} - nodes.keys():
+            raise NotFoundError(
+                f"No metaserver has the address {min(unknown)!r:.80}.", "See: curve metaserver list"
+            )
+        stores = [need_chunkserver(replicator.state, i) for i in request.stopping.store_ids]
+        async with self._granting:
+            await self._judge(request, nodes)
+            if request.stays_open:
+                self._open_until = time.monotonic() + _OPEN_SECONDS
+            elif request.holder:
+                addresses = {*request.stopping.metaservers, *(s.data_address for s in stores)}
+                up = (s.store_id for s in stores if health.state_of(s.store_id) is StoreState.UP)
+                resting = frozenset(up if request.hand_over else ())
+                await begin_turn(replicator, request.holder, addresses, resting)
+        handing = present_turn(replicator.state).resting if request.hand_over else ()
+        return sum(
+            chunkserver_message(health, s, 0).leader_count for s in stores if s.store_id in handing
+        )
 
-def check_stop(tables: Tables, heard: Heard, stopping: Set[bytes]) -> None:
-    """Raises RefusedError if a copyset of these stores has no serving majority without them."""
+    async def end_turn(self, holder: str) -> None:
+        async with self._granting:
+            await end_turn(self._meta.replicator, holder)
+
+    async def _turn_for(self, request: pb.RequestStopRequest) -> Turn:
+        turn = present_turn(await self._meta.replicator.read_barrier())
+        if request.holder and turn.holder not in ("", request.holder):
+            raise ConflictError(
+                f"It is the turn of {turn.holder}.",
+                "Wait until that has finished. If it was interrupted, repeat it, or wait "
+                f"{(turn.until_ms - now_ms()) // 1000} s until its turn expires.",
+            )
+        return turn
+
+    async def _hear_all_again(self) -> None:
+        """A chunkserver that has just died counts as up for 5 s, which bounds this wait."""
+        health = self._meta.health
+        for store_id, last in health.heard().heartbeats.items():
+            while health.heartbeat(store_id) is last and health.state_of(store_id) is StoreState.UP:  # noqa: ASYNC110
+                await asyncio.sleep(_POLL_SECONDS)
+
+    async def _judge(self, request: pb.RequestStopRequest, nodes: Nodes) -> None:
+        turn = await self._turn_for(request)
+        state, health = self._meta.replicator.state, self._meta.health
+        health.check_heard(state.chunkservers)
+        stores = {i: chunkserver_message(health, each, 0) for i, each in state.chunkservers.items()}
+        stopping, leaving = _servers(request.stopping), _servers(request.leaving)
+        if request.holder:  # it has finished with the servers of its earlier request
+            for store_id in turn.resting:
+                stores[store_id].maintenance_until_ms = 0
+        elif request.need != pb.STOP_NEED_NONE:
+            leaving |= {i for i, store in stores.items() if turn.covers(store.data_address)}
+            leaving |= {*filter(turn.covers, nodes)}
+        tables, heard = Tables.of(state), health.heard()
+        await asyncio.to_thread(
+            lambda: check_stop(
+                _evidence(tables, heard, stores, nodes), request.need, stopping, leaving
+            )
+        )
+
+
+def _servers(message: pb.Servers) -> Set[Server]:
+    return {*message.store_ids, *message.metaservers}
+
+
+def _evidence(
+    tables: Tables, heard: Heard, stores: Mapping[bytes, pb.Chunkserver], nodes: Nodes
+) -> Evidence:
+    reports = {store_id: heartbeat.replicas for store_id, heartbeat in heard.heartbeats.items()}
+    return Evidence(stores, reports, list(voters_of(tables)), nodes)
+
+
+def voters_of(tables: Tables) -> Iterator[tuple[int, Sequence[bytes]]]:
     for copyset_id, copyset in tables.copysets.items():
-        configurations = [copyset.replicas]
         move = tables.moves.get(copyset_id)
-        if move is not None and move.step is MoveStep.REMOVE:  # the target votes already
-            joint = (*copyset.replicas, move.target)
-            configurations = [joint, tuple(store for store in joint if store != move.source)]
-        for store_ids in configurations:
-            if not stopping.isdisjoint(store_ids):
-                voters = [tables.chunkservers[store_id] for store_id in store_ids]
-                troubles = {i: _trouble(heard, copyset_id, i) for i in store_ids}
-                pool = tables.pools[copyset_id >> 32]
-                check_majority(pool, copyset_id, voters, stopping, troubles)
-
-
-def _trouble(heard: Heard, copyset_id: int, store_id: bytes) -> str:
-    """Why the replica could not acknowledge writes now; empty if it could."""
-    if heard.state_of(store_id) is not StoreState.UP:
-        return "is down"
-    own = heard.report_of(store_id, copyset_id)
-    if own is None or own.damaged or own.role == pb.REPLICA_ROLE_SYNCING:
-        return "is catching up"
-    if heard.heartbeats[store_id].report.usage.full:
-        return "is full"
-    leader = heard.leader_of(copyset_id)
-    led = heard.report_of(leader[1], copyset_id) if leader else None
-    peer = next((each for each in led.peers if each.store_id == store_id), None) if led else None
-    if peer and not peer.active:
-        return "does not answer the copyset's leader"
-    return "is catching up" if peer and (peer.syncing or peer.lag_entries > LAG_ENTRIES_MAX) else ""
+        if move is None or move.step is not MoveStep.REMOVE:
+            yield copyset_id, copyset.replicas
+        else:  # the target, if the move has one, votes already
+            joint = [store for store in (*copyset.replicas, move.target) if store]
+            yield copyset_id, joint
+            yield copyset_id, [store for store in joint if store != move.source]
 
 
 async def follow_maintenance(replicator: Replicator, health: Health) -> None:

@@ -39,6 +39,7 @@ from metaserver.features.chunkservers.inspections import Inspections
 from metaserver.features.chunkservers.maintenance import Maintenance
 from metaserver.features.chunkservers.marks import StoreMarks
 from metaserver.features.chunkservers.records import Chunkserver
+from metaserver.features.events.records import TEXT_CHARACTERS_MAX
 from metaserver.service.health import ReportOrder
 from metaserver.service.metaserver import now_ms
 
@@ -266,6 +267,23 @@ class ChunkserverCalls(Calls):
         await self._maintenance.set(SetMaintenance(request_id, store_ids, until_ms))
         by_id = {c.store_id: c for c in chunkserver_messages(self._state, self._meta.health)}
         return pb.ListChunkserversResponse(chunkservers=[by_id[i] for i in store_ids])
+
+    @rpc(CLUSTER_ADMINS)
+    async def RequestStop(self, request: pb.RequestStopRequest, _: Any) -> pb.RequestStopResponse:
+        if not pb.STOP_NEED_IO <= request.need <= pb.STOP_NEED_NONE:
+            raise InvalidError("The request does not say what must remain.", "Set `need`.")
+        if len(request.stopping.store_ids) > limits.MAINTENANCE_STORES_MAX:
+            raise InvalidError(f"Name at most {limits.MAINTENANCE_STORES_MAX} chunkservers.")
+        if len(request.holder) > TEXT_CHARACTERS_MAX:
+            raise InvalidError(f"A holder's name has at most {TEXT_CHARACTERS_MAX} characters.")
+        if request.need == pb.STOP_NEED_NONE and (request.holder or request.stopping.ByteSize()):
+            raise InvalidError("STOP_NEED_NONE permits no stop.", "Name no server and no holder.")
+        return pb.RequestStopResponse(leader_count=await self._maintenance.request_stop(request))
+
+    @rpc(CLUSTER_ADMINS)
+    async def EndTurn(self, request: pb.EndTurnRequest, _: Any) -> Empty:
+        await self._maintenance.end_turn(request.holder)
+        return Empty()
 
     @rpc(to(*VIEWERS, when=scrub_status))
     async def ScrubStores(self, request: pb.ScrubStoresRequest, _: Any) -> pb.ScrubStoresResponse:

@@ -15,6 +15,7 @@ from curve_py.types import EventKind
 
 EVENTS_PER_KIND_MAX = 5000
 TEXT_CHARACTERS_MAX = 400
+TURN_BEGIN, TURN_END = "turn.begin", "turn.end"  # actions (chunkservers/turns.py)
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +42,7 @@ class EventTable:
     def __init__(self) -> None:
         self._by_kind = {kind: deque[Event](maxlen=EVENTS_PER_KIND_MAX) for kind in EventKind}
         self.last: Event | None = None
+        self.last_turn: Event | None = None  # is kept however many events follow
 
     @property
     def is_recording(self) -> bool:
@@ -53,11 +55,16 @@ class EventTable:
     def put(self, event: Event) -> None:
         """For an event that has its id. Those of one kind must come in order."""
         self._by_kind[event.kind].append(event)
+        if event.action in (TURN_BEGIN, TURN_END):
+            self.last_turn = event
         if self.last is None or event.event_id > self.last.event_id:
             self.last = event
 
     def copy_all(self) -> list[Event]:
-        return [event for events in self._by_kind.values() for event in events]
+        kept = [event for events in self._by_kind.values() for event in events]
+        if (turn := self.last_turn) and turn.event_id < self._by_kind[turn.kind][0].event_id:
+            return [turn, *kept]
+        return kept
 
     def newest_first(self, kind: EventKind | None = None) -> Iterator[Event]:
         """Later changes of the table do not affect the iterator."""

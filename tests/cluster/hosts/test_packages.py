@@ -126,8 +126,12 @@ def test_a_mounted_volume_outlasts_restarts_an_upgrade_and_the_removal(three, de
     for host in three:
         assert "curve upgrade" in install(host, debs[1])
     assert starts(three) == before
+    two.run(f"{CURVE} chunkserver maintenance on --host host3")
+    assert "is in maintenance" in two.run(f"{CURVE} upgrade --timeout 25s", code=1)
+    assert starts(three) == before
+    two.run(f"{CURVE} chunkserver maintenance off --host host3")
     two.run("systemctl stop curve-chunkserver@1")
-    assert "degraded" in two.run(f"{CURVE} upgrade --timeout 25s", code=1)
+    assert "is down" in two.run(f"{CURVE} upgrade --timeout 25s", code=1)
     two.run("systemctl start curve-chunkserver@1")
     two.run(f"timeout 8 {CURVE} upgrade; {CURVE} upgrade")
     check_took_turns(three[::2], before)  # the test itself has stopped a server of the second host

@@ -5,7 +5,7 @@ from lightkube.models.core_v1 import PodSpec
 from lightkube.resources.core_v1 import Node, PersistentVolumeClaim, Pod
 
 from csi_driver.operator.auto_stores import AutoSet, free_nodes
-from csi_driver.operator.drains import Group, exempt_pods
+from csi_driver.operator.drains import exempt_pods
 from csi_driver.operator.failover import Tenant, movable, silent_nodes, wants_to_move
 from csi_driver.operator.nodes import NodeState, admits
 from csi_driver.operator.places import Place
@@ -28,27 +28,25 @@ def places(stopped=""):
     ]
 
 
-def group(voting, size=3, behind=""):
-    pods = frozenset(voting.split())
-    return Group(size, pods, pods - {behind})
-
-
 @pytest.mark.parametrize(
-    ("stopped", "cordoned", "groups", "exempt"),
+    ("stopped", "cordoned", "spare", "exempt"),
     [
-        ("b1", "ab", [group("a1 c1"), group("a2 b2 c2")], "b1 b2"),  # the drain that has begun
-        ("c1", "a", [group("a1 b1"), group("a2 b2 c2")], ""),
-        ("c1", "a", [group("a1 b1 c2")], "a1 a2"),  # after a rebuild
-        ("", "ab", [group("a1 b1 c1")], "a1 a2"),
-        ("", "a", [group("a1 b1 c1", behind="b1")], ""),
-        ("", "a", [group("a1 b1 c1", behind="a1")], "a1 a2"),
-        ("a2", "a", [group("a1", size=1)], "a1 a2"),
+        ("b1", "ab", "ab", "b1 b2"),  # the drain that has begun
+        ("b1", "ab", "", "b1"),
+        ("c1", "a", "", ""),
+        ("c1 c2", "ac", "ac", "a1 a2 c1 c2"),  # after a rebuild
+        ("", "ab", "ab", "a1 a2"),
+        ("", "ab", "b", "b1 b2"),
         ("a2", "a", None, "a1 a2"),  # it had the only metaserver
         ("a2 b2", "a", None, "a2"),
     ],
 )
-def test_a_drain_stops_only_what_no_group_needs(stopped, cordoned, groups, exempt):
-    found = exempt_pods(places(stopped), set(cordoned), groups and set(groups))
+def test_a_drain_stops_one_node_that_can_be_spared(stopped, cordoned, spare, exempt):
+    def ask(pods, leaving):
+        assert leaving == set(stopped.split())
+        return all(pod[0] in spare for pod in pods)
+
+    found = exempt_pods(places(stopped), set(cordoned), None if spare is None else ask)
     assert found == set(exempt.split())
 
 

@@ -14,6 +14,7 @@ from metaserver.domain.limits import (
     MAINTENANCE_SECONDS_MAX,
     OVERCOMMIT_PERCENT_MAX,
     TRASH_SECONDS_MAX,
+    TURN_SECONDS,
 )
 from metaserver.domain.schedules import NAME_CHARACTERS_MAX as SCHEDULE_NAME_CHARACTERS_MAX
 from metaserver.features.attachments.commands.publications import NODES_MAX, PUBLICATIONS_MAX
@@ -93,6 +94,7 @@ def _pools() -> Rows:
             "Maintenance of a chunkserver",
             f"at most {duration(MAINTENANCE_SECONDS_MAX)}; it can be extended",
         ),
+        ("Turn of an upgrade, drain or growth that was interrupted", duration(TURN_SECONDS)),
     )
 
 

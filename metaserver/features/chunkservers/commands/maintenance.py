@@ -1,7 +1,8 @@
 """The commands that begin and end the maintenance of chunkservers.
 
-Invariant: no command leaves a copyset without a majority outside maintenance. The leader also
-counts the replicas that are down or lag, before it proposes the command.
+Invariant: no command leaves a copyset without a majority outside maintenance. Old logs are replayed
+with this check, so it never changes (R16). Whether a server may stop is decided before the command
+is proposed (curve_py/rules/stopping.py).
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ def set_maintenance(state: MetaState, command: SetMaintenance) -> Done:
         for copyset_id, copyset in state.copysets.items():
             if not stopping.isdisjoint(copyset.replicas):
                 voters = [state.chunkservers[store_id] for store_id in copyset.replicas]
-                check_majority(state.pools[copyset_id >> 32], copyset_id, voters, stopping, {})
+                _check_majority(state.pools[copyset_id >> 32], copyset_id, voters, stopping)
     changed = [store for store in stores if store.maintenance_until_ms != command.until_ms]
     for store in changed:
         _put(state, store, command.until_ms)
@@ -78,26 +79,12 @@ def entering(chunkservers: Mapping[bytes, Chunkserver], command: SetMaintenance)
     return {i for i in known if command.until_ms and not chunkservers[i].maintenance_until_ms}
 
 
-def check_majority(
-    pool: Pool,
-    copyset_id: int,
-    voters: Collection[Chunkserver],
-    stopping: Collection[bytes],
-    troubles: Mapping[bytes, str],
+def _check_majority(
+    pool: Pool, copyset_id: int, voters: Collection[Chunkserver], stopping: Collection[bytes]
 ) -> None:
-    """Raises RefusedError unless a majority would still serve. `troubles` says by store why a
-    replica does not serve, in words like "is down". Pure, any thread.
-    """
     others = [voter for voter in voters if voter.store_id not in stopping]
-    causes = [
-        f" Chunkserver {voter.data_address} {why}."
-        for voter in others
-        if (
-            why := "is in maintenance"
-            if voter.maintenance_until_ms
-            else troubles.get(voter.store_id)
-        )
-    ]
+    resting = [voter.data_address for voter in others if voter.maintenance_until_ms]
+    causes = [f" Chunkserver {address} is in maintenance." for address in resting]
     serving_count = len(others) - len(causes)
     if 2 * serving_count > len(voters):
         return

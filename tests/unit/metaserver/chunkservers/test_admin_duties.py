@@ -5,12 +5,12 @@ from dataclasses import replace
 import pytest
 from harness.models.recovery import Setup
 
-from metaserver.domain.results import RefusedError
 from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.commands.maintenance import ExpireMaintenance, SetMaintenance
-from metaserver.features.chunkservers.maintenance import LAG_ENTRIES_MAX, check_stop
+from metaserver.features.chunkservers.maintenance import voters_of
 from metaserver.features.pools.commands import DeletePool
 from metaserver.features.replicas.assess import find_leftovers
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 
 pytestmark = pytest.mark.usefixtures("hurry")
 LATER_MS = 1 << 50
@@ -54,16 +54,22 @@ async def test_no_leader_rebuilds_until_the_maintenance_has_expired(setup):
 
 async def test_a_maintenance_that_would_stop_io_is_refused(setup):
     a, b, *_ = setup.world.stores
-    tables, heard = Tables.of(setup.state), setup.healths[0].heard()
-    check_stop(tables, heard, {a})
-    with pytest.raises(RefusedError, match="2:1 is down"):
-        check_stop(tables, replace(heard, removed={b}), {a})
-    heard.report_of(a, 1 << 32).peers[0].lag_entries = LAG_ENTRIES_MAX + 1
-    with pytest.raises(RefusedError, match="2:1 is catching up"):
-        check_stop(tables, heard, {a})
     assert "1 of 3 replicas" in (await maintain(setup, a, b)).message
     assert (await maintain(setup, a)).changed
     assert "1:1 is in maintenance" in (await maintain(setup, b)).message
+
+
+async def test_a_stop_is_judged_before_and_after_a_change_of_voters(setup):
+    tables, first = Tables.of(setup.state), 1 << 32
+    a, b, c = tables.copysets[first].replicas
+    for step, target, expected in (
+        (MoveStep.FILL, b"t", [[a, b, c]]),
+        (MoveStep.REMOVE, b"t", [[a, b, c, b"t"], [b, c, b"t"]]),
+        (MoveStep.REMOVE, b"", [[a, b, c], [b, c]]),
+    ):
+        move = Move(1, first, a, target, MoveReason.COUNT, "", 0, 0, step)
+        found = voters_of(replace(tables, moves={first: move}))
+        assert [list(voters) for each, voters in found if each == first] == expected
 
 
 async def test_a_pool_that_is_only_unknown_keeps_its_replicas(setup):

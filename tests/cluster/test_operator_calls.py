@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from harness.wait import TEST_SECONDS, eventually
+from harness.wait import eventually
 
-from csi_driver.operator.catch_up import NotCaughtUpError, look
+from csi_driver.operator.catch_up import wait_until_caught_up
 from csi_driver.operator.founding import HAS_LOG, ask_token
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient
@@ -24,27 +24,12 @@ def client(cluster, addresses):
         yield client
 
 
-def view_when(healthy, client, addresses):
-    def view():
-        try:
-            return look(client, addresses)
-        except NotCaughtUpError:
-            return None
-
-    return eventually(
-        view, holds=lambda found: (found is not None) == healthy, seconds=TEST_SECONDS
-    )
-
-
-def test_a_cluster_is_healthy_only_with_all_of_its_servers(cluster, client, addresses):
-    for name in ("chunkserver-1", "metaserver-1"):
-        view = view_when(True, client, addresses)
-        assert len(view.commit_indexes) > 1
-        assert {len(indexes) for indexes in view.commit_indexes.values()} == {3}
-        cluster.kill(name)
-        view_when(False, client, addresses)
-        cluster.up()
-    view_when(True, client, addresses)
+def test_the_wait_for_all_replicas_ends(cluster, client, addresses):
+    cluster.crash("chunkserver-1")
+    cluster.launch("chunkserver-1")
+    wait_until_caught_up(addresses, client.credential)
+    stores = client.call("ListChunkservers", pb.ListChunkserversRequest()).chunkservers
+    assert cluster.pid("chunkserver-1") in {each.pid for each in stores}
 
 
 def test_a_metaserver_that_runs_offers_no_founding_token(client, addresses):

@@ -1,0 +1,161 @@
+"""May these servers stop? The one rule for maintenances, upgrades, rollouts, drains and growth.
+
+The rule judges each Raft group that would lose a member: the copysets, and the metaservers. A
+member counts only on evidence that it could acknowledge a write now. The leader runs the rule, and
+clients run it for a leader before version 0.4.0 (docs/formats/control-plane.md, "Stopping a
+server"). Pure, any thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass
+
+from curve_py.errors import ConflictError, CurveError
+from curve_py.proto import common_pb2
+from curve_py.proto import meta_pb2 as pb
+from curve_py.types import copyset_text
+
+LAG_ENTRIES_MAX = 1024  # a follower under load is always behind by the writes in flight
+
+Server = bytes | str  # a chunkserver's store id, or a metaserver's gRPC address
+
+_OUT = "is down"  # its group works without it already
+_SILENT = "is down or cut off"  # it may still serve its group
+_BEHIND = "is catching up"
+_FULL = "is full"
+_WAIT = "Wait until the other servers serve again. `curve health` says what they need."
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    stores: Mapping[bytes, pb.Chunkserver]
+    reports: Mapping[bytes, Mapping[int, common_pb2.ReplicaReport]]  # by store and copyset
+    # Each copyset with its voters. One whose voters are changing appears with both sets.
+    voters: Sequence[tuple[int, Sequence[bytes]]]
+    nodes: Mapping[str, pb.NodeStatus | CurveError]  # what each metaserver has answered
+
+
+def check_stop(
+    evidence: Evidence,
+    need: pb.StopNeed,
+    stopping: Set[Server],
+    leaving: Set[Server] = frozenset(),
+) -> None:
+    """Raises ConflictError unless the cluster can spare `stopping`, which are in one failure
+    domain. The servers in `leaving` look well, but may stop at any moment.
+    """
+    away = dict.fromkeys(leaving, "is being stopped")
+    for store_id, store in evidence.stores.items():
+        if store.maintenance_until_ms and store_id not in stopping and need != pb.STOP_NEED_NONE:
+            away[store_id] = "is in maintenance"
+            if need == pb.STOP_NEED_ALL:  # its whole host may stop, with a metaserver
+                raise ConflictError(
+                    f"{_name(evidence, store_id)} is in maintenance, so no other server restarts.",
+                    "When the work there is done, run: "
+                    f"curve chunkserver maintenance off {store_id.hex()[:8]}",
+                )
+    for copyset_id, seen in _groups(evidence, need, stopping):
+        others = {each: away.get(each, why) for each, why in seen.items() if each not in stopping}
+        own = {why for each, why in seen.items() if each in stopping}
+        if own != {_OUT} and not _suffices(need, len(seen), list(others.values()), own):
+            raise _refusal(evidence, need, copyset_id, len(seen), others)
+
+
+def stragglers(evidence: Evidence) -> set[Server]:
+    """The servers that keep others from stopping. They should restart first, because a new version
+    or a larger store may be their cure.
+    """
+    groups = _groups(evidence, pb.STOP_NEED_NONE, frozenset())
+    return {server for _, seen in groups for server, why in seen.items() if why}
+
+
+def _suffices(need: pb.StopNeed, size: int, others: Sequence[str], own: Set[str]) -> bool:
+    """`others` and `own` are the troubles of the members that stay, and of those that stop."""
+    serving_count = others.count("")
+    if need == pb.STOP_NEED_IO:
+        return 2 * serving_count > size
+    # A full replica is no reason to wait if the stop costs no further write. Otherwise the stores
+    # of a full pool could never grow.
+    if need == pb.STOP_NEED_NONE or own == {_FULL} or 2 * len(others) <= size:
+        serving_count += others.count(_FULL)
+    # Two members that only a restart can cure must not wait for each other.
+    takes_majority = need == pb.STOP_NEED_MAJORITY or (bool(own) and "" not in own)
+    return serving_count == len(others) or (takes_majority and 2 * serving_count > size)
+
+
+def _groups(
+    evidence: Evidence, need: pb.StopNeed, stopping: Set[Server]
+) -> Iterator[tuple[int, dict[Server, str]]]:
+    """The groups to judge, each with the trouble of each member. The metaservers are group 0."""
+    needs_all = need in (pb.STOP_NEED_ALL, pb.STOP_NEED_NONE)
+    if needs_all or not stopping.isdisjoint(evidence.nodes):
+        yield 0, {address: _node_trouble(evidence, address) for address in evidence.nodes}
+    up = {i for i, store in evidence.stores.items() if store.state == pb.CHUNKSERVER_STATE_UP}
+    for copyset_id, voters in evidence.voters:
+        if (needs_all and not stopping) or not stopping.isdisjoint(voters):
+            reports = {i: evidence.reports.get(i, {}).get(copyset_id) for i in voters if i in up}
+            leading = (
+                r for r in reports.values() if r and r.role == common_pb2.REPLICA_ROLE_LEADER
+            )
+            led = max(leading, key=lambda report: report.term, default=None)
+            yield copyset_id, {i: _trouble(evidence.stores[i], reports.get(i), led) for i in voters}
+
+
+def _trouble(
+    store: pb.Chunkserver,
+    own: common_pb2.ReplicaReport | None,
+    led: common_pb2.ReplicaReport | None,
+) -> str:
+    """Why a replica could not acknowledge a write, by its own report and that of its leader."""
+    peer = next((p for p in led.peers if p.store_id == store.store_id), None) if led else None
+    if store.state != pb.CHUNKSERVER_STATE_UP:
+        is_out = store.state == pb.CHUNKSERVER_STATE_FAILED or (peer and not peer.active)
+        return _OUT if is_out else _SILENT
+    if own and own.damaged:
+        return "has a damaged replica"
+    if not own or own.role in (common_pb2.REPLICA_ROLE_SYNCING, common_pb2.REPLICA_ROLE_LEARNER):
+        return _BEHIND
+    if own is not led and not (peer and peer.active):
+        return "does not answer the copyset's leader" if led else "has no leader"
+    if store.usage.full:
+        return _FULL
+    return _BEHIND if peer and (peer.syncing or peer.lag_entries > LAG_ENTRIES_MAX) else ""
+
+
+def _node_trouble(evidence: Evidence, address: str) -> str:
+    node = evidence.nodes[address]
+    if isinstance(node, CurveError):
+        return _SILENT
+    if node.role == pb.NODE_ROLE_UNSPECIFIED:  # it has closed its log, because its disk is bad
+        return _OUT
+    if not node.leader_node_id:
+        return "has no leader"
+    newest = max(n.commit_index for n in evidence.nodes.values() if isinstance(n, pb.NodeStatus))
+    votes = node.role in (pb.NODE_ROLE_FOLLOWER, pb.NODE_ROLE_LEADER)
+    return "" if votes and newest - node.applied_index <= LAG_ENTRIES_MAX else _BEHIND
+
+
+def _refusal(
+    evidence: Evidence, need: pb.StopNeed, copyset_id: int, size: int, others: Mapping[Server, str]
+) -> ConflictError:
+    causes = [f"{_name(evidence, each)} {why}." for each, why in others.items() if why]
+    group = f"copyset {copyset_text(copyset_id)}" if copyset_id else "the metaservers' group"
+    kept = f"{len(others) - len(causes)} of {size} replicas"
+    effect, remedy = f"That leaves {group} with {kept}.", _WAIT
+    if need == pb.STOP_NEED_IO:
+        effect = f"Stopping now would stop the I/O of {group}, which would keep {kept}."
+        if size < 3:
+            remedy = "A pool with fewer than 3 replicas needs all of them. Drain the chunkserver."
+        elif 2 * len(others) <= size:
+            remedy = "Take one failure domain at a time."
+    elif len(others) < size:
+        effect = f"A stop would leave {group} with {kept}."
+    return ConflictError(" ".join([*causes, effect]), remedy)
+
+
+def _name(evidence: Evidence, server: Server) -> str:
+    if isinstance(server, str):
+        return f"Metaserver {server}"
+    store = evidence.stores[server]
+    return f"Chunkserver {store.data_address} on {store.server}"

@@ -1,0 +1,100 @@
+"""The rule that decides whether servers may stop."""
+
+import pytest
+
+from curve_py.errors import ConflictError, UnavailableError
+from curve_py.proto import common_pb2
+from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.stopping import LAG_ENTRIES_MAX, Evidence, check_stop, stragglers
+
+STATES = dict.fromkeys(("dead", "unheard"), "DOWN") | {"failed": "FAILED", "new": "UNSPECIFIED"}
+TROUBLES = [*STATES, "lagging", "damaged", "syncing", "learner", "apart", "empty"]
+
+
+def evidence(replicas, metaservers="ok"):
+    """One word for each member. The last replica leads."""
+    stores, reports, peers = {}, {}, []
+    for number, word in enumerate(replicas.split()):
+        key = bytes([number])
+        stores[key] = pb.Chunkserver(
+            store_id=key,
+            state=f"CHUNKSERVER_STATE_{STATES.get(word, 'UP')}",
+            usage={"full": word == "full"},
+            maintenance_until_ms=int(word == "resting"),
+        )
+        role = word.upper() if word in ("syncing", "learner") else "FOLLOWER"
+        report = common_pb2.ReplicaReport(role=f"REPLICA_ROLE_{role}", damaged=word == "damaged")
+        reports[key] = {} if word == "empty" else {1: report}
+        lag, active = LAG_ENTRIES_MAX + (word == "lagging"), word not in ("dead", "apart")
+        peers.append(common_pb2.PeerLag(store_id=key, lag_entries=lag, active=active))
+    if word != "follower":
+        report.role = common_pb2.REPLICA_ROLE_LEADER
+        report.peers.extend(peers[:-1])
+    nodes = {str(number): node(word) for number, word in enumerate(metaservers.split())}
+    return Evidence(stores, reports, [(1, list(stores))], nodes)
+
+
+def node(word):
+    if word == "dead":
+        return UnavailableError("No answer.")
+    role = {"hung": "UNSPECIFIED", "learner": "LEARNER"}.get(word, "FOLLOWER")
+    index = 0 if word == "lagging" else LAG_ENTRIES_MAX + 1
+    leader = b"" if word in ("apart", "hung") else b"x"
+    return pb.NodeStatus(
+        role=f"NODE_ROLE_{role}", leader_node_id=leader, commit_index=index, applied_index=index
+    )
+
+
+def met(found, *stopping, needs="IO MAJORITY ALL"):
+    def is_met(need):
+        try:
+            check_stop(found, pb.StopNeed.Value(f"STOP_NEED_{need}"), set(stopping))
+        except ConflictError:
+            return False
+        return True
+
+    return " ".join(filter(is_met, needs.split()))
+
+
+@pytest.mark.parametrize("trouble", [*TROUBLES, "full", "resting"])
+def test_a_replica_in_trouble_does_not_count_and_may_itself_stop(trouble):
+    three = evidence(f"ok {trouble} ok")
+    assert met(three, b"\0") == ""
+    assert stragglers(three) == (set() if trouble == "resting" else {b"\1"})
+    assert met(three, b"\1") == "IO MAJORITY ALL"
+    assert met(three, needs="ALL NONE") == ("" if trouble in TROUBLES else "NONE")
+    assert met(evidence(f"ok {trouble} ok ok ok"), b"\0") == "IO MAJORITY"
+
+
+@pytest.mark.parametrize(
+    ("replicas", "needs"),
+    [
+        ("ok ok ok", "IO MAJORITY ALL"),
+        ("ok ok follower", ""),
+        ("ok", "MAJORITY ALL"),
+        ("ok ok", "MAJORITY ALL"),
+        ("ok full", "MAJORITY ALL"),
+        ("ok dead", ""),
+        ("full full full", "MAJORITY ALL"),
+        ("full dead ok", ""),
+        ("failed failed failed", "IO MAJORITY ALL"),
+        ("lagging lagging ok ok ok", "IO MAJORITY ALL"),
+        ("lagging lagging ok", ""),
+        ("dead lagging ok", "IO MAJORITY ALL"),
+        ("unheard dead ok", ""),  # only the metaservers miss it
+    ],
+)
+def test_the_first_replica_stops(replicas, needs):
+    assert met(evidence(replicas), b"\0") == needs
+
+
+@pytest.mark.parametrize("trouble", ["dead", "hung", "learner", "lagging", "apart"])
+def test_a_metaserver_in_trouble_does_not_count_and_may_itself_stop(trouble):
+    found = evidence("ok ok ok", f"ok {trouble} ok")
+    assert (met(found, "0"), met(found, "1")) == ("", "IO MAJORITY ALL")
+    assert met(found, b"\0") == "IO MAJORITY"
+
+
+def test_a_single_metaserver_restarts_unless_a_chunkserver_is_in_maintenance():
+    assert met(evidence("ok dead ok"), "0") == "MAJORITY ALL"
+    assert met(evidence("ok resting ok"), "0") == "MAJORITY"
