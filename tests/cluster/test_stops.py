@@ -111,6 +111,7 @@ def test_an_upgrade_respects_a_maintenance_and_resumes_after_an_interruption(sit
     assert (services.restarts, site.resting()) == ({ONE: [ONE]}, [])
 
 
+@pytest.mark.long
 def test_an_upgrade_begins_with_the_store_that_holds_the_others_up(site, upgrade):
     services = Services(site, ONE, TWO)
     site.signal(TWO, signal.SIGSTOP)

@@ -20,8 +20,12 @@ from harness.loads.verifying_client import verified_writes
 from harness.paths import ROOT
 from harness.wait import eventually
 
+from curve_py.client.calls import run
+from curve_py.client.records import store_id_bytes
+from curve_py.client.stops import end_turn, request_stop
 from curve_py.errors import ConflictError
 from curve_py.local.processes import clean_environment, console_script
+from curve_py.proto.meta_pb2 import STOP_NEED_ALL
 from curve_py.version import VERSION
 
 BOUND_SECONDS = 120
@@ -138,12 +142,23 @@ def mixed(tmp_path, request):
             print(f"--- {log.name}", *log.read_text().splitlines()[-20:], sep="\n")
 
 
+def restart_in_turn(mixed, name):
+    """The leader may be of either version, and old followers must be able to read the turn."""
+    with mixed.connect() as cluster:
+        server = mixed.metaservers.get(name)
+        stopping = {server or store_id_bytes(mixed.chunkserver(cluster, name).store_id)}
+        options = {"holder": "the test", "hand_over": True, "patience_seconds": BOUND_SECONDS}
+        run(cluster.client, request_stop(STOP_NEED_ALL, stopping, **options))
+        mixed.restart(name)
+        run(cluster.client, end_turn("the test"))
+
+
 def upgrade_metaservers(mixed, load):
     """The leader goes early, so that a new leader works with an old follower."""
     leader = mixed.leader()
     first, last = (name for name in mixed.metaservers if name != leader)
     for name in (first, leader):
-        mixed.restart(name)
+        restart_in_turn(mixed, name)
         load.goes_on()
     while mixed.leader() == last:
         mixed.restart(last, old=True)
@@ -315,7 +330,7 @@ def test_a_rolling_upgrade_with_deletions_can_be_taken_back(mixed):
     load, idle_writes = start_clients(mixed)
     for name in (*mixed.metaservers, *mixed.chunkservers):
         mixed.old_curve("snapshot", "create", "busy@passing")
-        mixed.restart(name)
+        restart_in_turn(mixed, name)
         mixed.old_curve("snapshot", "delete", "busy@passing")
         load.goes_on()
     check_snapshots(mixed, load, idle_writes)
