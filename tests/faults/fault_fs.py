@@ -250,7 +250,8 @@ def main() -> None:
     disk = Disk()
     threading.Thread(target=serve_control, args=(control, disk), daemon=True).start()
     Path(mount).mkdir(exist_ok=True)
-    FUSE(FaultFs(root, disk), mount, foreground=True, raw_fi=True, nothreads=False)
+    # A server may run under another group id. Only root may admit it without a line in fuse.conf.
+    FUSE(FaultFs(root, disk), mount, foreground=True, raw_fi=True, allow_other=os.geteuid() == 0)
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ class Pool:
     name: str
     copyset_count: int
     trash_seconds: int = 0
+    replica_count: int = 3
 
 
 @dataclass(eq=False)

@@ -51,7 +51,7 @@ def run(seed, rounds, metaserver_count):
             for number, step in enumerate(_steps(seed, rounds), 1):
                 note(f"{number:3} {step.__name__}", indent="")
                 world.random.seed(f"{seed} {number}")
-                _take(step, world)
+                take(step, world)
         except BaseException as error:
             logs = Path(os.environ.get("CURVE_BUILD", "build"), "results", f"seams-{seed}")
             shutil.copytree(servers.directory / "log", logs, dirs_exist_ok=True)
@@ -69,7 +69,7 @@ def _steps(seed, rounds):
     yield from (delete_everything, *registry.CLEAN_UPS, space_comes_back)
 
 
-def _take(step, world):
+def take(step, world):
     before = signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"{step.__name__} hangs"))
     signal.alarm(STEP_SECONDS_MAX)
     try:

@@ -1,0 +1,264 @@
+"""Compares a health report with what the story has really done to the cluster (check 2).
+
+Health lags behind the truth, so `objections` lists what is wrong now, and the story waits until
+nothing is. A claim that was never true cannot come from that lag, and fails the story at once. So
+does a code without a `@claim`, because no fault of a story justifies it.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Callable, Iterator
+
+from cluster.seams.stories.faults import Fillers
+from cluster.seams.stories.losses import Losses
+from cluster.seams.stories.machines import CHUNKSERVER, METASERVER, Defect, Machine, Machines
+from cluster.seams.stories.users import Users
+from cluster.seams.world import World
+
+from curve_py.client import Finding, HealthReport
+
+_BAD_DISK = {Defect.DISK_HANGS, Defect.DISK_FAILS, Defect.DISK_FULL}
+_NO_LEADER = ("metaservers_unreachable", "metaservers_no_quorum")
+
+Claim = Callable[["Truth", Finding], object]
+CLAIMS: dict[str, Claim] = {}
+
+
+def claim(*codes: str) -> Callable[[Claim], Claim]:
+    """The function says whether a finding with one of these codes is true now."""
+
+    def register(function: Claim) -> Claim:
+        CLAIMS.update(dict.fromkeys(codes, function))
+        return function
+
+    return register
+
+
+class Truth:
+    """The truth at one moment. Only the placement of replicas is taken from the cluster."""
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.servers: Machines = world.servers
+
+    def objections(self, report: HealthReport) -> Iterator[str]:
+        for each in self.servers.members():
+            if not (each.is_stopped or each.past_defects):
+                self.servers.pid(each.name)  # fails if a sound server has exited
+        has_leader = not any(each.code in _NO_LEADER for each in report.findings)
+        if has_leader:
+            yield from self._unheard(report)
+        for each in report.findings + report.notices:
+            assert each.code in CLAIMS, f"nothing justifies {each.code}: {each.message}"
+            if not CLAIMS[each.code](self, each):
+                yield f"{each.code} is false: {each.message}"
+        for machine in self.servers.members("" if has_leader else METASERVER):
+            if self.servers.is_out(machine) and not any(
+                _names(f, machine) for f in report.findings
+            ):
+                yield f"no finding names {machine.name}"
+        if has_leader:
+            yield from self._omissions(report)
+
+    def _unheard(self, report: HealthReport) -> Iterator[str]:
+        """A verdict that is older than the start of a chunkserver says nothing about it."""
+        pids = set()
+        for each in self.world.client.chunkservers():
+            if each.life != "removed":
+                self.servers[each.data_address].id = each.store_id
+            if each.state == "up":
+                pids.add(each.pid)
+        for machine in self.servers.members(CHUNKSERVER):
+            if not machine.id:
+                yield f"the new {machine.name} has not registered"
+            elif not report.findings and self.servers.local.processes.pid(machine.name) not in pids:
+                yield f"health is OK without a report of {machine.name}"
+
+    def _omissions(self, report: HealthReport) -> Iterator[str]:
+        found = {(each.code, each.subject) for each in report.findings}
+        members = self.servers.members(CHUNKSERVER)
+        is_full = self.world.part(Fillers) and not any(
+            m.past_defects or m.is_stopped for m in members
+        )
+        if is_full and not any(code in ("store_full", "store_nearly_full") for code, _ in found):
+            yield "no finding names a full store"
+        for pool in self.world.pools:
+            is_reported = ("copysets_without_leader", pool.name) in found
+            if not is_reported and self.copyset_counts("copysets_without_leader", pool.name)[0]:
+                yield f"no finding says that the I/O of pool {pool.name} waits"
+
+    def has(self, finding: Finding, defects: set[Defect]) -> bool:
+        """Whether the finding's subject has one of the defects. It must have had one."""
+        machine = self.servers[finding.subject]
+        assert machine.past_defects & defects, f"{finding.code} was never true: {finding.message}"
+        return bool(machine.defects & defects)
+
+    def is_doubtful(self, machine: Machine) -> bool:
+        """A reverted server works or waits, depending on its peers."""
+        return self.servers.is_out(machine) or Defect.REVERTED in machine.defects
+
+    @functools.cached_property
+    def copysets(self) -> dict[str, list[list[Machine]]]:
+        """The servers of each copyset, by pool."""
+        listed = self.world.client.copysets()
+        return {
+            pool.name: [
+                [self.servers[replica.data_address] for replica in each.replicas]
+                for each in listed
+                if each.name.startswith(f"{pool.id}.")
+            ]
+            for pool in self.world.pools
+        }
+
+    def copyset_counts(self, code: str, pool_name: str) -> range:
+        """How many copysets of the pool the finding may count."""
+        wanted = next(each.replica_count for each in self.world.pools if each.name == pool_name)
+
+        def counts(replicas: list[Machine], is_missing: Callable[[Machine], bool]) -> bool:
+            working = sum(not is_missing(each) for each in replicas)
+            majority = len(replicas) // 2 + 1
+            return {
+                "copysets_without_leader": working < majority,
+                "copysets_at_risk": working < majority or working == majority < wanted,
+                "copysets_degraded": working < max(wanted, majority),
+            }[code]
+
+        least, most = (
+            sum(counts(each, is_missing) for each in self.copysets[pool_name])
+            for is_missing in (self.servers.is_out, self.is_doubtful)
+        )
+        return range(least, most + 1)
+
+
+def _names(finding: Finding, machine: Machine) -> bool:
+    if finding.code in _NO_LEADER:
+        return any(address in finding.message for address in machine.addresses)
+    return bool(finding.subject) and finding.subject in (machine.id, *machine.addresses)
+
+
+def _copyset_count(finding: Finding) -> int:
+    return int(re.search(r"(\d+) of \d+ copysets", finding.message)[1])
+
+
+@claim("not_strict")
+def _is_always_true(truth: Truth, finding: Finding) -> bool:
+    return True
+
+
+@claim("health_unknown", "chunkserver_unknown", "pool_forming", "feature_off")
+def _must_pass(truth: Truth, finding: Finding) -> bool:
+    return False
+
+
+@claim("metaservers_unreachable")
+def _all_metaservers_are_out(truth: Truth, finding: Finding) -> bool:
+    return all(map(truth.servers.is_out, truth.servers.members(METASERVER)))
+
+
+@claim("metaservers_no_quorum")
+def _most_metaservers_are_out(truth: Truth, finding: Finding) -> bool:
+    members = truth.servers.members(METASERVER)
+    return 2 * sum(map(truth.is_doubtful, members)) >= len(members)
+
+
+@claim("metaserver_down", "chunkserver_down", "chunkserver_gone")
+def _is_silent(truth: Truth, finding: Finding) -> bool:
+    """A server that can still report its bad disk must not be called silent."""
+    machine = truth.servers[finding.subject]
+    return Defect.CUT_OFF in machine.defects or not truth.servers.runs(machine.name)
+
+
+@claim("metaserver_cut_off", "chunkserver_cut_off", "link_bad")
+def _is_cut_off(truth: Truth, finding: Finding) -> bool:
+    return Defect.CUT_OFF in truth.servers[finding.subject].defects
+
+
+@claim("metaserver_changing", "metaserver_lagging", "replicas_lagging")
+def _is_catching_up(truth: Truth, finding: Finding) -> bool:
+    return truth.is_doubtful(truth.servers[finding.subject])
+
+
+@claim("disk_slow")
+def _is_slow(truth: Truth, finding: Finding) -> bool:
+    return Defect.DISK_HANGS in truth.servers[finding.subject].defects
+
+
+@claim("chunkserver_failed", "metaserver_snapshot_failing")
+def _has_a_bad_disk(truth: Truth, finding: Finding) -> bool:
+    return truth.has(finding, _BAD_DISK)
+
+
+@claim("chunkserver_disk_fault", "metaserver_disk_fault")
+def _names_the_bad_disk(truth: Truth, finding: Finding) -> bool:
+    path = str(truth.servers[finding.subject].data)
+    return truth.has(finding, _BAD_DISK) and path in finding.message
+
+
+@claim("store_reverted", "majority_reverted", "chunkserver_damaged")
+def _is_reverted(truth: Truth, finding: Finding) -> bool:
+    return truth.has(finding, {Defect.REVERTED})
+
+
+@claim("store_was_reverted")
+def _was_reverted(truth: Truth, finding: Finding) -> bool:
+    return Defect.REVERTED in truth.servers[finding.subject].past_defects
+
+
+@claim("metadata_reverted", "metaserver_contradicted")
+def _most_metaservers_are_behind(truth: Truth, finding: Finding) -> bool:
+    members = truth.servers.members(METASERVER)
+    behind = [each for each in members if each.past_defects & {Defect.REVERTED, Defect.DATA_GONE}]
+    return 2 * len(behind) > len(members)
+
+
+@claim("copysets_without_leader", "copysets_at_risk", "copysets_degraded")
+def _has_the_right_count(truth: Truth, finding: Finding) -> bool:
+    return _copyset_count(finding) in truth.copyset_counts(finding.code, finding.subject)
+
+
+@claim("copysets_lost")
+def _lost_disks_had_a_majority(truth: Truth, finding: Finding) -> bool:
+    lost_count = sum(
+        2 * sum(Defect.DATA_GONE in each.defects for each in replicas) >= len(replicas)
+        for replicas in truth.copysets[finding.subject]
+    )
+    return _copyset_count(finding) <= lost_count
+
+
+@claim("replicas_contradicted")
+def _most_replicas_were_reverted(truth: Truth, finding: Finding) -> bool:
+    return sum(Defect.REVERTED in m.past_defects for m in truth.servers.members(CHUNKSERVER)) > 1
+
+
+@claim("replicas_missing")
+def _lacks_replicas(truth: Truth, finding: Finding) -> bool:
+    return truth.copyset_counts("copysets_degraded", finding.subject)[-1] > 0
+
+
+@claim("recovery_stalled")
+def _recovery_has_an_obstacle(truth: Truth, finding: Finding) -> bool:
+    degraded = (truth.copyset_counts("copysets_degraded", pool)[-1] for pool in truth.copysets)
+    return any(degraded) or bool(truth.world.part(Fillers))
+
+
+@claim("io_slow", "io_hangs")
+def _a_user_waits(truth: Truth, finding: Finding) -> bool:
+    is_cut = any(Defect.CUT_OFF in each.defects for each in truth.servers.members(CHUNKSERVER))
+    if finding.remedies[0].steps[0].action == "repair_network" and not is_cut:
+        return False
+    users = truth.world.part(Users)
+    return any(each.record.name == finding.subject and each.is_waiting for each in users)
+
+
+@claim("pool_full", "pool_nearly_full", "store_full", "store_nearly_full")
+def _is_filled(truth: Truth, finding: Finding) -> bool:
+    return bool(truth.world.part(Fillers))
+
+
+@claim("snapshot_damaged")
+def _was_given_up(truth: Truth, finding: Finding) -> bool:
+    snapshots = truth.world.snapshots
+    named = [each for each in snapshots if finding.subject in (each.name, "")]
+    return any(each in truth.world.part(Losses).accepted for each in named)

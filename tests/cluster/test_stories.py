@@ -1,0 +1,37 @@
+"""Known faults, and an operator who obeys `curve health` (docs/development.md)."""
+
+from __future__ import annotations
+
+import os
+import random
+import time
+from collections.abc import Iterator
+
+import pytest
+from cluster.seams.stories import launch, plots
+
+pytestmark = pytest.mark.timeout(0)  # each story has its own limit, and then names its seed
+
+
+@pytest.mark.parametrize("name", plots.FIXED)
+def test_a_fixed_story(name: str) -> None:
+    launch.skip_without_privileges()
+    if failure := launch.run(name):
+        pytest.fail(failure, pytrace=False)
+
+
+@pytest.mark.long
+def test_random_stories() -> None:
+    launch.skip_without_privileges()
+    seeds = os.environ.get("STORY_SEEDS", "").split() or random_seeds()
+    results = [launch.run(seed) for seed in seeds]
+    failures = [each for each in results if each]
+    print(summary := f"{len(failures)} of {len(results)} stories have failed.")
+    if failures:
+        pytest.fail("\n\n".join([summary, *failures]), pytrace=False)
+
+
+def random_seeds() -> Iterator[str]:
+    deadline = time.monotonic() + float(os.environ.get("STORY_SECONDS", "1800"))
+    while time.monotonic() < deadline:
+        yield str(random.randrange(10**6))
