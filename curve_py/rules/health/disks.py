@@ -14,6 +14,7 @@ from curve_py.rules.health.findings import (
     finding,
 )
 from curve_py.rules.health.losses import giving_up
+from curve_py.rules.health.metaservers import replacement
 from curve_py.rules.health.remedies import (
     Action,
     Remedy,
@@ -54,17 +55,16 @@ def disk_findings(survey: Survey) -> Iterator[Finding]:
 
 def metaserver_disk_findings(nodes: Mapping[str, pb.NodeStatus | CurveError]) -> Iterator[Finding]:
     """Needs no leader: each metaserver answers for itself."""
+    has_leader = any(isinstance(n, pb.NodeStatus) and n.leader_node_id for n in nodes.values())
+    recover = investigate("recover the metaservers as in docs/guides/recovery.md")
     for address, node in nodes.items():
         if isinstance(node, pb.NodeStatus) and node.HasField("disk_fault"):
-            replace = run("metaserver replace", address)
-            if not any(isinstance(n, pb.NodeStatus) and n.leader_node_id for n in nodes.values()):
-                replace = investigate("recover the metaservers as in docs/guides/recovery.md")
             yield finding(
                 "metaserver_disk_fault",
                 address,
                 f"Metaserver {address} on {node.hostname} {_out_of_service(node.disk_fault)}.",
                 _repair(node.disk_fault, address, "the metaserver"),
-                if_lost([address], replace),
+                replacement(address) if has_leader else if_lost([address], recover),
             )
 
 
@@ -125,6 +125,10 @@ def _not_up(store: pb.Chunkserver, survey: Survey) -> Finding:
     when_silent = (
         do(step(Action.START, "it", subject)),
         if_running(subject, step(Action.REPAIR_NETWORK, "to it", subject)),
+        otherwise(
+            step(Action.REPAIR_DISK, "its disk if that is faulty or full", subject),
+            step(Action.RESTART, "the chunkserver", subject),
+        ),
         otherwise(investigate("check its log and its clock", subject)),
         giving_up(store, survey),
     )
