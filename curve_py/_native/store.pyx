@@ -70,6 +70,8 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint32_t base_chunks
     cdef cppclass LayerOrder:
         pass
+    cdef cppclass IdOrder:
+        pass
     cdef cppclass LayerName:
         uint64_t volume, serial
         cbool is_snapshot
@@ -94,7 +96,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         vector[DeletedIds] deleted
         vector[DescribedLayer] layers
         vector[LayerChunks] data
-        uint64_t next_id
+        uint64_t next_id, closed_through_id, horizon_version, listed_through_id
     cdef cppclass StoreEvent:
         uint64_t ticket
         vector[uint64_t] done
@@ -195,7 +197,9 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         Mark exchange_marks(const Mark&)
         void set_peer(const StoreId& store, const string& address)
         uint64_t form(vector[Genesis] copysets)
-        uint64_t fence(uint64_t volume, uint64_t floor, uint64_t ceiling, vector[uint64_t] revoked, vector[uint64_t] copysets)
+        uint64_t fence(uint64_t volume, uint64_t floor, uint64_t ceiling, vector[uint64_t] revoked, vector[uint64_t] copysets,
+                       uint64_t version)
+        uint64_t change_ids(const IdOrder& order)
         uint64_t delete_volume(uint64_t volume, vector[uint64_t] copysets)
         uint64_t enable_features(uint64_t features)
         uint64_t change_layers(const LayerOrder& order)
@@ -252,7 +256,9 @@ cdef extern from "curve_py/_native/store_glue.h" namespace "curve::glue" nogil:
     int role_number(const CopysetStatus& status)
     MemberOrder member_order(uint64_t copyset, int change, const StoreId& store, uint32_t voters_min)
     WriteOffOrder write_off_order(uint64_t copyset, int step, const vector[StoreId]& lost)
-    LayerOrder layer_order(int step, const vector[LayerItem]& items, uint64_t hold_id, uint64_t hold_ns)
+    LayerOrder layer_order(int step, const vector[LayerItem]& items, uint64_t hold_id, uint64_t hold_ns, uint64_t version)
+    IdOrder id_order(int step, uint64_t version, const vector[uint64_t]& copysets, const vector[uint64_t]& dead,
+                     const vector[uint64_t]& live, uint64_t listed_through)
     vector[StoreId] members_of(const StoreEvent& event, int role)
     int progress_role(const Progress& progress)
     vector[uint64_t] latency_bounds()
@@ -260,6 +266,7 @@ cdef extern from "curve_py/_native/store_glue.h" namespace "curve::glue" nogil:
 
 
 _ROLES = ("follower", "candidate", "candidate", "leader")
+_ID_STEPS = {"retire": 1, "sweep": 2, "prune": 3}
 _CHANGES = {"add_learner": 0, "promote": 1, "remove": 2, "prefer": 3}
 _LAYER_STEPS = {"hold": 1, "cut": 2, "branch": 3, "flatten": 4, "load": 5}  # LayerStep
 _WRITE_OFF_STEPS = ("hold", "lead", "admit")
@@ -434,6 +441,7 @@ cdef class StoreStatus:
                 "cause": _UNFIT_CAUSES[unfit_cause(self._status)], "volume_id": status.unfitness.volume,
                 "read_us": status.unfitness.read_ns // 1000, "peer_read_us": status.unfitness.peer_read_ns // 1000,
             },
+            "record_bytes": status.fence_bytes, "record_bytes_max": status.fence_bytes_max,
             "features_supported": kFeaturesSupported, "features_enabled": status.features,
             "scrub": {
                 "running": bool(status.scrub.running), "bytes_per_second": status.scrub.bytes_per_second,
@@ -679,25 +687,30 @@ cdef class StoreServer:
             records.push_back(genesis(copyset_id, stores, learners, _to_id(preferred), again))
         return self._open().form(records)
 
-    def fence(self, uint64_t volume_id, uint64_t floor, uint64_t ceiling, list revoked, list copysets):
+    def fence(self, uint64_t volume_id, uint64_t floor, uint64_t ceiling, list revoked, list copysets, uint64_t version=0):
         cdef vector[uint64_t] epochs = revoked
         cdef vector[uint64_t] ids = copysets
-        return self._open().fence(volume_id, floor, ceiling, epochs, ids)
+        return self._open().fence(volume_id, floor, ceiling, epochs, ids, version)
 
     def delete_volume(self, uint64_t volume_id, list copysets):
         cdef vector[uint64_t] ids = copysets
         return self._open().delete_volume(volume_id, ids)
 
+    def change_ids(self, str step, uint64_t version, list copysets, list dead, list live, uint64_t listed_through):
+        cdef vector[uint64_t] copyset_ids = copysets, dead_ids = dead, live_ids = live
+        cdef int number = _ID_STEPS[step]
+        return self._open().change_ids(id_order(number, version, copyset_ids, dead_ids, live_ids, listed_through))
+
     def enable_features(self, uint64_t features):
         return self._open().enable_features(features)
 
-    def change_layers(self, str step, list items, uint64_t hold_id, uint32_t hold_ms):
+    def change_layers(self, str step, list items, uint64_t hold_id, uint32_t hold_ms, uint64_t version=0):
         cdef vector[LayerItem] records
         cdef LayerItem item
         cdef int number = _LAYER_STEPS[step]
         for item.copyset, item.volume, item.snapshot, item.serial, item.base_chunks in items:
             records.push_back(item)
-        return self._open().change_layers(layer_order(number, records, hold_id, <uint64_t>hold_ms * 1000000))
+        return self._open().change_layers(layer_order(number, records, hold_id, <uint64_t>hold_ms * 1000000, version))
 
     def layer_names(self, uint64_t copyset):
         cdef StoreNode* node = self._open()

@@ -193,8 +193,13 @@ inline copyset::WriteOffOrder write_off_order(CopysetId copyset, int step,
   return {copyset, static_cast<copyset::WriteOffStep>(step), lost};
 }
 inline copyset::LayerOrder layer_order(int step, const std::vector<copyset::LayerItem>& items,
-                                       uint64_t hold_id, uint64_t hold_ns) {
-  return {static_cast<copyset::LayerStep>(step), items, hold_id, hold_ns};
+                                       uint64_t hold_id, uint64_t hold_ns, uint64_t version) {
+  return {static_cast<copyset::LayerStep>(step), items, hold_id, hold_ns, version};
+}
+inline copyset::IdOrder id_order(int step, uint64_t version, const std::vector<uint64_t>& copysets,
+                                 const std::vector<uint64_t>& dead,
+                                 const std::vector<uint64_t>& live, uint64_t listed_through) {
+  return {static_cast<copyset::IdStep>(step), version, copysets, dead, live, listed_through};
 }
 inline std::vector<StoreId> members_of(const copyset::StoreEvent& event, int role) {
   std::vector<StoreId> out;

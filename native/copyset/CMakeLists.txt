@@ -1,6 +1,6 @@
 curve_library(copyset UNITY
   SOURCES inflate.cc inspect.cc store_node.cc
-          state/apply.cc state/layers.cc state/overlay.cc
+          state/apply.cc state/fences.cc state/layers.cc state/overlay.cc
           sectors/direct_writes.cc sectors/reader.cc sectors/view.cc
           repair/repair.cc repair/responder.cc
           space/fence_space.cc space/follower_space.cc space/headroom.cc space/reservations.cc space/wait_queue.cc
@@ -21,8 +21,8 @@ curve_test(store_format_test SOURCES server/format_test.cc DEPS copyset io_sim)
 curve_test(external_test SOURCES sectors/external_test.cc DEPS copyset client io_uring)
 curve_test(membership_test SOURCES control/membership_test.cc DEPS copyset client io_uring)
 curve_test(budget_test SOURCES backfill/budget_test.cc DEPS base)
-curve_test(fences_test SOURCES state/fences_test.cc DEPS base)
-curve_test(layers_test SOURCES layers/layers_test.cc layers/loading_test.cc layers/packing_test.cc state/layers_table_test.cc DEPS copyset client io_sim)
+curve_test(fences_test SOURCES state/fences_test.cc state/fences.cc DEPS base)
+curve_test(layers_test SOURCES control/pruning_test.cc layers/layers_test.cc layers/loading_test.cc layers/packing_test.cc state/layers_table_test.cc DEPS copyset client io_sim)
 curve_test(fill_test SOURCES backfill/fill_test.cc DEPS copyset client io_sim)
 curve_test(background_test SOURCES flush/background_test.cc DEPS copyset client io_sim)
 curve_test(links_test SOURCES server/links_test.cc DEPS copyset client io_sim)

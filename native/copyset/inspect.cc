@@ -134,6 +134,9 @@ std::string copyset_json(const chunkstore::ChunkStore& store, const chunkstore::
       .put("chunks", chunks.size())
       .put("blocks", blocks)
       .raw("fences", fences_json(fences))
+      .put("closed_through_id", fences.horizon().closed_through)
+      .put("horizon_version", fences.horizon().version)
+      .put("listed_through_id", fences.horizon().listed_through)
       .raw("layers", layers_json(layers))
       .end();
 }
@@ -174,6 +177,14 @@ std::string command_name(CommandType type) {
       return "detach";
     case CommandType::kLoad:
       return "load";
+    case CommandType::kEnroll:
+      return "enroll";
+    case CommandType::kRetire:
+      return "retire";
+    case CommandType::kSweep:
+      return "sweep";
+    case CommandType::kPrune:
+      return "prune";
   }
   return "?";
 }

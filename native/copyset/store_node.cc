@@ -167,17 +167,19 @@ uint64_t StoreNode::form(std::vector<replica::Genesis> copysets) {
 }
 
 uint64_t StoreNode::fence(VolumeId volume, Epoch floor, Epoch ceiling, std::vector<Epoch> revoked,
-                          std::vector<CopysetId> copysets) {
+                          std::vector<CopysetId> copysets, uint64_t version) {
   const uint64_t ticket = state_->next_ticket++;
   state_->thread->call([=, this, revoked = std::move(revoked), copysets = std::move(copysets)] {
-    state_->server->fence(volume, floor, ceiling, revoked, copysets,
-                          [this, ticket](FenceResult result) {
-                            state_->events.push({.type = StoreEventType::kFenceDone,
-                                                 .ticket = ticket,
-                                                 .done = std::move(result.applied),
-                                                 .not_leader = std::move(result.not_leader),
-                                                 .no_space = std::move(result.no_space)});
-                          });
+    state_->server->fence(
+        volume, floor, ceiling, revoked, copysets,
+        [this, ticket](FenceResult result) {
+          state_->events.push({.type = StoreEventType::kFenceDone,
+                               .ticket = ticket,
+                               .done = std::move(result.applied),
+                               .not_leader = std::move(result.not_leader),
+                               .no_space = std::move(result.no_space)});
+        },
+        version);
   });
   return ticket;
 }
@@ -191,6 +193,21 @@ uint64_t StoreNode::delete_volume(VolumeId volume, std::vector<CopysetId> copyse
                            .done = std::move(result.applied),
                            .not_leader = std::move(result.not_leader),
                            .no_space = std::move(result.no_space)});
+    });
+  });
+  return ticket;
+}
+
+uint64_t StoreNode::change_ids(const IdOrder& order) {
+  const uint64_t ticket = state_->next_ticket++;
+  state_->thread->call([=, this] {
+    state_->server->change_ids(order, [this, ticket](FenceResult result) {
+      state_->events.push({.type = StoreEventType::kLayersDone,
+                           .ticket = ticket,
+                           .done = std::move(result.applied),
+                           .not_leader = std::move(result.not_leader),
+                           .no_space = std::move(result.no_space),
+                           .refused = std::move(result.refused)});
     });
   });
   return ticket;

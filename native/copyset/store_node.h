@@ -70,7 +70,8 @@ class StoreNode {
   void set_peer(const StoreId& store, const std::string& address);
   uint64_t form(std::vector<replica::Genesis> copysets);
   uint64_t fence(VolumeId volume, Epoch floor, Epoch ceiling, std::vector<Epoch> revoked,
-                 std::vector<CopysetId> copysets);
+                 std::vector<CopysetId> copysets, uint64_t version = 0);
+  uint64_t change_ids(const IdOrder& order);
   uint64_t delete_volume(VolumeId volume, std::vector<CopysetId> copysets);
   uint64_t enable_features(uint64_t features);
   uint64_t change_layers(const LayerOrder& order);

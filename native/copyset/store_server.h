@@ -56,11 +56,16 @@ class StoreServer {
   const wire::Refusals& refusals() const;
   void set_peer(const StoreId& store, const io::Address& address);
   void form(const replica::Genesis& genesis, std::function<void(Code)> done);  // idempotent
-  // R12. Applied where this store leads; `done` when each copyset has answered.
+  // R12. Applied where this store leads; `done` when each copyset has answered. `version` is that
+  // of a state of the metaservers that has the volume. A closed id is answered with `not_leader`
+  // unless that version is new enough (state/fences.h).
   void fence(VolumeId volume, Epoch floor, Epoch ceiling, const std::vector<Epoch>& revoked,
-             const std::vector<CopysetId>& copysets, std::function<void(FenceResult)> done);
+             const std::vector<CopysetId>& copysets, std::function<void(FenceResult)> done,
+             uint64_t version = 0);
   void delete_volume(VolumeId volume, const std::vector<CopysetId>& copysets,
                      std::function<void(FenceResult)> done);
+  // Like fence(). It answers `not_leader` until it has enabled kFeaturePruning.
+  void change_ids(const IdOrder& order, std::function<void(FenceResult)> done);
   // `done(kOk)` when a checkpoint names the features, so that older programs refuse the store.
   void enable_features(uint64_t features, std::function<void(Code)> done);
   // R15. Like fence(). It answers `not_leader` until it has enabled the step's features.
@@ -128,6 +133,7 @@ class StoreServer {
   // Likewise: the encoded table of layers, and then the holes of all layers that are not dropped.
   // Replicas that have applied the same entries return the same bytes.
   std::vector<std::byte> encode_layers(CopysetId copyset) const;
+  std::vector<std::byte> encode_fences(CopysetId copyset) const;  // with tombstones and horizon
 
  private:
   struct Parts;  // server/parts.h

@@ -236,7 +236,17 @@ struct FenceResult {
   std::vector<CopysetId> not_leader = {};  // lead somewhere else (or nowhere now): ask there
   // Refused: the checkpoints of this store or of a peer have no room for more fences (R8).
   std::vector<CopysetId> no_space = {};
-  std::vector<CopysetId> refused = {}, working = {};  // only of a LayerOrder
+  std::vector<CopysetId> refused = {}, working = {};  // of a LayerOrder or an IdOrder
+};
+
+// As ChangeIdsRequest in curve_py/proto/chunkserver.proto.
+enum class IdStep : uint8_t { kRetire = 1, kSweep = 2, kPrune = 3 };
+struct IdOrder {
+  IdStep step = IdStep::kRetire;
+  uint64_t version = 0;
+  std::vector<CopysetId> copysets = {};
+  std::vector<VolumeId> dead = {}, live = {};
+  VolumeId listed_through = 0;
 };
 
 // One step of a snapshot, a clone, a rollback (R15) or a load (R17).
@@ -255,6 +265,7 @@ struct LayerOrder {
   LayerStep step = LayerStep::kHold;
   std::vector<LayerItem> items;
   uint64_t hold_id = 0, hold_ns = 0;
+  uint64_t version = 0;  // of a state of the metaservers that has the ids which get a layer
 };
 // A volume or a snapshot that has layers in a copyset.
 struct LayerName {
@@ -305,6 +316,7 @@ struct CopysetDescription {
   std::vector<DescribedLayer> layers;
   std::vector<LayerChunks> data;
   uint64_t next_id = 0;
+  uint64_t closed_through_id = 0, horizon_version = 0, listed_through_id = 0;
 };
 
 // One change of a copyset's members, or of its preferred leader.

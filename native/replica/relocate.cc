@@ -9,10 +9,14 @@
 
 namespace curve::replica {
 
-void Replica::flush_commits(std::function<void(Code)> done) {
+bool Replica::all_is_durable() const {
   bool waiting = !filled_.empty() || !in_flight_.empty();
   for (const auto& [id, group] : by_id_) waiting |= group->durable_commit_ < group->commit_;
-  if (!waiting) return done(Code::kOk);
+  return !waiting;
+}
+
+void Replica::flush_commits(std::function<void(Code)> done) {
+  if (all_is_durable()) return done(Code::kOk);
   do {
     add_commit_records(open_batch(0));
   } while (!dirty_commits_.empty());

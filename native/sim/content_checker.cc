@@ -73,14 +73,16 @@ std::string ContentChecker::sector_everywhere(size_t index, const Sector& sector
 }
 
 void ContentChecker::compare(size_t index, size_t one, size_t other) {
-  const auto layers_of = [&](size_t number) {
-    return stores_.running(number)->server().encode_layers(stores_.copyset_id(index));
+  const auto tables_of = [&](size_t number) {
+    const copyset::StoreServer& server = stores_.running(number)->server();
+    const CopysetId id = stores_.copyset_id(index);
+    return std::pair(server.encode_fences(id), server.encode_layers(id));
   };
-  if (layers_of(one) != layers_of(other)) {
+  if (tables_of(one) != tables_of(other)) {
     return verdict_.fail("replica equality", "copyset " + std::to_string(index) + " on stores " +
                                                  std::to_string(one) + " and " +
                                                  std::to_string(other) +
-                                                 " differs in its layers or their holes");
+                                                 " differs in its fences, layers or holes");
   }
   const Sectors first = sectors_of(one, index), second = sectors_of(other, index);
   verdict_.counts["sectors_compared"] += first.size();

@@ -90,6 +90,7 @@ void Convergence::run() {
 
 void Convergence::check_registers() {
   if (stores_.checker().any_history_lost()) return;  // acknowledged writes with it
+  director_.check_deleted_ids();
   if (snapshots_) snapshots_->checker().tell_registers();
   for (const auto& history : director_.histories()) {
     if (auto bad = history->checker.check()) {

@@ -32,7 +32,7 @@ uint64_t CutAttempt::draw_delay_ns() {
 
 void CutAttempt::send_to_leaders(LayerStep step) {
   for (size_t store = 0; store < stores_.count(); ++store) {
-    copyset::LayerOrder order{step, {}, hold_id_, hold_ns_};
+    copyset::LayerOrder order{step, {}, hold_id_, hold_ns_, version_};
     for (const copyset::LayerItem& item : items_)
       if (leaders_.at(item.copyset) == store) order.items.push_back(item);
     if (order.items.empty()) continue;

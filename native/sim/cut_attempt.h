@@ -19,11 +19,12 @@ class CutAttempt : public std::enable_shared_from_this<CutAttempt> {
  public:
   // `done` runs once, and says whether every copyset has applied the cut.
   CutAttempt(World& world, StoreNodes& stores, Random random, std::vector<copyset::LayerItem> items,
-             std::function<void(bool)> done)
+             uint64_t version, std::function<void(bool)> done)
       : world_(world),
         stores_(stores),
         random_(random),
         items_(std::move(items)),
+        version_(version),
         done_(std::move(done)) {}
   void start();
 
@@ -38,6 +39,7 @@ class CutAttempt : public std::enable_shared_from_this<CutAttempt> {
   StoreNodes& stores_;
   Random random_;
   const std::vector<copyset::LayerItem> items_;
+  const uint64_t version_;  // of a state that has the volumes and the snapshots
   std::function<void(bool)> done_;
   std::map<CopysetId, size_t> leaders_;
   std::set<CopysetId> held_, cut_;

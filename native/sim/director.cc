@@ -11,13 +11,15 @@ Director::Director(World& world, Verdict& verdict, const Plan& plan, const Clust
       plan_(plan),
       shape_(shape),
       stores_(stores),
-      random_(random) {}
+      random_(random),
+      pruning_random_(random.split("pruning")) {}
 
 Director::~Director() = default;
 
 void Director::start() {
   running_ = true;
   for (uint32_t i = 0; i < plan_.director.volumes; ++i) make_volume();
+  if (plan_.pruning_from_ns != UINT64_MAX) prune_some();
   world_.after(random_.below(plan_.director.interval_ns_max), [this] { act(); });
 }
 
@@ -62,6 +64,17 @@ uint64_t Director::begin_job(Job job) {
     for (size_t index = 0; index < shape_.copysets.size(); ++index)
       job.left.insert(stores_.copyset_id(index));
   }
+  if (job.remove) {
+    removals_.emplace(job.volume, false);
+    ++version_;
+    if (prunes()) {
+      const auto step =
+          pruning_random_.chance(0.5) ? copyset::IdStep::kRetire : copyset::IdStep::kSweep;
+      job.ids = {.step = step, .version = version_, .dead = {job.volume}};
+    }
+  } else if (job.volume != 0 && !removals_.contains(job.volume)) {
+    old_orders_.emplace_back(job, version_);
+  }
   const uint64_t id = job.id;
   jobs_.emplace(id, std::move(job));
   push(id);
@@ -72,39 +85,51 @@ void Director::push(uint64_t id) {
   const auto at = jobs_.find(id);
   if (at == jobs_.end()) return;
   const Job job = at->second;
+  const bool is_dead = removals_.contains(job.layers ? job.layers->items[0].volume : job.volume);
+  // No copyset confirms a fence or a layer for an id that it has pruned.
+  if (is_dead && !job.remove && prunes())
+    return world_.after(1, [this, job] { applied(job.id, {job.left.begin(), job.left.end()}); });
   for (size_t number = 0; number < stores_.count(); ++number) {
     if (random_.chance(0.2)) continue;  // lost
     // Now and then a message is late: a newer fence may have overtaken it.
     const uint64_t late =
         random_.chance(0.1) ? random_.below(3 * kSecond) : random_.below(5 * kMillisecond);
-    world_.after(late, [this, job, number, id] {
-      StoreNode* store = stores_.running(number);
-      if (!store) return;
-      store->call([this, job, id](copyset::StoreServer& server) {
-        const std::vector<CopysetId> copysets(job.left.begin(), job.left.end());
-        auto done = [this, id](const copyset::FenceResult& result) {
-          const auto open = jobs_.find(id);
-          for (const CopysetId copyset : result.refused) {
-            if (open != jobs_.end() && open->second.left.contains(copyset))
-              verdict_.fail("orders",
-                            "copyset " + std::to_string(copyset) + " refuses a valid one");
-          }
-          applied(id, result.applied);
-        };
-        if (job.layers) {
-          copyset::LayerOrder order = *job.layers;
-          std::erase_if(order.items,
-                        [&](const auto& item) { return !job.left.contains(item.copyset); });
-          server.change_layers(order, done);
-        } else if (job.remove) {
-          server.delete_volume(job.volume, copysets, done);
-        } else {
-          server.fence(job.volume, job.floor, job.ceiling, job.revoked, copysets, done);
-        }
-      });
-    });
+    send(job, number, is_dead ? 0 : version_, late);
   }
   world_.after(20 * kMillisecond + random_.below(300 * kMillisecond), [this, id] { push(id); });
+}
+
+void Director::send(const Job& job, size_t number, uint64_t version, uint64_t late_ns) {
+  world_.after(late_ns, [this, job, number, version] {
+    StoreNode* store = stores_.running(number);
+    if (!store) return;
+    store->call([this, job, version](copyset::StoreServer& server) {
+      const std::vector<CopysetId> copysets(job.left.begin(), job.left.end());
+      auto done = [this, id = job.id](const copyset::FenceResult& result) {
+        const auto open = jobs_.find(id);
+        for (const CopysetId copyset : result.refused) {
+          if (open != jobs_.end() && open->second.left.contains(copyset))
+            verdict_.fail("orders", "copyset " + std::to_string(copyset) + " refuses a valid one");
+        }
+        applied(id, result.applied);
+      };
+      if (job.layers) {
+        copyset::LayerOrder order = *job.layers;
+        std::erase_if(order.items,
+                      [&](const auto& item) { return !job.left.contains(item.copyset); });
+        order.version = version;
+        server.change_layers(order, done);
+      } else if (job.ids) {
+        copyset::IdOrder order = *job.ids;
+        order.copysets = copysets;
+        server.change_ids(order, done);
+      } else if (job.remove) {
+        server.delete_volume(job.volume, copysets, done);
+      } else {
+        server.fence(job.volume, job.floor, job.ceiling, job.revoked, copysets, done, version);
+      }
+    });
+  });
 }
 
 void Director::tell_fences(size_t index, size_t leader, std::function<void()> told) {
@@ -117,10 +142,14 @@ void Director::tell_fences(size_t index, size_t leader, std::function<void()> to
     };
     store->call([this, index, done, id = volume->id, floor = volume->floor,
                  ceiling = volume->ceiling, revoked = volume->revoked,
+                 version = is_doomed(volume->id) && !prunes() ? 0 : version_,
+                 retired = prunes() && is_doomed(volume->id),
                  deleted = is_deleted(volume->id)](copyset::StoreServer& server) {
       const std::vector<CopysetId> copyset = {stores_.copyset_id(index)};
+      if (retired)
+        return server.change_ids({copyset::IdStep::kRetire, version, copyset, {id}}, done);
       if (deleted) return server.delete_volume(id, copyset, done);
-      server.fence(id, floor, ceiling, revoked, copyset, done);
+      server.fence(id, floor, ceiling, revoked, copyset, done, version);
     });
   }
 }
@@ -130,6 +159,7 @@ void Director::applied(uint64_t id, const std::vector<CopysetId>& copysets) {
   if (at == jobs_.end()) return;
   for (CopysetId copyset : copysets) at->second.left.erase(copyset);
   if (!at->second.left.empty()) return;
+  if (at->second.remove) removals_[at->second.volume] = true;
   auto done = std::move(at->second.done);
   jobs_.erase(at);
   ++verdict_.counts["fences"];
@@ -153,6 +183,61 @@ void Director::transfer_some() {
         if (server.transfer(stores_.copyset_id(index), StoreNodes::store_id(to)) == Code::kOk)
           ++verdict_.counts["transfers"];
       });
+    }
+  }
+}
+
+// --- deleted ids ---
+
+copyset::IdOrder Director::pruning_order() const {
+  copyset::IdOrder order{.step = copyset::IdStep::kPrune, .version = version_};
+  for (const auto& [id, has_ended] : removals_)
+    if (!has_ended) order.dead.push_back(id);
+  return order;
+}
+
+void Director::prune_some() {
+  if (!running_) return;
+  Random& random = pruning_random_;
+  world_.after(random.below(400 * kMillisecond), [this] { prune_some(); });
+  if (!prunes()) return;
+  Job job{.ids = pruning_order(), .done = {}};
+  if (random.chance(0.5)) {
+    // It closes more ids than the real metaserver would, so that many need an enrollment.
+    job.ids->listed_through = next_volume_ + random.below(3);
+    for (const Volume* volume : live_volumes()) job.ids->live.push_back(volume->id);
+  }
+  for (size_t index = 0; index < shape_.copysets.size(); ++index)
+    if (random.chance(0.5)) job.left.insert(stores_.copyset_id(index));
+  for (size_t number = 0; number < stores_.count(); ++number)
+    send(job, number, version_, random.skewed(kSecond));
+  ++verdict_.counts["prunings"];
+  repeat_old_order();
+}
+
+// A deposed leader of the metaservers sends a fence of a volume that is deleted by now.
+void Director::repeat_old_order() {
+  if (old_orders_.empty()) return;
+  const auto& [job, version] = old_orders_[pruning_random_.below(old_orders_.size())];
+  if (!removals_.contains(job.volume)) return;
+  for (size_t number = 0; number < stores_.count(); ++number) send(job, number, version, 1);
+  ++verdict_.counts["late_fences"];
+}
+
+void Director::check_deleted_ids() {
+  for (size_t number = 0; number < stores_.count(); ++number) {
+    StoreNode* store = stores_.running(number);
+    for (size_t index = 0; store && index < shape_.copysets.size(); ++index) {
+      const auto described = store->server().describe(stores_.copyset_id(index), 0);
+      if (!described) continue;
+      std::set<VolumeId> ids;
+      for (const auto& fence : described->fences) ids.insert(fence.volume_id);
+      for (const auto& layer : described->layers) ids.insert(layer.name_id);
+      for (const auto& [id, has_ended] : removals_) {
+        if (has_ended && ids.contains(id))
+          verdict_.fail("R12 deletion", "id " + std::to_string(id) + " has returned to copyset " +
+                                            std::to_string(index));
+      }
     }
   }
 }

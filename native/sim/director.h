@@ -51,6 +51,7 @@ class Director {
     Epoch floor = 0, ceiling = 0;
     std::vector<Epoch> revoked = {};
     std::optional<copyset::LayerOrder> layers = {};  // instead, to the copysets that it names
+    std::optional<copyset::IdOrder> ids = {};        // instead
     std::set<CopysetId> left = {};
     std::function<void()> done;
   };
@@ -82,7 +83,11 @@ class Director {
   // left.
   bool give_up_a_volume();
 
+  // R12: fails the run if a leader has a fence or a name of an id whose deletion has ended.
+  void check_deleted_ids();
+
   // For the SnapshotDirector:
+  uint64_t version() const { return version_; }  // of the metaservers' state
   std::vector<Volume*> live_volumes() const;
   VolumeId new_id() { return next_volume_++; }
   // It has no window and no attachment yet. `placement_id` 0 is the volume's own id.
@@ -108,6 +113,11 @@ class Director {
     bool has_read = false;  // everything, at the end
   };
   void act();
+  bool prunes() const { return world_.now_ns() >= plan_.pruning_from_ns; }
+  copyset::IdOrder pruning_order() const;
+  void prune_some();
+  void repeat_old_order();
+  void send(const Job& job, size_t number, uint64_t version, uint64_t late_ns);
   void make_volume();
   void add_window(Volume& volume, uint64_t from_bytes, uint64_t to_bytes);
   void begin_history(Volume& volume);
@@ -137,13 +147,16 @@ class Director {
   const Plan& plan_;
   const ClusterShape& shape_;
   StoreNodes& stores_;
-  Random random_;
+  Random random_, pruning_random_;
   bool running_ = false, wants_volume_ = false;
   VolumeId next_volume_ = 100;
   uint64_t next_job_ = 1, map_version_ = 1;
   std::vector<std::unique_ptr<Volume>> volumes_;
   std::vector<std::unique_ptr<VolumeHistory>> histories_;
   std::set<VolumeId> doomed_, deleted_;
+  uint64_t version_ = 1;
+  std::map<VolumeId, bool> removals_;  // also of snapshots and loaders: whether each has ended
+  std::vector<std::pair<Job, uint64_t>> old_orders_;  // with their versions
   std::function<void(Workload&)> attached_;
   std::vector<std::pair<Volume*, Epoch>> unread_;  // wait for a client that has read
   std::map<uint64_t, Job> jobs_;

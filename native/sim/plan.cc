@@ -378,6 +378,12 @@ void add_snapshots(Plan& plan, Random random, const PlanChanges& changes) {
   }
 }
 
+// Some runs enable the feature late, when there are tombstones of the older kind.
+void add_pruning(Plan& plan, Random random) {
+  if (random.chance(0.75))
+    plan.pruning_from_ns = random.chance(0.6) ? 0 : random.below(plan.safety_ns);
+}
+
 // The maps are tiny, so the delta log is used for fewer pages and swept sooner than in production.
 // In some runs the stores enable the formats at different starts, as after an upgrade.
 void add_compact_formats(Plan& plan, Random random) {
@@ -485,6 +491,7 @@ Plan make_plan(uint64_t seed, bool whole, const PlanChanges& changes) {
   if (whole) choose_replicas(plan, random);
   if (whole) add_snapshots(plan, random.split("snapshots"), changes);
   if (whole) add_compact_formats(plan, random.split("compact"));
+  if (whole) add_pruning(plan, random.split("pruning"));
   if (!whole) {  // a small log, too (a segment counts half, and 8 MiB are reserved)
     if (plan.wal_segment_bytes && plan.payload_bytes_max <= 64 * 1024) {
       plan.wal_segment_bytes = 1ull << 20;

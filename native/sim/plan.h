@@ -119,7 +119,8 @@ struct Plan {
   // Not 0: about so often a store forgets the entries that its checkpoint has, as it does when it
   // is short of room. Who lags is filled then, without the cost of a log that goes round.
   uint64_t trim_interval_ns = 0;
-  double compact_chance = 0;         // that a start enables the delta log and packed blocks
+  double compact_chance = 0;              // that a start enables the delta log and packed blocks
+  uint64_t pruning_from_ns = UINT64_MAX;  // deletions use the feature `pruning` from then on
   bool metaserver_witnesses = true;  // R19; otherwise only peers remember how far a store has come
   uint64_t data_bytes = 96ull << 20;
   uint64_t data_bytes_more = 0;  // that the first store has beside: full later than the others (R8)

@@ -156,7 +156,8 @@ void SnapshotDirector::take(std::vector<Volume*> group, uint32_t tries) {
     std::erase_if(group, [this](const Volume* each) { return director_.is_doomed(each->id); });
     if (!taken && tries > 1 && running_ && !group.empty() && may_succeed()) take(group, tries - 1);
   };
-  std::make_shared<CutAttempt>(world_, stores_, Random(random_.next()), std::move(items), ended)
+  std::make_shared<CutAttempt>(world_, stores_, Random(random_.next()), std::move(items),
+                               director_.version(), ended)
       ->start();
 }
 

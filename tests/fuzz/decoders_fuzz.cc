@@ -76,6 +76,8 @@ void fences(Bytes bytes) {
 
 void commands(Bytes bytes) {
   (void)curve::copyset::command_type(bytes);
+  (void)curve::copyset::decode_fence(bytes);
+  (void)curve::copyset::decode_ids(bytes);
   if (auto range = curve::copyset::decode_range(bytes)) {
     if (range->first_sector + uint64_t{range->sectors} > curve::kSectorsPerChunk) std::abort();
   }

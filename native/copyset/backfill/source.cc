@@ -182,7 +182,8 @@ Code BackfillSource::begin_listing(Listing& listing, Copyset& copyset) {
   writer.put(static_cast<uint32_t>(config.size()));
   writer.raw(config);
   if (!CURVE_MUTANT("r12_sync_without_fences"))
-    copyset.fences.encode(writer, asked.ranges != 0);
+    copyset.fences.encode(writer,
+                          asked.ranges != 0 ? Fences::Form::kRanges : Fences::Form::kSingleIds);
   else
     writer.put(uint32_t{0});
   copyset.layers.encode(writer);

@@ -296,8 +296,9 @@ bool BackfillTarget::on_begin(const SyncReplyBody& reply, std::span<const std::b
   if (!reader.ok() || !config || !decode_fences_and_layers(fences, check, layers)) return false;
   // The replica may know more than when it asked.
   const bool older = reply.index < copyset_.raft().commit() && !CURVE_MUTANT("r10_fill_with_less");
-  if (older || (!layers.all().empty() &&
-                !uses_.flusher.require_features(layer_features(layers.is_loading())))) {
+  const uint64_t features = (layers.all().empty() ? 0 : layer_features(layers.is_loading())) |
+                            (check.has_horizon() ? kFeaturePruning : 0);
+  if (older || !uses_.flusher.require_features(features)) {
     lost();
     begin_after_ns_ = store_.now_ns() + kRetryNs;
     return true;
@@ -309,8 +310,7 @@ bool BackfillTarget::on_begin(const SyncReplyBody& reply, std::span<const std::b
   begun_in_ = copyset_.raft().term();
   state_.config = *config;
   state_.fences.assign(fences.begin(), fences.end());
-  state_.fence_bytes =
-      std::max<uint64_t>(check.bytes_to_come() + layers.encoded_bytes(), fences.size());
+  state_.fence_bytes = check.charged_bytes() + layers.encoded_bytes();
   if (!uses_.space.fences.backfill_fits(copyset_) &&
       !CURVE_MUTANT("liveness_filled_fences_do_not_fit")) {
     wait_for_fences();
@@ -626,6 +626,7 @@ void BackfillTarget::finish() {
   }
   waits_for_space_ = false;
   state_.phase = Phase::kFinishing;
+  uses_.space.fences.backfill_finishes(copyset_);
   const auto prepared = [this, alive = std::weak_ptr<bool>(alive_)](Code code) {
     if (alive.expired() || code != Code::kOk) return;
     uses_.flusher.flush_now([this, alive](Code written) {
@@ -647,6 +648,7 @@ void BackfillTarget::last_checkpoint(Code code) {
   copyset_.fences.clear();
   (void)decode_fences_and_layers(state_.fences, copyset_.fences, copyset_.layers);
   copyset_.applied = std::max(copyset_.applied, state_.index);
+  uses_.space.fences.release(copyset_, copyset_.applied);
   if (!CURVE_MUTANT("r10_backfilled_changes_are_known"))
     copyset_.changes_known_since = copyset_.applied;
   copyset_.backfilled_at = state_.index;

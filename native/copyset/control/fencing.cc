@@ -7,7 +7,8 @@
 namespace curve::copyset {
 
 void Fencing::fence(VolumeId volume, Epoch floor, Epoch ceiling, const std::vector<Epoch>& revoked,
-                    const std::vector<CopysetId>& copysets, std::function<void(FenceResult)> done) {
+                    const std::vector<CopysetId>& copysets, std::function<void(FenceResult)> done,
+                    uint64_t version) {
   std::vector<std::byte> head;
   base::Writer writer(head);
   writer.put(FenceCommand{.revoked = static_cast<uint32_t>(revoked.size()),
@@ -16,14 +17,11 @@ void Fencing::fence(VolumeId volume, Epoch floor, Epoch ceiling, const std::vect
                           .ceiling = ceiling});
   for (Epoch epoch : revoked) writer.put(epoch);
   if (head.size() > wal::kHeadBytesMax) return done({.not_leader = copysets});
-  // A fence that adds nothing to a checkpoint always goes through. So does the first revocation of
-  // a known volume, for which space is kept free (R8).
-  const auto fits = [&](const Copyset& copyset) {
-    const uint64_t more = copyset.fences.growth_bytes(volume, revoked);
-    return more == 0 || copyset.fences.first_revoked(volume, revoked) ||
-           space_.fits_on_all_members(copyset, more * copysets.size());
-  };
-  propose_in_each(copysets, head, fits, std::move(done));
+  in_each_led(copysets, std::move(done), [&](Copyset& copyset, Answer answer) {
+    if (!space_.fits_on_all_members(copyset, head)) return answer(Code::kNoSpace);
+    enroll_closed(copyset, {volume}, version);
+    queue_.propose_control(copyset, head, std::move(answer));
+  });
 }
 
 void Fencing::delete_volume(VolumeId volume, const std::vector<CopysetId>& copysets,
@@ -32,25 +30,49 @@ void Fencing::delete_volume(VolumeId volume, const std::vector<CopysetId>& copys
                              .volume = volume,
                              .floor = kEpochInfinity,
                              .ceiling = kEpochInfinity};
-  propose_in_each(
-      copysets, std::as_bytes(std::span(&command, 1)), [](const Copyset&) { return true; },
-      std::move(done));
+  in_each_led(copysets, std::move(done), [&](Copyset& copyset, Answer answer) {
+    queue_.propose_control(copyset, std::as_bytes(std::span(&command, 1)), std::move(answer));
+  });
 }
 
-void Fencing::propose_in_each(const std::vector<CopysetId>& copysets,
-                              std::span<const std::byte> head,
-                              const std::function<bool(const Copyset&)>& fits,
-                              std::function<void(FenceResult)> done) {
+// These orders free space, so each has a form that needs none. That form only leaves less evidence
+// for a restore of the metadata.
+void Fencing::change_ids(const IdOrder& order, std::function<void(FenceResult)> done) {
+  const CommandType lean_type =
+      order.step == IdStep::kPrune ? CommandType::kPrune : CommandType::kSweep;
+  const auto lean = encode_ids({{.type = lean_type, .version = order.version}, {}, order.dead});
+  const IdCommand command{.type = order.step == IdStep::kRetire ? CommandType::kRetire : lean_type,
+                          .version = order.version,
+                          .listed_through = order.listed_through};
+  const auto full = encode_ids({command, order.live, order.dead});
+  if (full.size() > wal::kHeadBytesMax || !decode_ids(full))
+    return done({.refused = order.copysets});
+  if (!store_.service.serving() || !flusher_.require_features(kFeaturePruning))
+    return done({.not_leader = order.copysets});
+  in_each_led(order.copysets, std::move(done), [&](Copyset& copyset, Answer answer) {
+    if (space_.fits_on_all_members(copyset, full))
+      return queue_.propose_control(copyset, full, std::move(answer));
+    const Code if_applied = order.live.empty() ? Code::kOk : Code::kNoSpace;
+    queue_.propose_control(copyset, lean, [if_applied, answer = std::move(answer)](Code code) {
+      answer(code == Code::kOk ? if_applied : code);
+    });
+  });
+}
+
+void Fencing::enroll_closed(Copyset& copyset, std::vector<VolumeId> ids, uint64_t version) {
+  std::erase_if(ids, [&](VolumeId id) { return id == 0 || !copyset.is_closed(id); });
+  if (ids.empty() || version == 0) return;
+  queue_.propose_control(copyset, encode_ids({{.version = version}, std::move(ids)}), [](Code) {});
+}
+
+void Fencing::in_each_led(const std::vector<CopysetId>& copysets,
+                          std::function<void(FenceResult)> done,
+                          const std::function<void(Copyset&, Answer)>& propose) {
   const auto call = std::make_shared<OrderCall>(std::move(done));
   for (CopysetId id : copysets) {
-    auto answer = call->expect(id);
-    Copyset* copyset = copysets_.find(id);
-    if (!copyset)
-      answer(Code::kNoCopyset);
-    else if (copyset->is_led_here() && !fits(*copyset))
-      answer(Code::kNoSpace);
-    else
-      queue_.propose_control(*copyset, head, std::move(answer));
+    Answer answer = call->expect(id);
+    Copyset* copyset = copysets_.find_led(id);
+    copyset ? propose(*copyset, std::move(answer)) : answer(Code::kNotLeader);
   }
   call->let_go();
 }

@@ -48,11 +48,11 @@ void LayerOrders::carry_out_in(Copyset& copyset, const LayerOrder& order, Items 
       return answer(held ? Code::kOk : Code::kInvalid);
     }
     case LayerStep::kCut:
-      return cut(copyset, order.hold_id, items, std::move(answer));
+      return cut(copyset, order, items, std::move(answer));
     case LayerStep::kBranch:
-      return propose(copyset, CommandType::kBranch, items, std::move(answer));
+      return propose(copyset, CommandType::kBranch, order.version, items, std::move(answer));
     case LayerStep::kLoad:
-      return propose(copyset, CommandType::kLoad, items, std::move(answer));
+      return propose(copyset, CommandType::kLoad, order.version, items, std::move(answer));
     case LayerStep::kFlatten:
       if (!find_current(copyset.id)) return answer(Code::kNotLeader);
       if (!jobs_.flatten(copyset, items[0].volume)) return answer(Code::kTimeout);
@@ -63,7 +63,8 @@ void LayerOrders::carry_out_in(Copyset& copyset, const LayerOrder& order, Items 
   }
 }
 
-void LayerOrders::cut(Copyset& copyset, uint64_t hold_id, Items items, Answer answer) {
+void LayerOrders::cut(Copyset& copyset, const LayerOrder& order, Items items, Answer answer) {
+  const uint64_t hold_id = order.hold_id;
   if (hold_id != 0 && !holds_.keep(copyset, hold_id, volumes_of(items))) {
     const bool repeated = std::ranges::all_of(items, [&](const LayerItem& item) {
       const Layer* layer = copyset.layers.named(item.snapshot);
@@ -71,17 +72,18 @@ void LayerOrders::cut(Copyset& copyset, uint64_t hold_id, Items items, Answer an
     });
     return answer(repeated ? Code::kOk : Code::kInvalid);
   }
-  propose(copyset, CommandType::kCut, items,
+  propose(copyset, CommandType::kCut, order.version, items,
           [this, &copyset, hold_id, answer = std::move(answer)](Code code) {
             holds_.release(copyset, hold_id);
             answer(code);
           });
 }
 
-void LayerOrders::propose(Copyset& copyset, CommandType type, Items items, Answer answer) {
+void LayerOrders::propose(Copyset& copyset, CommandType type, uint64_t version, Items items,
+                          Answer answer) {
   std::vector<std::byte> head;
   base::Writer writer(head);
-  uint64_t more_bytes = 0;
+  std::vector<VolumeId> named;
   for (const LayerItem& item : items) {
     writer.put(NameCommand{.type = type,
                            .base_chunks = type == CommandType::kLoad ? item.base_chunks : 0,
@@ -92,10 +94,11 @@ void LayerOrders::propose(Copyset& copyset, CommandType type, Items items, Answe
     if (present && present->serial >= item.serial) continue;  // the entry will add nothing
     const Layer* below = type == CommandType::kCut ? present : copyset.layers.named(item.snapshot);
     if (below && below->depth() >= kLayerDepthMax) return answer(Code::kNoSpace);
-    more_bytes += 2 * Layers::kEncodedBytes;
+    named.push_back(item.volume);
+    if (type != CommandType::kBranch) named.push_back(item.snapshot);
   }
-  if (more_bytes != 0 && !space_.fits_on_all_members(copyset, more_bytes))
-    return answer(Code::kNoSpace);
+  if (!space_.fits_on_all_members(copyset, head)) return answer(Code::kNoSpace);
+  fencing_.enroll_closed(copyset, std::move(named), version);
   holds_.change_table(copyset, head, std::move(answer));
 }
 

@@ -5,6 +5,7 @@
 #include <functional>
 #include <span>
 
+#include "native/copyset/control/fencing.h"
 #include "native/copyset/layers/jobs.h"
 
 namespace curve::copyset {
@@ -12,10 +13,11 @@ namespace curve::copyset {
 class LayerOrders {
  public:
   LayerOrders(const Store& store, const Copysets& copysets, const FenceSpace& space,
-              Flusher& flusher, WriteHolds& holds, LayerJobs& jobs)
+              Fencing& fencing, Flusher& flusher, WriteHolds& holds, LayerJobs& jobs)
       : store_(store),
         copysets_(copysets),
         space_(space),
+        fencing_(fencing),
         flusher_(flusher),
         holds_(holds),
         jobs_(jobs) {}
@@ -28,12 +30,13 @@ class LayerOrders {
   using Items = std::span<const LayerItem>;
   using Answer = std::function<void(Code)>;
   void carry_out_in(Copyset& copyset, const LayerOrder& order, Items items, Answer answer);
-  void cut(Copyset& copyset, uint64_t hold_id, Items items, Answer answer);
-  void propose(Copyset& copyset, CommandType type, Items items, Answer answer);
+  void cut(Copyset& copyset, const LayerOrder& order, Items items, Answer answer);
+  void propose(Copyset& copyset, CommandType type, uint64_t version, Items items, Answer answer);
 
   const Store store_;
   const Copysets& copysets_;
   const FenceSpace& space_;
+  Fencing& fencing_;
   Flusher& flusher_;
   WriteHolds& holds_;
   LayerJobs& jobs_;

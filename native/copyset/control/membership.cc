@@ -40,7 +40,10 @@ void Membership::join(const std::vector<CopysetId>& copysets,
     const bool waits = copyset && copyset->purge != Copyset::Purge::kNone;
     if (!store_.service.serving()) {
       join_answered(call, id, Code::kShuttingDown);
+    } else if (!space_.replica_fits(id)) {
+      join_answered(call, id, Code::kNoSpace);
     } else if (!waits || store_.replica.find(id)) {
+      copysets_.find_or_add(id);
       join_now();
     } else {  // what an earlier replica left must be gone first
       const uint64_t removals = store_.replica.removals(id);

@@ -16,9 +16,13 @@ namespace curve::copyset {
 class Membership {
  public:
   // `on_removed` tells the other parts that a replica is gone.
-  Membership(const Store& store, Copysets& copysets, Flusher& flusher,
+  Membership(const Store& store, Copysets& copysets, const FenceSpace& space, Flusher& flusher,
              std::function<void(Copyset&)> on_removed)
-      : store_(store), copysets_(copysets), flusher_(flusher), on_removed_(std::move(on_removed)) {}
+      : store_(store),
+        copysets_(copysets),
+        space_(space),
+        flusher_(flusher),
+        on_removed_(std::move(on_removed)) {}
 
   // `damaged`: an earlier replica may have been here, of which the store knows nothing (R3).
   void join(const std::vector<CopysetId>& copysets,
@@ -32,6 +36,7 @@ class Membership {
  private:
   const Store store_;
   Copysets& copysets_;
+  const FenceSpace& space_;
   Flusher& flusher_;
   std::function<void(Copyset&)> on_removed_;
   std::map<CopysetId, std::vector<std::function<void(bool)>>> removals_;  // not yet durable

@@ -13,6 +13,9 @@ constexpr uint8_t kRecordVersion = 2, kRecordVersionMin = 1;
 // The store's own record has this version once it has features. Older programs then refuse the
 // whole checkpoint, so the records of copysets need no new version for their layers.
 constexpr uint8_t kRecordVersionWithFeatures = 3;
+// The records of copysets have this version while the tombstones fit only if they are packed. That
+// needs no feature, because an older program would soon fail to write any checkpoint of the store.
+constexpr uint8_t kRecordVersionPacked = 4;
 constexpr CopysetId kStoreRecord = 0;  // no copyset has this id, because pool 0 is reserved
 
 std::vector<std::byte> no_fences() {
@@ -22,12 +25,24 @@ std::vector<std::byte> no_fences() {
   return bytes;
 }
 
+std::vector<std::byte> with_packed_tombstones(std::span<const std::byte> fences_and_layers) {
+  base::Reader reader(fences_and_layers);
+  Fences fences;
+  fences.merge(reader);
+  std::vector<std::byte> bytes;
+  base::Writer writer(bytes);
+  fences.encode(writer, Fences::Form::kPacked);
+  writer.raw(reader.raw(reader.left()));
+  return bytes;
+}
+
 }  // namespace
 
 void CheckpointRecords::cut(uint64_t features, uint64_t replay_position,
                             const std::function<void(base::Writer&)>& write_tail) {
   records_.clear();
   without_fences_ = 0;
+  packs_ = space_.needs_packing();
   chunkstore::GroupBlob& own = records_.emplace_back();
   own.copyset = kStoreRecord;
   base::Writer writer(own.bytes);
@@ -50,7 +65,8 @@ void CheckpointRecords::add_copyset(Copyset& copyset) {
     group.config = backfill.config;
     group.config_index = backfill.config_index;
     group.syncing = false;  // `damaged` stays, because Raft decides when the log is whole (R3)
-    return add(copyset.id, group, backfill.fences);
+    return add(copyset.id, group,
+               packs_ ? with_packed_tombstones(backfill.fences) : backfill.fences);
   }
   if (CURVE_MUTANT("r12_checkpoint_without_fences")) return add(copyset.id, group, no_fences());
   copyset.fences.cut();
@@ -66,7 +82,7 @@ void CheckpointRecords::add(CopysetId id, const replica::GroupBlob& group,
   record.bytes.reserve(sizeof(kRecordVersion) + sizeof(uint32_t) + group_bytes.size() +
                        fences.size());
   base::Writer writer(record.bytes);
-  writer.put(kRecordVersion);
+  writer.put(packs_ ? kRecordVersionPacked : kRecordVersion);
   writer.put(static_cast<uint32_t>(group_bytes.size()));
   writer.raw(group_bytes);
   writer.raw(fences);
@@ -79,11 +95,13 @@ bool CheckpointRecords::add_fences() {
     chunkstore::GroupBlob& record = records_[without_fences_];
     Copyset* copyset = copysets_.find(record.copyset);
     if (!copyset) continue;  // the store's own record
-    std::vector<std::byte> fences = copyset->fences.take_cut();
+    std::vector<std::byte> fences =
+        copyset->fences.take_cut(packs_ ? Fences::Form::kPacked : Fences::Form::kRanges);
     base::Writer(fences).raw(copyset->layers.take_for_checkpoint());
     record.bytes.insert(record.bytes.end(), fences.begin(), fences.end());
     store_.counters.checkpoint_fence_bytes += fences.size();
-    left -= std::min(left, 1 + fences.size() / Fences::kEncodedBytes);
+    left -= std::min(left, 1 + std::max(fences.size() / Fences::kEncodedBytes,
+                                        copyset->fences.all_deleted().size()));
   }
   return true;
 }
@@ -109,7 +127,8 @@ Result<Checkpoint> read_checkpoint(const chunkstore::ChunkStore& chunks) {
                                        ": the store uses features that this program does not "
                                        "know; use the version that enabled them"};
     }
-    if (version < kRecordVersionMin || (version > kRecordVersion && !has_features)) {
+    const bool is_packed = record.copyset != kStoreRecord && version == kRecordVersionPacked;
+    if (version < kRecordVersionMin || (version > kRecordVersion && !has_features && !is_packed)) {
       return Error{Code::kVersion,
                    where + ": copyset " + std::to_string(record.copyset) +
                        " has a record of an unknown version; use the software that wrote it"};

@@ -8,15 +8,15 @@
 #include <vector>
 
 #include "native/base/bytes.h"
-#include "native/copyset/state/copyset.h"
-#include "native/copyset/state/store.h"
+#include "native/copyset/space/fence_space.h"
 
 namespace curve::copyset {
 
 // Writes the records of one checkpoint.
 class CheckpointRecords {
  public:
-  CheckpointRecords(const Store& store, Copysets& copysets) : store_(store), copysets_(copysets) {}
+  CheckpointRecords(const Store& store, Copysets& copysets, const FenceSpace& space)
+      : store_(store), copysets_(copysets), space_(space) {}
 
   // At the cut. `write_tail` appends to the store's own record.
   void cut(uint64_t features, uint64_t replay_position,
@@ -33,6 +33,8 @@ class CheckpointRecords {
 
   const Store store_;
   Copysets& copysets_;
+  const FenceSpace& space_;
+  bool packs_ = false;  // the tombstones of this checkpoint
   std::vector<chunkstore::GroupBlob> records_;
   size_t without_fences_ = 0;  // the first record that still lacks them
 };

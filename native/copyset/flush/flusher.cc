@@ -33,7 +33,7 @@ Flusher::Flusher(const Store& store, Copysets& copysets, DirectWrites& direct_wr
       writer_(store, window_, direct_writes, space.local, space.reservations, repair,
               [this] { write_blocks(); }),
       unmapper_(store, copysets, space.reservations),
-      records_(store, copysets) {
+      records_(store, copysets, space.fences) {
   bind_timer<&Flusher::on_schedule>(schedule_timer_, this);
   bind_timer<&Flusher::gather>(gather_timer_, this);
   bind_timer<&Flusher::write_blocks>(write_timer_, this);
@@ -56,6 +56,12 @@ void Flusher::recovered(uint64_t features) {
 void Flusher::start() {
   begun_ns_ = store_.now_ns();
   mark_dirty();  // by the replay
+  // Elections may have used up even the WAL's reserve, while an older program could write no
+  // checkpoint. The first cycle must then not wait behind a new record, which would wait for it
+  // (R7).
+  if (store_.replica.has_room(0, 0) || !store_.replica.all_is_durable()) return;
+  if (may_begin()) begin();
+  cut_is_durable_ = true;
 }
 
 void Flusher::stop() {
@@ -153,7 +159,7 @@ void Flusher::on_schedule() {
 // The cut: this checkpoint gets everything that is applied now, and nothing later.
 void Flusher::begin() {
   running_ = true;
-  dirty_ = false;
+  dirty_ = cut_is_durable_ = false;
   begun_ns_ = store_.now_ns();
   waiting_.swap(requested_);
   store_.replica.pass_begins();
@@ -199,6 +205,7 @@ void Flusher::gather() {
   if (!records_.add_fences() || !unmapper_.drop_volumes_and_replicas(is_waited_for()))
     return next_turn(gather_timer_);
   for (size_t left = kBlocksPerTurn; left != 0;) {
+    if (copysets_left_.empty() && cut_is_durable_) return commits_durable(Code::kOk);
     if (copysets_left_.empty())
       return store_.replica.flush_commits([this](Code code) { commits_durable(code); });
     Copyset& copyset = *copysets_left_.back();

@@ -38,8 +38,8 @@ class Flusher {
           Repair& repair, Hooks hooks);
 
   void recovered(uint64_t features);  // the WAL was replayed
-  void start();
-  void stop();  // a running cycle goes on until idle()
+  void start();                       // before the replicas start
+  void stop();                        // a running cycle goes on until idle()
   bool idle() const { return !running_; }
 
   // Something has changed that a checkpoint should record, so a cycle is due in time.
@@ -116,6 +116,7 @@ class Flusher {
   std::optional<ChunkKey> last_chunk_;        // that take_chunk() gave of the last of those
   std::vector<Overlay::FrozenBlock> frozen_;  // of one chunk
   std::vector<uint64_t> positions_;           // of one window
+  bool cut_is_durable_ = false;               // it has only what recovery has read
   bool loading_window_ = false;
   io::Op checkpoint_op_, release_op_;
   io::Timer gather_timer_, write_timer_, drop_timer_, pages_timer_;

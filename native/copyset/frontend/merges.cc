@@ -73,9 +73,7 @@ bool Merges::read_appended(const Copyset& copyset, const ChunkKey& chunk, uint32
   for (Index index = copyset.applied + 1; index <= copyset.raft().last_index(); ++index) {
     const replica::Entry* entry = store_.replica.entry_at(*copyset.group, index);
     if (!entry || entry->type != raft::EntryType::kData) continue;
-    const auto type = command_type(entry->head);
-    if (type == CommandType::kFence || type == CommandType::kDeleteVolume)
-      raise_fences(fences, entry->head);
+    raise_fences(fences, entry->head);
     // Only clients change what a volume reads, in whichever layer they write.
     const auto range = decode_range(entry->head);
     if (!range || range->restores || ChunkKey{range->volume, range->chunk} != chunk ||

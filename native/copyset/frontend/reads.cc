@@ -118,8 +118,10 @@ void Reads::block_status(Request* request) {
   const std::vector<LayerId> between =
       changes ? layers_between(copyset, request->body.volume, request->since)
               : std::vector<LayerId>{};
+  // A closed snapshot either never reached this copyset, or is deleted and may have had any sector.
   const bool all_may_differ =
-      (changes && !may_compare(*request)) || std::ranges::any_of(between, [&](LayerId id) {
+      (changes && (!may_compare(*request) || copyset.is_closed(request->since))) ||
+      std::ranges::any_of(between, [&](LayerId id) {
         const Layer* layer = copyset.layers.find(id);
         return layer && layer->expects(request->body.chunk);
       });

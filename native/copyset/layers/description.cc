@@ -62,6 +62,10 @@ CopysetDescription describe_copyset(const Store& store, const Copyset& copyset, 
     work += describe_id(store, copyset, *id, out);
     id = next_known_id(store, copyset, logged, *id);
   }
+  const Horizon& horizon = copyset.fences.horizon();
+  out.closed_through_id = horizon.closed_through;
+  out.horizon_version = horizon.version;
+  out.listed_through_id = horizon.listed_through;
   out.next_id = id.value_or(0);
   return out;
 }

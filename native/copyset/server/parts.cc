@@ -67,9 +67,10 @@ StoreServer::Parts::Parts(io::Loop& loop, base::BufferPool& pool,
                         backfill_source.open_reads() + repair.open_reads() +
                         repair_responder.open_reads();
                }),
-      fencing(copysets, space.fences, space.queue),
-      layer_orders(store, copysets, space.fences, flusher, holds, layer_jobs),
-      membership(store, copysets, flusher, [this](Copyset& copyset) { replica_removed(copyset); }),
+      fencing(store, copysets, space.fences, space.queue, flusher),
+      layer_orders(store, copysets, space.fences, fencing, flusher, holds, layer_jobs),
+      membership(store, copysets, space.fences, flusher,
+                 [this](Copyset& copyset) { replica_removed(copyset); }),
       watchdog(store, space.queue),
       listener(store, identity, frontend) {
   hook_.owner = this;
@@ -86,8 +87,8 @@ StoreServer::Parts::~Parts() {
 
 void StoreServer::Parts::start() {
   store.loop.add_turn_hook(&hook_);
-  replica.start();
   flusher.start();
+  replica.start();
   scrubber.start();
   if (options.trim && (options.trim_files || chunks->io_path() != io::IoPath::kFile))
     chunks->start_trimming([this] { return backfill_budget.has_foreground(store.now_ns()); });
@@ -204,6 +205,7 @@ void StoreServer::Parts::apply(replica::ReplicaGroup& group,
       proposal->finished(proposal, applied.code);
   }
   space.reservations.batch_applied(copyset);
+  space.fences.release(copyset, copyset.applied);
   holds.applied(copyset);
   layer_jobs.table_changed(copyset);
   flusher.mark_dirty();
@@ -212,9 +214,11 @@ void StoreServer::Parts::apply(replica::ReplicaGroup& group,
 // A follower acknowledges only an entry that it can apply, and that keeps older programs out of its
 // store if they could not (R6).
 bool StoreServer::Parts::may_acknowledge(const Copyset& copyset, std::span<const std::byte> head) {
-  if (const auto type = command_type(head))
+  if (const auto type = command_type(head)) {
+    if (needs_pruning(*type)) return flusher.require_features(kFeaturePruning);
     return !needs_layers(*type) ||
            flusher.require_features(layer_features(type == CommandType::kLoad));
+  }
   if (unknown_logged_ns_ == 0 || store.now_ns() >= unknown_logged_ns_ + kUnknownLogNs) {
     unknown_logged_ns_ = store.now_ns();
     base::log(base::LogLevel::kError, "unknown_entry",
@@ -230,7 +234,7 @@ bool StoreServer::Parts::admit(replica::ReplicaGroup& group, Index index,
   const Copyset& copyset = copysets.of(group);
   if (!may_acknowledge(copyset, head)) return false;
   const auto range = decode_range(head);
-  if (!range) return true;
+  if (!range) return space.fences.reserve(copyset, index, head);
   if (range->type != CommandType::kWrite) {
     return flusher.backpressure().overlay_has_space() &&
            space.reservations.reserve_as_follower(copyset, *range, index);

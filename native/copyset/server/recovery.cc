@@ -71,6 +71,7 @@ Outcome StoreServer::Parts::recover() {
     Copyset& copyset = copysets.find_or_add(id);
     copyset.group = group;
     space.reservations.reserve_recovered(copyset);
+    space.fences.reserve_recovered(copyset);
   }
   space.headroom.recovered();
   for (const auto& [id, removed] : replica.removed()) {

@@ -133,6 +133,8 @@ void StoreServer::set_peer(const StoreId& store, const io::Address& address) {
 }
 
 void StoreServer::form(const replica::Genesis& genesis, std::function<void(Code)> done) {
+  if (!parts_->space.fences.replica_fits(genesis.group)) return done(Code::kNoSpace);
+  parts_->copysets.find_or_add(genesis.group);
   replica::Genesis mine = genesis;
   mine.damaged |= parts_->has_lost_log();
   parts_->replica.form_group(mine, std::move(done));
@@ -159,13 +161,17 @@ WriteOffOutcome StoreServer::write_off(const WriteOffOrder& order) {
 
 void StoreServer::fence(VolumeId volume, Epoch floor, Epoch ceiling,
                         const std::vector<Epoch>& revoked, const std::vector<CopysetId>& copysets,
-                        std::function<void(FenceResult)> done) {
-  parts_->fencing.fence(volume, floor, ceiling, revoked, copysets, std::move(done));
+                        std::function<void(FenceResult)> done, uint64_t version) {
+  parts_->fencing.fence(volume, floor, ceiling, revoked, copysets, std::move(done), version);
 }
 
 void StoreServer::delete_volume(VolumeId volume, const std::vector<CopysetId>& copysets,
                                 std::function<void(FenceResult)> done) {
   parts_->fencing.delete_volume(volume, copysets, std::move(done));
+}
+
+void StoreServer::change_ids(const IdOrder& order, std::function<void(FenceResult)> done) {
+  parts_->fencing.change_ids(order, std::move(done));
 }
 
 void StoreServer::enable_features(uint64_t features, std::function<void(Code)> done) {

@@ -159,7 +159,7 @@ ServerStatus StoreServer::status(bool with_copysets) const {
 Outcome StoreServer::check() const {
   uint64_t fence_bytes = 0;
   for (const auto& [id, copyset] : parts_->copysets)
-    fence_bytes += copyset->fences.encoded_bytes() + copyset->layers.encoded_bytes();
+    fence_bytes += copyset->fences.charged_bytes() + copyset->layers.encoded_bytes();
   if (fence_bytes != parts_->copysets.fence_bytes()) {
     return Error{Code::kCorrupt,
                  "fences take " + std::to_string(fence_bytes) + " bytes of a checkpoint, " +
@@ -202,6 +202,13 @@ void StoreServer::visit_sectors(
       if (view.written) visit(chunk, sector, view);
     }
   }
+}
+
+std::vector<std::byte> StoreServer::encode_fences(CopysetId id) const {
+  std::vector<std::byte> bytes;
+  base::Writer writer(bytes);
+  if (const Copyset* copyset = parts_->copysets.find(id)) copyset->fences.encode(writer);
+  return bytes;
 }
 
 std::vector<std::byte> StoreServer::encode_layers(CopysetId id) const {

@@ -140,7 +140,7 @@ void FollowerSpace::resign_where_stuck(uint64_t now_ns) {
 bool FollowerSpace::stays_full(const StoreId& member) const {
   if (member == store_.id || !store_.replica.peer_connection(member)) return false;
   const replica::Room grant = grant_of(member);
-  return grant.blocks == 0 && !grant.coming;
+  return (grant.blocks == 0 && !grant.coming) || !grant.fences;
 }
 
 // Raft backfills a follower once the leader has forgotten the entry that it needs next.

@@ -22,7 +22,7 @@ class LocalSpace {
   replica::Room grant() const {
     const bool full = store_.chunks.blocks_available() < std::max(refused_blocks_, 1u);
     const uint32_t share = store_.chunks.blocks_kept() / 2 / std::bit_ceil(possible_leaders_);
-    return {full ? 0 : std::max(share, 1u), fences_.fits_here(0), full && blocks_coming()};
+    return {full ? 0 : std::max(share, 1u), fences_.takes_more(), full && blocks_coming()};
   }
   void count_possible_leaders() {
     possible_leaders_ =

@@ -15,7 +15,7 @@ class Space {
         followers(store, copysets, local),
         headroom(store),
         reservations(store, local, followers, headroom),
-        queue(store) {}
+        queue(store, fences) {}
 
   // Called each turn. Returns true if a flush cycle should run now to free space.
   [[nodiscard]] bool poll(uint64_t now_ns) {
@@ -33,6 +33,7 @@ class Space {
     followers.role_changed(copyset, reservations.reserved_blocks(copyset));
   }
   void replica_removed(const Copyset& copyset) {
+    fences.release(copyset, UINT64_MAX);
     reservations.forget_discards(copyset);
     followers.forget(copyset);
   }

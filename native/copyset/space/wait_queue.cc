@@ -85,6 +85,7 @@ Code WaitQueue::try_control(Copyset& copyset, std::span<const std::byte> head, P
   if (!copyset.is_led_here()) return Code::kNotLeader;
   const Code code = store_.replica.may_propose(*copyset.group, 0, head.size());
   if (code != Code::kOk) return code;
+  if (!fences_.reserve(copyset, copyset.raft().last_index() + 1, head)) return Code::kNoSpace;
   replica::EntryRef entry = store_.replica.take_entry();
   entry->head.assign(head.begin(), head.end());
   entry->context = proposal;

@@ -15,6 +15,7 @@
 #include <span>
 #include <vector>
 
+#include "native/copyset/space/fence_space.h"
 #include "native/copyset/state/copyset.h"
 #include "native/copyset/state/store.h"
 
@@ -30,7 +31,7 @@ struct WaitingWrite {
 
 class WaitQueue {
  public:
-  explicit WaitQueue(const Store& store) : store_(store) {}
+  WaitQueue(const Store& store, FenceSpace& fences) : store_(store), fences_(fences) {}
   ~WaitQueue();
 
   // Proposes a command without payload, now or when the log takes it. The proposal always finishes.
@@ -71,6 +72,7 @@ class WaitQueue {
   void activate(Copyset& copyset);
 
   const Store store_;
+  FenceSpace& fences_;
   PerCopyset<Queues> queues_;
   base::List<OwnedProposal> proposals_;
   std::vector<Copyset*> active_;  // copysets in which something waits

@@ -80,11 +80,43 @@ Code change_names(Copyset& copyset, std::span<const std::byte> head) {
 }
 
 Applied apply_fence(Copyset& copyset, const replica::Entry& entry) {
-  const auto fence = raise_fences(copyset.fences, entry.head);
-  if (!fence) return {Code::kInvalid};
-  if (fence->type == CommandType::kFence) return {};
-  copyset.layers.remove_name(fence->volume);
+  const auto change = decode_fence(entry.head);
+  if (!change) return {Code::kInvalid};
+  const FenceCommand& fence = change->command;
+  const bool deletes = fence.type == CommandType::kDeleteVolume;
+  if (!deletes && copyset.is_closed(fence.volume) && !CURVE_MUTANT("r12_fence_of_a_closed_id"))
+    return {Code::kBusy};
+  copyset.fences.raise(fence.volume, fence.floor, fence.ceiling, change->revoked);
+  if (!deletes) return {};
+  copyset.layers.remove_name(fence.volume);
   return drop_layers(copyset, Code::kOk);
+}
+
+bool is_unknown(const Copyset& copyset, VolumeId id) {
+  return !copyset.layers.named(id) && !copyset.fences.has_record(id);
+}
+
+Applied apply_ids(Copyset& copyset, const replica::Entry& entry) {
+  const auto change = decode_ids(entry.head);
+  if (!change) return {Code::kInvalid};
+  const IdCommand& command = change->command;
+  if (is_deletion(command.type)) {
+    for (const VolumeId id : change->dead) {
+      copyset.fences.retire(id, command.version, command.type == CommandType::kRetire);
+      copyset.layers.remove_name(id);
+    }
+    return drop_layers(copyset, Code::kOk);
+  }
+  // An older state may take an id for live that this copyset has deleted since (R12).
+  if (command.version < copyset.fences.horizon().version && !CURVE_MUTANT("r12_late_enrollment"))
+    return {Code::kBusy};
+  for (const VolumeId id : change->live)
+    if (is_unknown(copyset, id)) copyset.fences.raise(id, 0, 0, {});
+  if (command.type == CommandType::kPrune && !CURVE_MUTANT("r8_tombstones_stay")) {
+    copyset.fences.prune(command.version, change->dead, command.listed_through);
+    copyset.dropped_through = entry.index;
+  }
+  return {};
 }
 
 }  // namespace
@@ -113,6 +145,11 @@ Applied apply_entry(Copyset& copyset, const replica::Entry& entry) {
     case CommandType::kFence:
     case CommandType::kDeleteVolume:
       return apply_fence(copyset, entry);
+    case CommandType::kEnroll:
+    case CommandType::kRetire:
+    case CommandType::kSweep:
+    case CommandType::kPrune:
+      return apply_ids(copyset, entry);
     case CommandType::kDigest:
       if (!decode_command<DigestCommand>(entry.head)) break;
       return {Code::kOk, Applied::Effect::kDigestWanted};
@@ -127,19 +164,38 @@ void follow_moved_entry(Copyset& copyset, const replica::Entry& entry) {
                         entry.payload_position, entry.index);
 }
 
-std::optional<FenceCommand> raise_fences(Fences& fences, std::span<const std::byte> head) {
-  const auto fence = decode_command<FenceCommand>(head);
-  if (!fence || head.size() != sizeof(FenceCommand) + fence->revoked * sizeof(Epoch))
-    return std::nullopt;
-  if (fence->type == CommandType::kDeleteVolume) {
-    fences.raise(fence->volume, kEpochInfinity, kEpochInfinity, {});
-    return fence;
+void raise_fences(Fences& fences, std::span<const std::byte> head) {
+  const auto type = command_type(head);
+  if (type == CommandType::kFence || type == CommandType::kDeleteVolume) {
+    if (const auto change = decode_fence(head)) {
+      const FenceCommand& fence = change->command;
+      fences.raise(fence.volume, fence.floor, fence.ceiling, change->revoked);
+    }
+  } else if (const auto change = is_deletion(type) ? decode_ids(head) : std::nullopt) {
+    for (const VolumeId id : change->dead) fences.retire(id, change->command.version, true);
   }
-  std::vector<Epoch> revoked(fence->revoked);
-  if (!revoked.empty())
-    std::memcpy(revoked.data(), head.data() + sizeof(FenceCommand), revoked.size() * sizeof(Epoch));
-  fences.raise(fence->volume, fence->floor, fence->ceiling, revoked);
-  return fence;
+}
+
+uint64_t record_growth_bytes(const Copyset& copyset, std::span<const std::byte> head) {
+  const auto type = command_type(head);
+  const Fences& fences = copyset.fences;
+  uint64_t bytes = 0;
+  if (type == CommandType::kFence || type == CommandType::kDeleteVolume) {
+    if (const auto change = decode_fence(head))
+      bytes = fences.growth_bytes(change->command.volume, change->command.floor, change->revoked);
+  } else if (type == CommandType::kCut || type == CommandType::kBranch ||
+             type == CommandType::kLoad) {
+    for (base::Reader reader(head); reader.left() != 0;) {
+      const auto command = reader.get<NameCommand>();
+      const Layer* present = copyset.layers.named(command.volume);
+      if (!present || present->serial < command.serial) bytes += 2 * Layers::kEncodedBytes;
+    }
+  } else if (const auto change = type && needs_pruning(*type) ? decode_ids(head) : std::nullopt) {
+    for (const VolumeId id : change->live)
+      if (is_unknown(copyset, id)) bytes += Fences::kChargedBytes;
+    if (type == CommandType::kRetire) bytes += change->dead.size() * Tombstones::kIdBytesMax;
+  }
+  return bytes;
 }
 
 }  // namespace curve::copyset

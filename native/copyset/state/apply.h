@@ -26,8 +26,10 @@ Applied apply_entry(Copyset& copyset, const replica::Entry& entry);
 // The entry's payload has moved to another place in the WAL (R7).
 void follow_moved_entry(Copyset& copyset, const replica::Entry& entry);
 
-// Applies the head of a kFence or kDeleteVolume entry to `fences`. Returns the command, or nothing
-// if the head is malformed.
-std::optional<FenceCommand> raise_fences(Fences& fences, std::span<const std::byte> head);
+// Applies the head to `fences` if it is that of a fence or a deletion.
+void raise_fences(Fences& fences, std::span<const std::byte> head);
+
+// The most that an entry with this head adds to the copyset's record in a checkpoint (R8).
+uint64_t record_growth_bytes(const Copyset& copyset, std::span<const std::byte> head);
 
 }  // namespace curve::copyset

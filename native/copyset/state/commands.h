@@ -10,6 +10,7 @@
 #include <span>
 #include <vector>
 
+#include "native/base/bytes.h"
 #include "native/base/types.h"
 
 namespace curve::copyset {
@@ -20,7 +21,7 @@ enum class CommandType : uint8_t {
   kFence = 3,
   kDeleteVolume = 4,
   kDigest = 5,  // changes nothing: every replica says what the chunk holds at this index (scrub/)
-  // The rest needs kFeatureLayers.
+  // These need kFeatureLayers.
   kLayerWrite = 6,  // the long forms of kWrite and kZero, which decode_range() returns as those
   kLayerZero = 7,
   kHole = 8,
@@ -30,6 +31,11 @@ enum class CommandType : uint8_t {
   kJoinUp = 12,
   kDetach = 13,
   kLoad = 14,  // needs kFeatureLoading too
+  // These need kFeaturePruning, and have an IdCommand.
+  kEnroll = 15,  // the live ids get a record, so that they are not closed (fences.h)
+  kRetire = 16,  // deletes the dead ids, and leaves tombstones
+  kSweep = 17,   // likewise, but leaves a tombstone only in place of a fence
+  kPrune = 18,   // enrolls the live ids, and drops the tombstones of all but the dead ids
 };
 
 // A layer is what ChunkKey::volume names. Its id is the id of the volume that began with it, or a
@@ -122,6 +128,17 @@ struct ChainCommand {
 };
 static_assert(sizeof(ChainCommand) == 24);
 
+// Followed by `live` ids, and then by dead ids up to the end of the head. The metaservers' state of
+// `version` has the former, and has deleted the latter.
+struct IdCommand {
+  CommandType type = CommandType::kEnroll;
+  uint8_t reserved[3] = {};
+  uint32_t live = 0;
+  uint64_t version = 0;
+  VolumeId listed_through = 0;  // of kPrune; see Horizon
+};
+static_assert(sizeof(IdCommand) == 24);
+
 template <class T>
 std::optional<T> decode_command(std::span<const std::byte> head) {
   if (head.size() < sizeof(T)) return std::nullopt;
@@ -133,11 +150,18 @@ std::optional<T> decode_command(std::span<const std::byte> head) {
 inline std::optional<CommandType> command_type(std::span<const std::byte> head) {
   if (head.empty()) return std::nullopt;
   const auto type = static_cast<CommandType>(head[0]);
-  if (type < CommandType::kWrite || type > CommandType::kLoad) return std::nullopt;
+  if (type < CommandType::kWrite || type > CommandType::kPrune) return std::nullopt;
   return type;
 }
 
-inline bool needs_layers(CommandType type) { return type >= CommandType::kLayerWrite; }
+inline bool needs_pruning(CommandType type) { return type >= CommandType::kEnroll; }
+inline bool needs_layers(CommandType type) {
+  return type >= CommandType::kLayerWrite && !needs_pruning(type);
+}
+inline bool is_deletion(std::optional<CommandType> type) {
+  return type == CommandType::kDeleteVolume || type == CommandType::kRetire ||
+         type == CommandType::kSweep;
+}
 
 // Volumes without snapshots keep the short form, which every release reads.
 inline void encode_range(RangeCommand command, std::vector<std::byte>& head) {
@@ -166,6 +190,48 @@ inline std::optional<RangeCommand> decode_range(std::span<const std::byte> head)
     return std::nullopt;
   }
   return command;
+}
+
+struct FenceChange {
+  FenceCommand command;
+  std::vector<Epoch> revoked = {};
+};
+
+// Of a kFence or kDeleteVolume.
+inline std::optional<FenceChange> decode_fence(std::span<const std::byte> head) {
+  base::Reader reader(head);
+  FenceChange change{reader.get<FenceCommand>()};
+  if (!reader.ok() || reader.left() != change.command.revoked * sizeof(Epoch)) return std::nullopt;
+  while (reader.left() != 0) change.revoked.push_back(reader.get<Epoch>());
+  if (change.command.type == CommandType::kDeleteVolume) change.command.floor = UINT64_MAX;
+  return change;
+}
+
+struct IdChange {
+  IdCommand command;
+  std::vector<VolumeId> live = {}, dead = {};
+};
+
+inline std::vector<std::byte> encode_ids(IdChange change) {
+  std::vector<std::byte> head;
+  base::Writer writer(head);
+  change.command.live = static_cast<uint32_t>(change.live.size());
+  writer.put(change.command);
+  for (const VolumeId id : change.live) writer.put(id);
+  for (const VolumeId id : change.dead) writer.put(id);
+  return head;
+}
+
+inline std::optional<IdChange> decode_ids(std::span<const std::byte> head) {
+  base::Reader reader(head);
+  IdChange change{reader.get<IdCommand>()};
+  while (reader.left() != 0) {
+    const auto id = reader.get<VolumeId>();
+    if (id == 0 || id >= kNewLayerBit) return std::nullopt;
+    (change.live.size() < change.command.live ? change.live : change.dead).push_back(id);
+  }
+  if (change.command.version == 0 || change.live.size() != change.command.live) return std::nullopt;
+  return change;
 }
 
 }  // namespace curve::copyset

@@ -43,6 +43,7 @@ struct Copyset {
   bool is_led_here() const { return group != nullptr && group->is_leader(); }
   raft::Group& raft() const { return group->raft(); }  // precondition: the replica exists
   bool is_dropped(LayerId layer) const { return layers.is_dropped(layer, fences); }
+  bool is_closed(VolumeId name) const { return layers.is_closed(name, fences); }
   bool is_finishing_backfill() const {
     return backfill != nullptr && backfill->phase == BackfillState::Phase::kFinishing;
   }
@@ -66,7 +67,7 @@ struct Copyset {
   uint64_t layer_moves = 0;
   // Layers dropped since the last flush cycle began. The next cycle frees their blocks.
   std::vector<LayerId> dropped_layers;
-  Index dropped_through = 0;  // no entry behind this one has dropped a layer
+  Index dropped_through = 0;  // no entry behind this one has dropped a layer or tombstones
   // A forced reconfiguration may have lost fences. The replica admits no client until the
   // metaserver has sent all of them again (R12).
   uint64_t clients_held_until_ns = 0;
@@ -114,7 +115,7 @@ class Copysets {
   auto end() const { return by_id_.end(); }
   size_t size() const { return by_id_.size(); }
   const OverlayPool& overlay_pool() const { return overlay_pool_; }
-  uint64_t fence_bytes() const { return fence_bytes_; }  // of all copysets, encoded, with layers
+  uint64_t fence_bytes() const { return fence_bytes_; }  // charged to all copysets, with layers
 
  private:
   OverlayPool overlay_pool_;

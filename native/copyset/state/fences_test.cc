@@ -9,12 +9,14 @@
 namespace curve::copyset {
 namespace {
 
+using Form = Fences::Form;
+constexpr uint64_t kPackedHeadBytes = 32;
 constexpr VolumeId kVolumes = 40;
 
-std::vector<std::byte> encoded(const Fences& fences, bool ranges = true) {
+std::vector<std::byte> encoded(const Fences& fences, Form form = Form::kRanges) {
   std::vector<std::byte> out;
   base::Writer writer(out);
-  fences.encode(writer, ranges);
+  fences.encode(writer, form);
   return out;
 }
 
@@ -42,19 +44,16 @@ TEST(Fences, DeletedVolumesStayDeletedAsRanges) {
       const VolumeId volume = 1 + random() % kVolumes;
       const Epoch epoch = random() % 2 ? kEpochInfinity : 1 + random() % 100;
       const std::vector<Epoch> revoked = {random() % 100 + 200};
-      const uint64_t room = fences.encoded_bytes() + fences.growth_bytes(volume, revoked);
+      const uint64_t room = fences.charged_bytes() + fences.growth_bytes(volume, epoch, revoked);
       fences.raise(volume, epoch, epoch, revoked);
       twin[volume] = std::max(twin[volume], epoch);
       expect_same(fences, twin);
-      ASSERT_LE(fences.encoded_bytes(), room);  // R8
-      ASSERT_EQ(encoded(fences).size(), fences.encoded_bytes());
-      ASSERT_EQ(total, fences.encoded_bytes());
-      uint64_t come = 0;  // the first revoked epochs
-      for (const auto& [each, fence] : fences.all()) come += fence.revoked.empty() ? 8 : 0;
-      ASSERT_EQ(fences.bytes_to_come(), total + come);
+      ASSERT_LE(fences.charged_bytes(), room);  // R8
+      ASSERT_EQ(encoded(fences, Form::kPacked).size(), kPackedHeadBytes + total);
+      ASSERT_EQ(total, fences.charged_bytes());
     }
-    for (const bool ranges : {true, false}) {
-      const std::vector<std::byte> bytes = encoded(fences, ranges);
+    for (const Form form : {Form::kSingleIds, Form::kRanges, Form::kPacked}) {
+      const std::vector<std::byte> bytes = encoded(fences, form);
       Fences read;
       read.raise(twin.begin()->first, 1, 1, {});  // merged into what is there
       base::Reader reader(bytes);
@@ -71,7 +70,6 @@ TEST(Fences, ACheckpointHasThoseOfItsCut) {
   Fences fences;
   for (int cut = 0; cut < 500; ++cut) {
     const std::vector<std::byte> then = encoded(fences);
-    const uint32_t count = static_cast<uint32_t>(fences.all().size() + fences.all_deleted().size());
     fences.cut();
     for (uint64_t changes = random() % 8; changes != 0; --changes) {
       const VolumeId volume = 1 + random() % kVolumes;
@@ -79,6 +77,12 @@ TEST(Fences, ACheckpointHasThoseOfItsCut) {
       switch (random() % 64) {
         case 0:
           fences.clear();
+          break;
+        case 4:
+          fences.prune(1 + fences.horizon().version, {&volume, 1}, 0);
+          break;
+        case 5:
+          fences.retire(volume, epoch, true);
           break;
         case 1:
         case 2:
@@ -93,11 +97,26 @@ TEST(Fences, ACheckpointHasThoseOfItsCut) {
     ASSERT_TRUE(fences.take_cut().empty());
     ASSERT_EQ(taken.size(), then.size());
     Fences read;
-    base::Reader reader(taken), counted(taken);
+    base::Reader reader(taken);
     ASSERT_TRUE(read.merge(reader) && reader.done());
     ASSERT_EQ(encoded(read), then);
-    ASSERT_EQ(counted.get<uint32_t>(), count);
   }
+}
+
+TEST(Fences, PackedTombstonesOfAnySizeAreCountedExactly) {
+  std::mt19937_64 random(3);
+  Fences fences, read;
+  for (int step = 0; step < 1000; ++step) {
+    const uint64_t before = fences.charged_bytes(), shift = random() % 64;
+    fences.raise(random() >> shift, kEpochInfinity, kEpochInfinity, {});
+    ASSERT_LE(fences.charged_bytes(), before + Tombstones::kIdBytesMax);
+    ASSERT_EQ(encoded(fences, Form::kPacked).size(), kPackedHeadBytes + fences.charged_bytes());
+  }
+  const std::vector<std::byte> bytes = encoded(fences, Form::kPacked);
+  base::Reader whole(bytes), torn({bytes.data(), bytes.size() - 1});
+  EXPECT_FALSE(Fences().merge(torn));
+  ASSERT_TRUE(read.merge(whole));
+  EXPECT_EQ(read.all_deleted(), fences.all_deleted());
 }
 
 TEST(Fences, WhatWasDeletedCostsNothing) {
@@ -107,7 +126,7 @@ TEST(Fences, WhatWasDeletedCostsNothing) {
     if (volume % 1000 != 0) fences.raise(volume, kEpochInfinity, kEpochInfinity, {});
   }
   EXPECT_EQ(fences.all().size(), 100u);
-  EXPECT_EQ(fences.encoded_bytes(), 4 + 200u * 28);
+  EXPECT_EQ(encoded(fences).size(), 4 + 200u * 28);
 }
 
 }  // namespace

@@ -40,7 +40,8 @@ const Layer* Layers::find(LayerId id) const {
 bool Layers::is_dropped(LayerId id, const Fences& fences) const {
   if (CURVE_MUTANT("r15_deleted_volume_has_no_layers") && fences.deleted(id)) return true;
   if (find(id)) return false;
-  return (id & kNewLayerBit) != 0 || named(id) != nullptr || fences.deleted(id);
+  return (id & kNewLayerBit) != 0 || named(id) != nullptr || fences.deleted(id) ||
+         is_closed(id, fences);
 }
 
 // While a head is merged into its parent, clients write to the parent and the head forgets.
@@ -63,6 +64,9 @@ Code Layers::may_cut(const NameCommand& cut, const Fences& fences) const {
   if (!is_volume_id(cut.volume) || !is_volume_id(cut.snapshot) || !is_serial(cut.serial))
     return Code::kInvalid;
   if (fences.deleted(cut.volume) || fences.deleted(cut.snapshot)) return Code::kNoVolume;
+  if ((is_closed(cut.volume, fences) || is_closed(cut.snapshot, fences)) &&
+      !CURVE_MUTANT("r15_cut_of_a_closed_id"))
+    return Code::kBusy;
   const Layer* head = named(cut.volume);
   const bool is_late = head && (!head->is_head() || head->serial >= cut.serial);
   return is_late || named(cut.snapshot) || find(cut.serial | kNewLayerBit) ? Code::kNoVolume
@@ -93,6 +97,7 @@ Code Layers::cut(std::span<const NameCommand> cuts, const Fences& fences) {
 Code Layers::branch(const NameCommand& command, const Fences& fences) {
   if (!is_volume_id(command.volume) || !is_serial(command.serial)) return Code::kInvalid;
   if (fences.deleted(command.volume)) return Code::kNoVolume;
+  if (is_closed(command.volume, fences)) return Code::kBusy;
   const Layer* head = named(command.volume);
   if (head && !head->is_head()) return Code::kNoVolume;
   if (head && head->serial >= command.serial && !CURVE_MUTANT("r15_late_branch")) return Code::kOk;
@@ -112,6 +117,7 @@ Code Layers::load(const NameCommand& command, const Fences& fences) {
   if (fences.deleted(command.volume) || fences.deleted(loader)) return Code::kNoVolume;
   if (const Layer* head = named(command.volume))
     return head->is_head() && head->serial >= command.serial ? Code::kOk : Code::kNoVolume;
+  if (is_closed(command.volume, fences) || is_closed(loader, fences)) return Code::kBusy;
   if (named(loader) || find(loader) || find(command.serial | kNewLayerBit)) return Code::kInvalid;
   remove_name(command.volume);
   Layer& base = add(loader, command.volume);

@@ -66,6 +66,11 @@ class Layers {
   const std::map<LayerId, Layer>& all() const { return by_id_; }
   const std::set<LayerId>& mergeable() const { return mergeable_; }
   bool is_loading() const { return loading_ != 0; }  // any of its layers
+  // Whether the id may be a deleted one whose tombstone is gone. An entry that would give it a
+  // fence or a layer is answered with kBusy, until the id is enrolled (R12).
+  bool is_closed(VolumeId id, const Fences& fences) const {
+    return id <= fences.horizon().closed_through && !named(id) && !fences.has_record(id);
+  }
   // Whether nothing refers to the layer. Its pages may stay until the next flush cycle.
   bool is_dropped(LayerId id, const Fences& fences) const;
   // Whether a client's change goes to a layer that its volume may change now.
