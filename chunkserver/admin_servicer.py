@@ -11,7 +11,7 @@ import socket
 from collections.abc import Callable
 from typing import Any
 
-from chunkserver.ports import CopysetsDone, VolumePart
+from chunkserver.ports import CopysetsDone, IdOrder, VolumePart
 from chunkserver.report import leaders, report_for_people
 from chunkserver.store import Store
 from curve_py.errors import ConflictError, InvalidError, UnavailableError, UnsupportedError
@@ -34,6 +34,7 @@ _LAYER_STEPS = {
     pb.LAYER_STEP_FLATTEN: "flatten",
     pb.LAYER_STEP_LOAD: "load",
 }
+_ID_STEPS = {pb.ID_STEP_RETIRE: "retire", pb.ID_STEP_SWEEP: "sweep", pb.ID_STEP_PRUNE: "prune"}
 _SPACE_ITEMS_MAX = 4096
 
 
@@ -94,6 +95,7 @@ class AdminServicer(ChunkserverAdminServicer):
             request.ceiling_epoch,
             list(request.revoked_epochs),
             list(request.copyset_ids),
+            request.state_version,
         )
         return self._outcome(done)
 
@@ -107,6 +109,20 @@ class AdminServicer(ChunkserverAdminServicer):
         outcome = self._outcome(CopysetsDone(0, sorted(applied), sorted({*copyset_ids} - applied)))
         outcome.more_volume_count = len(request.more_volume_ids)
         return outcome
+
+    async def ChangeIds(self, request: pb.ChangeIdsRequest, _: Any) -> pb.CopysetOutcome:
+        self._check(request.header, request.store_id)
+        if request.step not in _ID_STEPS:
+            raise InvalidError(f"There is no step {request.step} of changing ids.")
+        order = IdOrder(
+            _ID_STEPS[request.step],
+            request.state_version,
+            list(request.copyset_ids),
+            list(request.dead_ids),
+            list(request.live_ids),
+            request.listed_through_id,
+        )
+        return self._outcome(await self._store.change_ids(order))
 
     async def EnableFeatures(
         self, request: pb.EnableFeaturesRequest, _: Any
@@ -131,7 +147,11 @@ class AdminServicer(ChunkserverAdminServicer):
             for i in request.items
         ]
         done = await self._store.change_layers(
-            _LAYER_STEPS[request.step], items, request.hold_id, request.hold_ms
+            _LAYER_STEPS[request.step],
+            items,
+            request.hold_id,
+            request.hold_ms,
+            request.state_version,
         )
         return self._outcome(done)
 

@@ -9,10 +9,21 @@ the disk.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 LayerItem = tuple[int, int, int, int, int]  # copyset, volume, snapshot, serial, chunks of a base
 Miss = tuple[int, int, int, int]  # base, chunk, offset in the chunk, size
+
+
+class IdOrder(NamedTuple):
+    """As ChangeIdsRequest."""
+
+    step: str  # retire, sweep or prune
+    version: int
+    copysets: list[int]
+    dead: list[int]
+    live: list[int]
+    listed_through: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -237,7 +248,13 @@ class NativeStore(Protocol):
         ...
 
     def fence(
-        self, volume_id: int, floor: int, ceiling: int, revoked: list[int], copysets: list[int]
+        self,
+        volume_id: int,
+        floor: int,
+        ceiling: int,
+        revoked: list[int],
+        copysets: list[int],
+        version: int,
     ) -> int:
         """Ticket, then FenceDone once applied where this store leads (R12)."""
         ...
@@ -246,11 +263,25 @@ class NativeStore(Protocol):
         """Ticket, then DeleteDone."""
         ...
 
+    def change_ids(
+        self,
+        step: str,
+        version: int,
+        copysets: list[int],
+        dead: list[int],
+        live: list[int],
+        listed_through: int,
+    ) -> int:
+        """Takes the fields of an IdOrder. Ticket, then LayersDone."""
+        ...
+
     def enable_features(self, features: int) -> int:
         """Ticket, then FeaturesDone once a checkpoint names them."""
         ...
 
-    def change_layers(self, step: str, items: list[LayerItem], hold_id: int, hold_ms: int) -> int:
+    def change_layers(
+        self, step: str, items: list[LayerItem], hold_id: int, hold_ms: int, version: int
+    ) -> int:
         """`step`: hold, cut, branch, flatten, load. Ticket, then LayersDone (R15)."""
         ...
 

@@ -58,6 +58,8 @@ def store_report(status: dict[str, Any]) -> pb.StoreReport:
             reserved_bytes=int(status.get("reserved_bytes", 0)),
             wal_capacity_bytes=int(status.get("wal_capacity_bytes", 0)),
             wal_used_bytes=int(status.get("wal_used_bytes", 0)),
+            record_bytes=int(status.get("record_bytes", 0)),
+            record_bytes_max=int(status.get("record_bytes_max", 0)),
         ),
         replicas=[_replica(copyset) for copyset in status.get("copysets", ())],
         failure=str(status.get("failure", "")),

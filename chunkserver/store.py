@@ -21,6 +21,7 @@ from chunkserver.ports import (
     CopysetsDone,
     FeaturesDone,
     FormDone,
+    IdOrder,
     LayerItem,
     MembersDone,
     Miss,
@@ -216,17 +217,28 @@ class Store:
         return done
 
     async def fence(
-        self, volume_id: int, floor: int, ceiling: int, revoked: list[int], copysets: list[int]
+        self,
+        volume_id: int,
+        floor: int,
+        ceiling: int,
+        revoked: list[int],
+        copysets: list[int],
+        version: int,
     ) -> CopysetsDone:
         """R12. Answered once applied where this store leads. Raises CurveError."""
         done: CopysetsDone = await self._ticket(
-            self.native.fence(volume_id, floor, ceiling, revoked, copysets)
+            self.native.fence(volume_id, floor, ceiling, revoked, copysets, version)
         )
         return done
 
     async def delete_volume(self, volume_id: int, copysets: list[int]) -> CopysetsDone:
         """R12: a fence at infinity, and everything unmapped. Raises CurveError."""
         done: CopysetsDone = await self._ticket(self.native.delete_volume(volume_id, copysets))
+        return done
+
+    async def change_ids(self, order: IdOrder) -> CopysetsDone:
+        """R12. Answered once applied where this store leads. Raises CurveError."""
+        done: CopysetsDone = await self._ticket(self.native.change_ids(*order))
         return done
 
     async def enable_features(self, features: int) -> None:
@@ -238,11 +250,11 @@ class Store:
             raise UnavailableError("The store could not write a checkpoint.", "See its log.")
 
     async def change_layers(
-        self, step: str, items: list[LayerItem], hold_id: int, hold_ms: int
+        self, step: str, items: list[LayerItem], hold_id: int, hold_ms: int, version: int
     ) -> CopysetsDone:
         """R15. Answered once applied where this store leads. Raises CurveError."""
         done: CopysetsDone = await self._ticket(
-            self.native.change_layers(step, items, hold_id, hold_ms)
+            self.native.change_layers(step, items, hold_id, hold_ms, version)
         )
         return done
 

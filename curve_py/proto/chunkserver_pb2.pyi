@@ -9,6 +9,13 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class IdStep(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    ID_STEP_UNSPECIFIED: _ClassVar[IdStep]
+    ID_STEP_RETIRE: _ClassVar[IdStep]
+    ID_STEP_SWEEP: _ClassVar[IdStep]
+    ID_STEP_PRUNE: _ClassVar[IdStep]
+
 class WriteOffStep(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     WRITE_OFF_STEP_HOLD: _ClassVar[WriteOffStep]
@@ -23,6 +30,10 @@ class LayerStep(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     LAYER_STEP_BRANCH: _ClassVar[LayerStep]
     LAYER_STEP_FLATTEN: _ClassVar[LayerStep]
     LAYER_STEP_LOAD: _ClassVar[LayerStep]
+ID_STEP_UNSPECIFIED: IdStep
+ID_STEP_RETIRE: IdStep
+ID_STEP_SWEEP: IdStep
+ID_STEP_PRUNE: IdStep
 WRITE_OFF_STEP_HOLD: WriteOffStep
 WRITE_OFF_STEP_LEAD: WriteOffStep
 WRITE_OFF_STEP_ADMIT: WriteOffStep
@@ -88,7 +99,7 @@ class FormCopysetsResponse(_message.Message):
     def __init__(self, copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class FenceVolumeRequest(_message.Message):
-    __slots__ = ("header", "store_id", "volume_id", "floor_epoch", "ceiling_epoch", "revoked_epochs", "copyset_ids")
+    __slots__ = ("header", "store_id", "volume_id", "floor_epoch", "ceiling_epoch", "revoked_epochs", "copyset_ids", "state_version")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -96,6 +107,7 @@ class FenceVolumeRequest(_message.Message):
     CEILING_EPOCH_FIELD_NUMBER: _ClassVar[int]
     REVOKED_EPOCHS_FIELD_NUMBER: _ClassVar[int]
     COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
+    STATE_VERSION_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     store_id: bytes
     volume_id: int
@@ -103,7 +115,8 @@ class FenceVolumeRequest(_message.Message):
     ceiling_epoch: int
     revoked_epochs: _containers.RepeatedScalarFieldContainer[int]
     copyset_ids: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., volume_id: _Optional[int] = ..., floor_epoch: _Optional[int] = ..., ceiling_epoch: _Optional[int] = ..., revoked_epochs: _Optional[_Iterable[int]] = ..., copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+    state_version: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., volume_id: _Optional[int] = ..., floor_epoch: _Optional[int] = ..., ceiling_epoch: _Optional[int] = ..., revoked_epochs: _Optional[_Iterable[int]] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., state_version: _Optional[int] = ...) -> None: ...
 
 class DeleteVolumeData(_message.Message):
     __slots__ = ("header", "store_id", "volume_id", "copyset_ids", "more_volume_ids")
@@ -118,6 +131,26 @@ class DeleteVolumeData(_message.Message):
     copyset_ids: _containers.RepeatedScalarFieldContainer[int]
     more_volume_ids: _containers.RepeatedScalarFieldContainer[int]
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., volume_id: _Optional[int] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., more_volume_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class ChangeIdsRequest(_message.Message):
+    __slots__ = ("header", "store_id", "step", "state_version", "copyset_ids", "dead_ids", "live_ids", "listed_through_id")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    STORE_ID_FIELD_NUMBER: _ClassVar[int]
+    STEP_FIELD_NUMBER: _ClassVar[int]
+    STATE_VERSION_FIELD_NUMBER: _ClassVar[int]
+    COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
+    DEAD_IDS_FIELD_NUMBER: _ClassVar[int]
+    LIVE_IDS_FIELD_NUMBER: _ClassVar[int]
+    LISTED_THROUGH_ID_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    store_id: bytes
+    step: IdStep
+    state_version: int
+    copyset_ids: _containers.RepeatedScalarFieldContainer[int]
+    dead_ids: _containers.RepeatedScalarFieldContainer[int]
+    live_ids: _containers.RepeatedScalarFieldContainer[int]
+    listed_through_id: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., step: _Optional[_Union[IdStep, str]] = ..., state_version: _Optional[int] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., dead_ids: _Optional[_Iterable[int]] = ..., live_ids: _Optional[_Iterable[int]] = ..., listed_through_id: _Optional[int] = ...) -> None: ...
 
 class CopysetLeaderHint(_message.Message):
     __slots__ = ("copyset_id", "leader_store_id")
@@ -436,20 +469,22 @@ class LayerItem(_message.Message):
     def __init__(self, copyset_id: _Optional[int] = ..., volume_id: _Optional[int] = ..., snapshot_id: _Optional[int] = ..., serial: _Optional[int] = ..., base_chunks: _Optional[int] = ...) -> None: ...
 
 class ChangeLayersRequest(_message.Message):
-    __slots__ = ("header", "store_id", "step", "items", "hold_id", "hold_ms")
+    __slots__ = ("header", "store_id", "step", "items", "hold_id", "hold_ms", "state_version")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     STEP_FIELD_NUMBER: _ClassVar[int]
     ITEMS_FIELD_NUMBER: _ClassVar[int]
     HOLD_ID_FIELD_NUMBER: _ClassVar[int]
     HOLD_MS_FIELD_NUMBER: _ClassVar[int]
+    STATE_VERSION_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     store_id: bytes
     step: LayerStep
     items: _containers.RepeatedCompositeFieldContainer[LayerItem]
     hold_id: int
     hold_ms: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., step: _Optional[_Union[LayerStep, str]] = ..., items: _Optional[_Iterable[_Union[LayerItem, _Mapping]]] = ..., hold_id: _Optional[int] = ..., hold_ms: _Optional[int] = ...) -> None: ...
+    state_version: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., step: _Optional[_Union[LayerStep, str]] = ..., items: _Optional[_Iterable[_Union[LayerItem, _Mapping]]] = ..., hold_id: _Optional[int] = ..., hold_ms: _Optional[int] = ..., state_version: _Optional[int] = ...) -> None: ...
 
 class ListLayerNamesRequest(_message.Message):
     __slots__ = ("header", "store_id", "copyset_id")
@@ -560,17 +595,23 @@ class LayerChunks(_message.Message):
     def __init__(self, layer_id: _Optional[int] = ..., lowest_chunk: _Optional[int] = ..., highest_chunk: _Optional[int] = ..., chunk_count: _Optional[int] = ...) -> None: ...
 
 class CopysetDescription(_message.Message):
-    __slots__ = ("led_here", "fences", "deleted", "layers", "data", "next_id")
+    __slots__ = ("led_here", "fences", "deleted", "layers", "data", "next_id", "closed_through_id", "horizon_version", "listed_through_id")
     LED_HERE_FIELD_NUMBER: _ClassVar[int]
     FENCES_FIELD_NUMBER: _ClassVar[int]
     DELETED_FIELD_NUMBER: _ClassVar[int]
     LAYERS_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
     NEXT_ID_FIELD_NUMBER: _ClassVar[int]
+    CLOSED_THROUGH_ID_FIELD_NUMBER: _ClassVar[int]
+    HORIZON_VERSION_FIELD_NUMBER: _ClassVar[int]
+    LISTED_THROUGH_ID_FIELD_NUMBER: _ClassVar[int]
     led_here: bool
     fences: _containers.RepeatedCompositeFieldContainer[DescribedFence]
     deleted: _containers.RepeatedCompositeFieldContainer[DeletedIds]
     layers: _containers.RepeatedCompositeFieldContainer[DescribedLayer]
     data: _containers.RepeatedCompositeFieldContainer[LayerChunks]
     next_id: int
-    def __init__(self, led_here: _Optional[bool] = ..., fences: _Optional[_Iterable[_Union[DescribedFence, _Mapping]]] = ..., deleted: _Optional[_Iterable[_Union[DeletedIds, _Mapping]]] = ..., layers: _Optional[_Iterable[_Union[DescribedLayer, _Mapping]]] = ..., data: _Optional[_Iterable[_Union[LayerChunks, _Mapping]]] = ..., next_id: _Optional[int] = ...) -> None: ...
+    closed_through_id: int
+    horizon_version: int
+    listed_through_id: int
+    def __init__(self, led_here: _Optional[bool] = ..., fences: _Optional[_Iterable[_Union[DescribedFence, _Mapping]]] = ..., deleted: _Optional[_Iterable[_Union[DeletedIds, _Mapping]]] = ..., layers: _Optional[_Iterable[_Union[DescribedLayer, _Mapping]]] = ..., data: _Optional[_Iterable[_Union[LayerChunks, _Mapping]]] = ..., next_id: _Optional[int] = ..., closed_through_id: _Optional[int] = ..., horizon_version: _Optional[int] = ..., listed_through_id: _Optional[int] = ...) -> None: ...

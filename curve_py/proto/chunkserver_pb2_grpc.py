@@ -56,6 +56,11 @@ class ChunkserverAdminStub:
                 request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.DeleteVolumeData.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.CopysetOutcome.FromString,
                 _registered_method=True)
+        self.ChangeIds = channel.unary_unary(
+                '/curve.v1.ChunkserverAdmin/ChangeIds',
+                request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.ChangeIdsRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.CopysetOutcome.FromString,
+                _registered_method=True)
         self.GetStoreStatus = channel.unary_unary(
                 '/curve.v1.ChunkserverAdmin/GetStoreStatus',
                 request_serializer=curve__py_dot_proto_dot_chunkserver__pb2.GetStoreStatusRequest.SerializeToString,
@@ -174,6 +179,13 @@ class ChunkserverAdminServicer:
 
     def DeleteVolume(self, request, context):
         """Fence at infinity and unmapping of everything of the volume, on the copysets that this store leads.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ChangeIds(self, request, context):
+        """Replaces DeleteVolume once the feature `pruning` is on, and lets copysets drop their tombstones.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -326,6 +338,11 @@ def add_ChunkserverAdminServicer_to_server(servicer, server):
             'DeleteVolume': grpc.unary_unary_rpc_method_handler(
                     servicer.DeleteVolume,
                     request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.DeleteVolumeData.FromString,
+                    response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.CopysetOutcome.SerializeToString,
+            ),
+            'ChangeIds': grpc.unary_unary_rpc_method_handler(
+                    servicer.ChangeIds,
+                    request_deserializer=curve__py_dot_proto_dot_chunkserver__pb2.ChangeIdsRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_chunkserver__pb2.CopysetOutcome.SerializeToString,
             ),
             'GetStoreStatus': grpc.unary_unary_rpc_method_handler(
@@ -526,6 +543,33 @@ class ChunkserverAdmin:
             target,
             '/curve.v1.ChunkserverAdmin/DeleteVolume',
             curve__py_dot_proto_dot_chunkserver__pb2.DeleteVolumeData.SerializeToString,
+            curve__py_dot_proto_dot_chunkserver__pb2.CopysetOutcome.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ChangeIds(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.ChunkserverAdmin/ChangeIds',
+            curve__py_dot_proto_dot_chunkserver__pb2.ChangeIdsRequest.SerializeToString,
             curve__py_dot_proto_dot_chunkserver__pb2.CopysetOutcome.FromString,
             options,
             channel_credentials,

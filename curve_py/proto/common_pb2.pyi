@@ -132,7 +132,7 @@ class Empty(_message.Message):
     def __init__(self) -> None: ...
 
 class StoreUsage(_message.Message):
-    __slots__ = ("capacity_bytes", "used_bytes", "wal_capacity_bytes", "wal_used_bytes", "reserved_bytes", "full", "headroom_bytes")
+    __slots__ = ("capacity_bytes", "used_bytes", "wal_capacity_bytes", "wal_used_bytes", "reserved_bytes", "full", "headroom_bytes", "record_bytes", "record_bytes_max")
     CAPACITY_BYTES_FIELD_NUMBER: _ClassVar[int]
     USED_BYTES_FIELD_NUMBER: _ClassVar[int]
     WAL_CAPACITY_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -140,6 +140,8 @@ class StoreUsage(_message.Message):
     RESERVED_BYTES_FIELD_NUMBER: _ClassVar[int]
     FULL_FIELD_NUMBER: _ClassVar[int]
     HEADROOM_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RECORD_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RECORD_BYTES_MAX_FIELD_NUMBER: _ClassVar[int]
     capacity_bytes: int
     used_bytes: int
     wal_capacity_bytes: int
@@ -147,7 +149,9 @@ class StoreUsage(_message.Message):
     reserved_bytes: int
     full: bool
     headroom_bytes: int
-    def __init__(self, capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., wal_capacity_bytes: _Optional[int] = ..., wal_used_bytes: _Optional[int] = ..., reserved_bytes: _Optional[int] = ..., full: _Optional[bool] = ..., headroom_bytes: _Optional[int] = ...) -> None: ...
+    record_bytes: int
+    record_bytes_max: int
+    def __init__(self, capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., wal_capacity_bytes: _Optional[int] = ..., wal_used_bytes: _Optional[int] = ..., reserved_bytes: _Optional[int] = ..., full: _Optional[bool] = ..., headroom_bytes: _Optional[int] = ..., record_bytes: _Optional[int] = ..., record_bytes_max: _Optional[int] = ...) -> None: ...
 
 class PeerLag(_message.Message):
     __slots__ = ("store_id", "lag_entries", "role", "active", "syncing")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any
 
 import grpc.aio
@@ -21,17 +21,20 @@ from curve_py.proto.activity_pb2 import IoCounters, TakeIoCountersRequest
 from curve_py.service.channel import AsyncSignedChannel
 from curve_py.service.rpc_errors import from_rpc_error
 from curve_py.types import PROTOCOL_VERSION
+from metaserver.domain.cluster import has_pruning
 from metaserver.domain.ports import (
     ChangeOutcome,
     CheckOutcome,
     CopysetOutcome,
     Genesis,
+    IdListing,
     MemberChange,
     Survivor,
     UnreachableError,
     VolumeExtent,
     WriteOffStep,
 )
+from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.records import Chunkserver
 
 _WRITE_OFF_STEPS = {
@@ -57,11 +60,9 @@ class _Channel:
 class GrpcChunkserverGateway:
     """Implements ports.ChunkserverGateway."""
 
-    def __init__(
-        self, credential: Credential, required_features: Callable[[], int] = lambda: 0
-    ) -> None:
+    def __init__(self, credential: Credential, state: Callable[[], MetaState] = MetaState) -> None:
         self._credential = credential
-        self._required_features = required_features
+        self._state = state
         self._orders = asyncio.Semaphore(_ORDERS_AT_ONCE)
         self._channels: dict[bytes, _Channel] = {}
         self._closing: set[asyncio.Task[None]] = set()  # channels to earlier addresses
@@ -101,7 +102,7 @@ class GrpcChunkserverGateway:
 
     async def _prepare_for_replicas(self, address: str, store_id: bytes) -> None:
         """Otherwise an older program could open the store later, and skip entries of its logs."""
-        if required := self._required_features():
+        if required := self._state().agreement.required:
             await self.enable_features(address, store_id, required)
 
     async def form_copysets(
@@ -123,6 +124,15 @@ class GrpcChunkserverGateway:
         answer = await self._call(address, "FormCopysets", request, _FORM_SECONDS)
         return set(answer.copyset_ids)
 
+    def _version_with(self, volume_ids: Iterable[int]) -> int:
+        """The state's version if it has all these ids, and otherwise 0.
+
+        A copyset takes the version as proof that the ids were not deleted up to then (R12). It is
+        read here, for each message, so that no caller can attach it to an outdated order.
+        """
+        state = self._state()
+        return state.counters.version if all(i in state.volumes for i in volume_ids) else 0
+
     async def fence_volume(
         self,
         address: str,
@@ -139,12 +149,17 @@ class GrpcChunkserverGateway:
             ceiling_epoch=ceiling,
             revoked_epochs=revoked,
             copyset_ids=copyset_ids,
+            state_version=self._version_with([volume_id]),
         )
         return _outcome(await self._call(address, "FenceVolume", request, _CALL_SECONDS))
 
     async def delete_volume(
         self, address: str, store_id: bytes, volume_id: int, copyset_ids: list[int]
     ) -> CopysetOutcome:
+        if has_pruning(self._state()):
+            return await self._delete_ids(
+                address, store_id, pb.ID_STEP_RETIRE, [volume_id], copyset_ids
+            )
         request = pb.DeleteVolumeData(
             store_id=store_id, volume_id=volume_id, copyset_ids=copyset_ids
         )
@@ -153,6 +168,10 @@ class GrpcChunkserverGateway:
     async def delete_volumes(
         self, address: str, store_id: bytes, volume_ids: list[int], copyset_ids: list[int]
     ) -> CopysetOutcome:
+        if has_pruning(self._state()):
+            return await self._delete_ids(
+                address, store_id, pb.ID_STEP_SWEEP, volume_ids, copyset_ids
+            )
         first, *rest = volume_ids
         request = pb.DeleteVolumeData(
             store_id=store_id, volume_id=first, more_volume_ids=rest, copyset_ids=copyset_ids
@@ -163,6 +182,31 @@ class GrpcChunkserverGateway:
             later = await self.delete_volume(address, store_id, volume_id, list(outcome.applied))
             outcome = CopysetOutcome(later.applied, outcome.not_leader + later.not_leader)
         return outcome
+
+    async def _delete_ids(
+        self,
+        address: str,
+        store_id: bytes,
+        step: pb.IdStep,
+        volume_ids: list[int],
+        copyset_ids: list[int],
+    ) -> CopysetOutcome:
+        request = pb.ChangeIdsRequest(
+            store_id=store_id,
+            step=step,
+            state_version=self._state().counters.version,
+            copyset_ids=copyset_ids,
+            dead_ids=volume_ids,
+        )
+        return _outcome(await self._call(address, "ChangeIds", request, _CALL_SECONDS))
+
+    async def prune(
+        self, address: str, store_id: bytes, copyset_id: int, listing: IdListing
+    ) -> CopysetOutcome:
+        request = pb.ChangeIdsRequest(
+            store_id=store_id, step=pb.ID_STEP_PRUNE, copyset_ids=[copyset_id], **asdict(listing)
+        )
+        return _outcome(await self._call(address, "ChangeIds", request, _CALL_SECONDS))
 
     async def join_copysets(
         self, address: str, store_id: bytes, copyset_ids: list[int], *, again: bool = False

@@ -30,12 +30,16 @@ class GrpcLayerGateway(GrpcChunkserverGateway):
     async def change_layers(
         self, store: Chunkserver, step: LayerStep, items: Sequence[LayerItem], hold: Hold = NO_HOLD
     ) -> CopysetOutcome:
+        named = {item.volume_id for item in items}
+        if step is not LayerStep.BRANCH:  # a branch only reads its snapshot
+            named.update(item.snapshot_id for item in items)
         request = pb.ChangeLayersRequest(
             store_id=store.store_id,
             step=_STEPS[step],
             items=_item_messages(items),
             hold_id=hold.hold_id,
             hold_ms=hold.duration_ms,
+            state_version=self._version_with(named),
         )
         answer = await self._call(store.admin_address, "ChangeLayers", request, _CALL_SECONDS)
         return _outcome(answer)

@@ -10,7 +10,7 @@ from curve_py.proto import common_pb2
 from curve_py.types import copyset_text
 from metaserver.adapters.layer_gateway import GrpcLayerGateway
 from metaserver.domain.ports import UnreachableError
-from metaserver.domain.survey import Contents, SeenLayer, SeenReplica, SeenStore
+from metaserver.domain.survey import Contents, Horizon, SeenLayer, SeenReplica, SeenStore
 from metaserver.features.attachments.records import Fence
 from metaserver.features.chunkservers.records import Chunkserver
 
@@ -68,6 +68,7 @@ def _contents(pages: list[pb.CopysetDescription]) -> Contents:
         fences={
             each.volume_id: Fence(each.floor_epoch, each.ceiling_epoch, tuple(each.revoked_epochs))
             for each in whole.fences
+            if each.ceiling_epoch
         },
         deleted=tuple((each.first_id, each.last_id) for each in whole.deleted),
         layers={
@@ -77,4 +78,6 @@ def _contents(pages: list[pb.CopysetDescription]) -> Contents:
             for x in whole.layers
         },
         chunks={each.layer_id: (each.lowest_chunk, each.highest_chunk) for each in whole.data},
+        enrolled=frozenset(each.volume_id for each in whole.fences if not each.ceiling_epoch),
+        horizon=Horizon(whole.closed_through_id, whole.horizon_version, whole.listed_through_id),
     )

@@ -283,6 +283,16 @@ class Survivor:
     why: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class IdListing:
+    """What one version of the state says about the ids of a copyset."""
+
+    state_version: int
+    dead_ids: list[int]  # their deletions are unfinished, so their tombstones stay
+    live_ids: list[int]
+    listed_through_id: int
+
+
 class ChunkserverGateway(Protocol):
     """Commands to one chunkserver, found by its admin address.
 
@@ -327,6 +337,12 @@ class ChunkserverGateway(Protocol):
         self, address: str, store_id: bytes, volume_ids: list[int], copyset_ids: list[int]
     ) -> CopysetOutcome:
         """A copyset counts as applied only if it has applied the deletion of every volume."""
+        ...
+
+    async def prune(
+        self, address: str, store_id: bytes, copyset_id: int, listing: IdListing
+    ) -> CopysetOutcome:
+        """The copyset drops its tombstones, as ID_STEP_PRUNE in chunkserver.proto."""
         ...
 
     async def join_copysets(

@@ -55,6 +55,11 @@ def reached_copysets(state: MetaState, volume: Volume) -> list[Copyset]:
     return [state.copysets[first + index] for index in sorted(indexes)]
 
 
+def home_copyset_id(pool: Pool, volume: Volume) -> int:
+    """The copyset in which the volume begins, and which it therefore reaches at every size."""
+    return pool.pool_id << 32 | copyset_index(volume.placement_id, 0, copyset_count(pool, volume))
+
+
 def is_fenced_by_reach(state: MetaState) -> bool:
     """Whether only the copysets that a volume reaches get its fences.
 

@@ -52,6 +52,15 @@ class SeenLayer:
         return not self.loading and self.name_id not in (0, self.owner_id)
 
 
+@dataclass(frozen=True, slots=True)
+class Horizon:
+    """What a copyset keeps in place of pruned tombstones (native/copyset/state/fences.h)."""
+
+    closed_through_id: int = 0
+    version: int = 0
+    listed_through_id: int = 0
+
+
 @dataclass(frozen=True)
 class Contents:
     """What the leader of one copyset knows about volumes."""
@@ -60,6 +69,8 @@ class Contents:
     deleted: tuple[tuple[int, int], ...] = ()  # sorted, inclusive ranges of ids
     layers: Mapping[int, SeenLayer] = field(default_factory=dict)
     chunks: Mapping[int, tuple[int, int]] = field(default_factory=dict)  # by layer: lowest, highest
+    enrolled: frozenset[int] = frozenset()  # ids whose record only says that they are not deleted
+    horizon: Horizon = field(default_factory=Horizon)
 
     @cached_property
     def named(self) -> dict[int, SeenLayer]:
@@ -95,6 +106,10 @@ class Survey:
             for volume_id in each.volume_ids:
                 traces[volume_id][copyset_id] = each
         self._traces = dict(traces)
+        self._closed_through_id = max(
+            (c.horizon.closed_through_id for c in contents.values()), default=0
+        )
+        self.pruned_ids: set[int] = set()  # deleted, as the restore concludes from their absence
         self._deleted: list[tuple[int, int]] = []
         for first, last in sorted({ids for each in contents.values() for ids in each.deleted}):
             # The end never falls, so the last range that begins at or before an id decides.
@@ -134,13 +149,17 @@ class Survey:
         return max((chunk for _, chunk in self.chunks(volume_id)), default=0)
 
     def deleted_below(self, volume_id: int) -> Iterator[int]:
-        """In falling order."""
-        for first, last in reversed(self._deleted):
-            yield from range(min(last, volume_id - 1), first - 1, -1)
+        """The ids that are deleted or may be, in falling order."""
+        for first, last in reversed([(1, self._closed_through_id), *self._deleted]):
+            end = min(max(last, self._closed_through_id), volume_id - 1)
+            ids = range(end, first - 1, -1)
+            yield from (i for i in ids if i not in self._traces or self.is_deleted(i))
             volume_id = min(volume_id, first)
 
     def is_deleted(self, volume_id: int) -> bool:
         """One copyset is proof enough, because a deletion is sent only after it is committed."""
+        if volume_id in self.pruned_ids:
+            return True
         position = bisect_right(self._deleted, volume_id, key=lambda ids: ids[0])
         return position > 0 and volume_id <= self._deleted[position - 1][1]
 

@@ -89,6 +89,7 @@ from metaserver.features.transfers.workers import Workers
 from metaserver.features.trash.duties import empty_trash
 from metaserver.features.trash.rpc import TrashCalls
 from metaserver.features.volumes.deletions import Deletions
+from metaserver.features.volumes.pruning import Pruning
 from metaserver.features.volumes.rpc import VolumeCalls
 from metaserver.service.agreements import Features
 from metaserver.service.health import Health
@@ -131,7 +132,8 @@ def open_node(
 
 def basic_duties(replicator: Replicator, gateway: ChunkserverGateway, health: Health) -> list[Duty]:
     """The duties that bring the chunkservers in line with the state, and that end what expires."""
-    peers, deletions = Peers(replicator, gateway, health), Deletions(replicator, gateway, health)
+    peers, pruning = Peers(replicator, gateway, health), Pruning(replicator, gateway, health)
+    deletions = Deletions(replicator, gateway, health, pruning)
     return [
         peers.be_reached,
         peers.keep_peers,
@@ -139,6 +141,7 @@ def basic_duties(replicator: Replicator, gateway: ChunkserverGateway, health: He
         Fences(replicator, gateway, health).run,
         deletions.run,
         deletions.spread,
+        pruning.run,
         partial(empty_trash, replicator),
         partial(follow_maintenance, replicator, health),
     ]
@@ -159,7 +162,7 @@ def assemble(
         on_news=replicator.watches.notify_news,
         listened_seconds=listened_seconds,
     )
-    gateway = GrpcSurveyGateway(credential, lambda: replicator.state.agreement.required)
+    gateway = GrpcSurveyGateway(credential, lambda: replicator.state)
     features, failover_seconds = (
         Features(replicator, health, gateway),
         settings.gateway_failover_seconds,

@@ -133,7 +133,7 @@ async def order(
         if round_.refused:
             raise NoSpaceError(
                 f"{len(round_.refused)} copysets have no room for the fences of more volumes.",
-                "Use larger stores, or another pool.",
+                "Follow the remedy of `checkpoint_full` in `curve health`, or use another pool.",
             )
         fruitless = 0 if round_.pending < before else fruitless + 1
         pause = min(pause * 2, _PAUSE_SECONDS_MAX) if fruitless else _PAUSE_SECONDS

@@ -20,7 +20,7 @@ def test_a_new_cluster_has_all_features_without_being_asked(cluster):
     listed = cluster.curve("chunkserver", "list")["chunkservers"]
     shown = [(each["version"], each["features_enabled"]) for each in listed]
     assert shown == [(VERSION, ["layers", "loading", "guards", "pruning"])] * 3
-    assert [each["state"] for each in cluster.curve("feature", "list")["features"]] == ["on"] * 3
+    assert [each["state"] for each in cluster.curve("feature", "list")["features"]] == ["on"] * 4
     assert cluster.curve("feature", "enable") == {
         "enabled": ["layers", "loading", "guards", "pruning"]
     }

@@ -70,7 +70,7 @@ def _stores() -> dict[str, str]:
     return {
         "device_bytes_min": format_size(_DEVICE_BYTES_MIN),
         "differing_chunks": count(constant(reconciler, "kDifferencesMax")),
-        "fence_bytes": count(constant("copyset/state/fences.h", "kEncodedBytes")),
+        "fence_bytes": count(constant("copyset/state/fences.h", "kChargedBytes")),
         "fence_space": format_size(share_bytes * constant(fences, "kAdmittedShares")),
         "host_disks": count(DISKS_MAX),
         "stores_per_disk": count(STORES_PER_DISK_MAX),

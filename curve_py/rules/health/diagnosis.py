@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from curve_py.rules.health.checkpoints import checkpoint_findings
 from curve_py.rules.health.copysets import copyset_findings
 from curve_py.rules.health.disks import disk_findings
 from curve_py.rules.health.features import feature_findings
@@ -54,6 +55,7 @@ def unknown(what: str, cause: str) -> Finding:
 
 def _findings(survey: Survey) -> Iterator[Finding]:
     yield from (unknown(*gap) for gap in survey.gaps.items())
+    yield from checkpoint_findings(survey)
     yield from copyset_findings(survey)
     yield from disk_findings(survey)
     yield from feature_findings(survey)

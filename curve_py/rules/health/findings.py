@@ -131,6 +131,14 @@ CODES: dict[str, tuple[Severity, str]] = {
     ),
     "pool_nearly_full": (_WARN, f"A store of the pool is at least {NEARLY_FULL_PERCENT} % full."),
     "store_nearly_full": (_WARN, f"A store is at least {NEARLY_FULL_PERCENT} % full."),
+    "checkpoint_full": (
+        _WARN,
+        "A store has no space for the records of more volumes and snapshots.",
+    ),
+    "checkpoint_nearly_full": (
+        _WARN,
+        f"A store has used {NEARLY_FULL_PERCENT} % of its space for such records.",
+    ),
     "memory_low": (_WARN, "A chunkserver will soon need more memory than it can get."),
     "pool_near_limit": (
         _WARN,

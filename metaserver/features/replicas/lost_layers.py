@@ -13,9 +13,11 @@ import logging
 from collections.abc import Collection, Iterable
 
 from curve_py.features import LAYERS
+from metaserver.domain.cluster import has_pruning
 from metaserver.domain.layer_ports import LayerGateway, LayerItem, LayerStep
-from metaserver.domain.ports import ChunkserverGateway, UnreachableError
+from metaserver.domain.ports import UnreachableError
 from metaserver.domain.reach import reached_copysets
+from metaserver.domain.survey import SurveyGateway
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.clones.commands.clones import branch_items
 from metaserver.features.snapshots.commands.snapshots import MarkSnapshotDamaged
@@ -29,7 +31,7 @@ class LostLayers:
     """One per process."""
 
     def __init__(
-        self, replicator: Replicator, gateway: ChunkserverGateway, layers: LayerGateway
+        self, replicator: Replicator, gateway: SurveyGateway, layers: LayerGateway
     ) -> None:
         self._replicator = replicator
         self._gateway = gateway
@@ -95,10 +97,13 @@ class LostLayers:
             is_lost = serials.get(branch.volume_id, 0) < branch.serial
             if is_lost and not await self._repeat_branch(store, branch):
                 return False
-        state = self._replicator.state
+        state, known_ids = self._replicator.state, set(serials)
+        if has_pruning(state):  # no other copyset would tell a restore that such an id is deleted
+            contents = await self._gateway.describe_copyset(store, copyset_id)
+            known_ids.update(contents.fences, contents.enrolled)
         first_id = state.restoration.first_volume_id if state.restoration else 0
         accounted_ids = range(first_id, state.counters.next_volume_id)
-        for volume_id in serials:
+        for volume_id in sorted(known_ids):
             if volume_id not in state.volumes and volume_id in accounted_ids:
                 outcome = await self._gateway.delete_volume(
                     store.admin_address, store.store_id, volume_id, [copyset_id]

@@ -4,10 +4,10 @@ A copyset without a majority can hold up its deletions for any time. A deletion 
 therefore makes way for others, which free their space meanwhile, and later asks only the missing
 copysets. The next leader asks all copysets again, which does no harm.
 
-A copyset remembers deleted volumes as ranges of ids (native/copyset/state/fences.h). If it heard
-only of the volumes that reached it, their ids would be scattered, and its checkpoint would grow for
-ever. `spread` therefore tells the rest of the pool. No client and no free space waits for that, so
-the ids go in batches, and a large pool rests between them. Thread: the asyncio loop.
+`spread` then tells the rest of the pool. Such a copyset may have a fence from a resize that failed,
+and without the feature `pruning` it needs every id to keep its tombstones in few ranges. No client
+and no free space waits for that, so the ids go in batches, and a large pool rests between them.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from metaserver.domain.ports import ChunkserverGateway, CopysetOutcome
 from metaserver.domain.state import Changes, MetaState
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.volumes.commands.lifecycle import ConfirmDeleted
+from metaserver.features.volumes.pruning import Pruning
 from metaserver.service.commander import Round, order
 from metaserver.service.health import Health
 from metaserver.service.passes import for_each
@@ -30,6 +31,7 @@ _DELETIONS_AT_ONCE = 8
 
 _OF_EACH_POOL = 32
 _ENTRIES_PER_ORDER_MAX = 2048  # volumes times copysets, which a store must apply within one call
+_IDS_PER_ENTRY_MAX = 1024  # with the feature `pruning`, a batch is one entry in each copyset
 _CONFIRMATIONS_AT_ONCE = 32
 _REST_SECONDS_PER_STORE = 0.01
 
@@ -66,10 +68,13 @@ class Turns:
 
 
 class Deletions:
-    def __init__(self, replicator: Replicator, gateway: ChunkserverGateway, health: Health) -> None:
+    def __init__(
+        self, replicator: Replicator, gateway: ChunkserverGateway, health: Health, pruning: Pruning
+    ) -> None:
         self._replicator = replicator
         self._gateway = gateway
         self._health = health
+        self._pruning = pruning
 
     async def run(self) -> None:
         """Deleted volumes get their fence at infinity and give their space back."""
@@ -107,10 +112,15 @@ class Deletions:
                 self._health.deleted_in_reach.add(volume_id)
                 self._replicator.watches.notify(Changes(volumes={volume_id}))
             else:
-                await self._replicator.submit(ConfirmDeleted(volume_id))
+                await self._confirm(volume_id)
             return True
         turns.give_way(pool.pool_id, volume_id, round_.pending_ids())
         return round_.pending < len(missing)
+
+    async def _confirm(self, volume_id: int) -> None:
+        if deletion := self._replicator.state.deletions.get(volume_id):
+            await self._replicator.submit(ConfirmDeleted(volume_id))
+            self._pruning.deletion_ended(deletion)
 
     async def spread(self) -> None:
         await for_each(
@@ -132,7 +142,8 @@ class Deletions:
         pool = state.pools[pool_id]
         round_ = Round(list(state.copysets_of(pool, stop=pool.usable_count)), self._health)
         led_counts = [len(copyset_ids) for copyset_ids in round_.by_store().values()]
-        volume_ids = self._due(pool_id, max(1, _ENTRIES_PER_ORDER_MAX // max(led_counts)))
+        entries_max = max(1, _ENTRIES_PER_ORDER_MAX // max(led_counts))
+        volume_ids = self._due(pool_id, min(entries_max, _IDS_PER_ENTRY_MAX))
 
         async def send(chunkserver: Chunkserver, copyset_ids: list[int]) -> CopysetOutcome:
             return await self._gateway.delete_volumes(
@@ -143,7 +154,7 @@ class Deletions:
             return False
         for first in range(0, len(volume_ids), _CONFIRMATIONS_AT_ONCE):
             part = volume_ids[first : first + _CONFIRMATIONS_AT_ONCE]
-            await asyncio.gather(*(self._replicator.submit(ConfirmDeleted(each)) for each in part))
+            await asyncio.gather(*map(self._confirm, part))
             self._health.deleted_in_reach.difference_update(part)
         await asyncio.sleep(_REST_SECONDS_PER_STORE * len(led_counts))
         return True

@@ -264,7 +264,13 @@ class FakeStore:
         return self._answer("FormDone", [copyset for copyset, *_ in copysets])
 
     def fence(
-        self, volume_id: int, floor: int, ceiling: int, revoked: list[int], copysets: list[int]
+        self,
+        volume_id: int,
+        floor: int,
+        ceiling: int,
+        revoked: list[int],
+        copysets: list[int],
+        version: int,
     ) -> int:
         led = [copyset for copyset in copysets if self.leads(copyset)]
         if self.no_space:

@@ -261,7 +261,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The store of {{ $labels.instance }} is close to its limit of volumes.
-          remedy: Delete volumes, or add chunkservers so that each store has fewer copysets.
+          remedy: Run `curve health`, and follow the remedy of its finding about the checkpoint.
       - alert: CurveMemoryLow
         expr: |-
           max by (job) (last_over_time(

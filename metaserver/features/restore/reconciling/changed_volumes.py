@@ -1,8 +1,8 @@
 """Applies to the volume records what the copysets show: deletions, sizes, cuts and branches.
 
-Invariants: a record is deleted only if a copyset has its deletion, or if it is a pending snapshot
-that no user has seen; a volume's size reaches every chunk that has its data; a volume that may have
-data is not NEW; no rollback is ordered that the backup does not hold. Pure, any thread.
+Invariants: a record is deleted only if a copyset has or had its deletion, or if it is a pending
+snapshot that no user has seen; a volume's size reaches every chunk that has its data; a volume that
+may have data is not NEW; no rollback is ordered that the backup does not hold. Pure, any thread.
 """
 
 from __future__ import annotations

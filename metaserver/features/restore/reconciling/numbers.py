@@ -51,6 +51,7 @@ def counters_after(backup: MetaState, survey: Survey, numbers: Numbers) -> Count
     version = max(
         [backup.counters.version]
         + [store.topology_version for store in survey.stores.values()]
+        + [contents.horizon.version for contents in survey.contents.values()]
         + [
             max(layer.serial, layer.layer_id - NEW_LAYER_BIT)
             for contents in survey.contents.values()
@@ -70,3 +71,4 @@ def _bounds_of_clock(backup: MetaState, survey: Survey) -> Iterator[int]:
     for contents in survey.contents.values():
         yield from (fence.ceiling for fence in contents.fences.values())
         yield from (last for _, last in contents.deleted)
+        yield contents.horizon.closed_through_id

@@ -19,7 +19,7 @@ from dataclasses import replace
 from functools import reduce
 from operator import or_
 
-from curve_py.features import FEATURES, LAYERS, feature_names
+from curve_py.features import FEATURES, LAYERS, PRUNING, feature_names
 from curve_py.types import copyset_text
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
@@ -32,6 +32,7 @@ from metaserver.features.restore.reconciling.layer_tree import rebuild_lineage
 from metaserver.features.restore.reconciling.layouts import Stated
 from metaserver.features.restore.reconciling.new_volumes import NewVolumes
 from metaserver.features.restore.reconciling.numbers import Numbers, counters_after
+from metaserver.features.restore.reconciling.pruned_volumes import pruned_ids
 from metaserver.features.restore.reconciling.transfers import (
     delay_schedules,
     halt_mirrors,
@@ -56,6 +57,7 @@ def reconcile(
             "metaservers, that these have the present keyring, and that no old metaserver runs.",
         )
     _check_one_founding(survey)
+    survey.pruned_ids = pruned_ids(state, survey)
     backup_version = state.counters.version
     state.counters = counters_after(state, survey, numbers)
     state.volume_ids = {i: replace(ids, left=0) for i, ids in state.volume_ids.items()}
@@ -105,6 +107,8 @@ def _agree(state: MetaState, survey: Survey) -> Iterator[Difference]:
             "Run the metaservers in the version of the chunkservers.",
         )
     used = LAYERS.bit if any(contents.layers for contents in survey.contents.values()) else 0
+    if any(contents.horizon.version for contents in survey.contents.values()):
+        used = sum(feature.bit for feature in FEATURES if feature.bit <= PRUNING.bit)
     state.agreement = Agreement(required | used, known.enabled | used)
     for name in feature_names(required & ~known.required):
         yield Difference("feature_enabled", name, f"The feature '{name}' was enabled.")

@@ -22,6 +22,7 @@ from metaserver.domain.state_file import Capture, restore
 from metaserver.domain.survey import (
     NEW_LAYER_BIT,
     Contents,
+    Horizon,
     SeenLayer,
     SeenReplica,
     SeenStore,
@@ -401,6 +402,51 @@ async def test_a_forced_reconfiguration_spares_the_volumes_that_a_restore_skippe
     store.delete_volume.return_value = CopysetOutcome((FIRST,), ())
     await LostLayers(SimpleNamespace(state=state), store, store).repair(A, [FIRST], 60)
     assert [call.args[2] for call in store.delete_volume.call_args_list] == [deleted_id]
+
+
+async def test_a_forced_reconfiguration_repeats_the_deletion_of_a_plain_volume(scene):
+    scene.backup.agreement = Agreement(15, 15)
+    deleted_id = scene.do(new_volume("b")).volume_id
+    scene.do(DeleteVolume(b"", "b", 0, False))
+    for volume_id in (1, deleted_id):
+        scene.write(FIRST, volume_id)
+    store = AsyncMock()
+    store.layer_serials.return_value = {}
+    store.describe_copyset.return_value = scene.contents[FIRST]
+    store.delete_volume.return_value = CopysetOutcome((FIRST,), ())
+    await LostLayers(SimpleNamespace(state=scene.backup), store, store).repair(A, [FIRST], 60)
+    assert [call.args[2] for call in store.delete_volume.call_args_list] == [deleted_id]
+
+
+CLOSED, LISTED = Contents(horizon=Horizon(9, 1 << 60)), Contents(horizon=Horizon(9, 1 << 60, 9))
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "had_client", "is_deleted"),
+    [
+        (LISTED, CLOSED, False, True),
+        (replace(LISTED, enrolled=frozenset({1})), LISTED, True, False),
+        (LISTED, replace(LISTED, chunks={1: (REGION_CHUNKS, REGION_CHUNKS)}), True, False),
+        (CLOSED, LISTED, False, False),
+        (CLOSED, CLOSED, True, True),
+        (CLOSED, Contents(), True, False),
+    ],
+)
+def test_without_a_tombstone_only_a_missing_record_proves_a_deletion(
+    scene, first, second, had_client, is_deleted
+):
+    scene.backup.put_volume(replace(scene.backup.volumes[1], fenced_seq=int(had_client)))
+    scene.contents |= {home(PLACE): first, home(PLACE, 1): second}
+    state, kinds = scene.restored()
+    assert ("deleted" in kinds, 1 not in state.volumes) == (is_deleted, is_deleted)
+    assert state.counters.version > first.horizon.version
+    assert state.agreement.enabled == 15
+
+
+def test_a_flattened_clone_finds_the_placement_of_a_pruned_source(scene):
+    scene.flat_clone(20, 8, regions=8, written=range(8))
+    scene.contents[FIRST] = replace(scene.contents[FIRST], horizon=Horizon(9, 1))
+    assert scene.restored()[0].volumes[20].placement_id == 8
 
 
 def test_a_load_of_the_backup_goes_on_until_its_base_is_deleted(scene):

@@ -31,6 +31,8 @@ DOWN = pb.CHUNKSERVER_STATE_DOWN
 STORES = [
     {"usage": {"full": True}, "growth_obstacle": "a partition follows"},
     {"usage": {"capacity_bytes": 100, "used_bytes": 90}},
+    {"usage": {"record_bytes_max": 100, "record_bytes": 90}},
+    {"usage": {"record_bytes_max": 100, "record_bytes": 100}},
     {"state": DOWN},
     {"state": DOWN, "disk_fault": {"kind": "KIND_ERROR"}, "copy_on_write_path": "/data"},
     {"state": DOWN, "maintenance_until_ms": NOW_MS},
