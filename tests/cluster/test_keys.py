@@ -279,6 +279,27 @@ def test_a_pool_limits_what_a_key_changes_and_sees(cluster, clients, tmp_path):
     event(cluster, action="access.deny", key="tenant", detail="GET /api/v1/backups")
 
 
+def test_health_names_only_the_volumes_of_a_keys_pool(cluster, clients):
+    root, tenant, stalls = cluster.root, clients["v"], []
+    for name, pool in (("slow-in", "own"), ("slow-out", "default")):
+        volume_id = root.volumes().create(name, MIB, pool=pool).volume_id
+        call(root, "AttachVolume", name=name, mode="ATTACH_MODE_EXCLUSIVE", holder="test")
+        epoch = root.volumes().get(name).attachments[0].epoch
+        stalls.append({"volume_id": volume_id, "epoch": epoch, "stall": {"waited_ms": 4000}})
+
+    def named(ask):
+        for stall in stalls:
+            call(root, "ReportStall", **stall)
+        return set(re.findall(r"slow-\w+", str(ask())))
+
+    assert eventually(lambda: named(root.health)) == {"slow-in", "slow-out"}
+    assert eventually(lambda: named(tenant.health)) == {"slow-in"}
+    api = cluster.api(tenant)
+    assert eventually(lambda: named(lambda: api("GET /health").text)) == {"slow-in"}
+    for name in ("slow-in", "slow-out"):
+        root.volumes().delete(name, force=True)
+
+
 def test_revoking_ends_calls_streams_tokens_and_io(cluster):
     user = cluster.client("leaver", "admin")
     api = cluster.api(user)
