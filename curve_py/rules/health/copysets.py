@@ -5,29 +5,17 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from curve_py.rules.health.findings import (
-    Finding,
-    finding,
-)
-from curve_py.rules.health.remedies import (
-    Action,
-    Remedy,
-    do,
-    investigate,
-    otherwise,
-    step,
-    wait,
-)
+from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.remedies import Action, Remedy, do, investigate, otherwise, step, wait
+from curve_py.rules.health.space import more_capacity
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import (
-    copysets_of,
-    some,
-)
+from curve_py.rules.health.wording import copysets_of, some
 from curve_py.types import copyset_text
 
 _STALLED_SECONDS = 300
 # The scheduler's notes are sentences in every version. These endings say that a target is missing.
 _NEEDS_TARGET = re.compile(r"(add (one|a disk|chunkservers|or start one)|could take one)\.$")
+_NEEDS_SPACE = re.compile("no other has room|would stay below")
 
 
 def copyset_findings(survey: Survey) -> Iterator[Finding]:
@@ -61,6 +49,8 @@ def _unblocking(note: str, survey: Survey) -> list[Remedy]:
             otherwise(investigate("remove that obstacle; see `curve task list`")),
         ]
     add = step(Action.ADD_CHUNKSERVER, "that can take the replicas")
+    if _NEEDS_SPACE.search(note):
+        add = more_capacity(survey)
     if len(survey.stores_up) == len(survey.stores):
         return [do(add)]
     return [do(wait("until the chunkservers that other findings name are back")), otherwise(add)]

@@ -21,12 +21,7 @@ from curve_py.rules.health.metaservers import metaserver_findings
 from curve_py.rules.health.migrations import migration_findings
 from curve_py.rules.health.mirrors import mirror_findings
 from curve_py.rules.health.pools import pool_findings
-from curve_py.rules.health.remedies import (
-    do,
-    investigate,
-    otherwise,
-    wait,
-)
+from curve_py.rules.health.remedies import do, investigate, otherwise, wait
 from curve_py.rules.health.scrubs import scrub_findings
 from curve_py.rules.health.security import security_findings
 from curve_py.rules.health.services import service_findings

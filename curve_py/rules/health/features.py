@@ -12,10 +12,7 @@ from dataclasses import dataclass
 from curve_py.features import EXPLICIT_FEATURES, FEATURES, GUARDS, PRUNING, Feature
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import (
-    if_decided,
-    run,
-)
+from curve_py.rules.health.remedies import if_decided, run
 from curve_py.rules.health.survey import Survey
 from curve_py.version import UNREPORTED_VERSION
 

@@ -9,14 +9,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import (
-    Action,
-    do,
-    if_decided,
-    investigate,
-    run,
-    step,
-)
+from curve_py.rules.health.remedies import Action, do, if_decided, investigate, run, step
 
 if TYPE_CHECKING:
     from curve_py.client.gateway_records import ExportInfo, GatewayList

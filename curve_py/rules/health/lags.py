@@ -4,23 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.rules.health.findings import (
-    LAGGING_SECONDS,
-    Finding,
-)
-from curve_py.rules.health.remedies import (
-    Action,
-    do,
-    otherwise,
-    step,
-    wait,
-)
+from curve_py.rules.health.findings import LAGGING_SECONDS, Finding
+from curve_py.rules.health.remedies import Action, do, otherwise, step, wait
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import (
-    about,
-    counted,
-    store_id,
-)
+from curve_py.rules.health.wording import about, counted, store_id
 
 
 def lag_findings(survey: Survey) -> Iterator[Finding]:
@@ -36,11 +23,13 @@ def lag_findings(survey: Survey) -> Iterator[Finding]:
         if lag.takes_no_orders:
             callers[store.admin_address] = "the metaservers"
         if callers:
+            # A broken link gives both of its ends this finding, so the remedy blames neither.
+            link = f"between it ({' and '.join(callers)}) and them, where either end may be faulty"
             yield about(
                 store,
                 "chunkserver_cut_off",
                 f"sends heartbeats, but {' and '.join(callers.values())} get no answer from it",
-                do(step(Action.REPAIR_NETWORK, f"to {' and '.join(callers)}", subject)),
+                do(step(Action.REPAIR_NETWORK, link, subject)),
                 restart,
             )
         if lag.behind_count:

@@ -46,7 +46,8 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
     if refusal := next((each for each in refusals if not isinstance(each, _SILENT)), None):
         remedy = refusal.remedy or "See the log of the metaservers."
         return finding("metaservers_refuse", "", refusal.message, do(investigate(remedy)))
-    starts = [step(Action.START, "the silent ones", each) for each in silent]
+    whom = "them" if len(silent) == len(nodes) else "the silent ones"
+    starts = [step(Action.START, whom, each) for each in silent]
     repairs = [
         step(Action.REPAIR_NETWORK, "to and between the metaservers", each) for each in nodes
     ]

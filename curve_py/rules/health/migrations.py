@@ -4,15 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from curve_py.rules.health.findings import (
-    Finding,
-    finding,
-)
-from curve_py.rules.health.remedies import (
-    do,
-    investigate,
-    run,
-)
+from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.remedies import do, investigate, run
 from curve_py.rules.health.survey import Survey
 
 

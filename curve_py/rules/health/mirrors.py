@@ -7,10 +7,7 @@ from collections.abc import Iterable, Iterator
 from curve_py.durations import format_duration
 from curve_py.proto.mirror_pb2 import Mirror
 from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import (
-    do,
-    investigate,
-)
+from curve_py.rules.health.remedies import do, investigate
 
 
 def mirror_findings(troubled: Iterable[Mirror]) -> Iterator[Finding]:

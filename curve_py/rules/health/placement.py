@@ -5,16 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.remedies import (
-    Action,
-    Remedy,
-    do,
-    step,
-    wait,
-)
-from curve_py.rules.health.wording import (
-    some,
-)
+from curve_py.rules.health.remedies import Action, Remedy, do, step, wait
+from curve_py.rules.health.wording import some
 
 
 def placement_warning(pool: pb.Pool) -> str:

@@ -5,11 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import (
-    NEARLY_FULL_PERCENT,
-    Finding,
-    finding,
-)
+from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Finding, finding
 from curve_py.rules.health.placement import placement_cause, placement_remedy
 from curve_py.rules.health.remedies import (
     Action,
@@ -22,9 +18,7 @@ from curve_py.rules.health.remedies import (
     wait,
 )
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import (
-    counted,
-)
+from curve_py.rules.health.wording import counted
 from curve_py.sizes import format_size
 
 

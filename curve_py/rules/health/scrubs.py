@@ -7,22 +7,10 @@ from collections.abc import Iterator
 from curve_py.durations import format_duration
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import (
-    Finding,
-)
-from curve_py.rules.health.remedies import (
-    do,
-    investigate,
-    otherwise,
-    run,
-    wait,
-)
+from curve_py.rules.health.findings import Finding
+from curve_py.rules.health.remedies import do, investigate, otherwise, run, wait
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import (
-    about,
-    counted,
-    store_id,
-)
+from curve_py.rules.health.wording import about, counted, store_id
 
 
 def scrub_findings(survey: Survey) -> Iterator[Finding]:

@@ -6,12 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from curve_py.rules.health.findings import AUTHORITY_WARNING_DAYS, Finding, finding
-from curve_py.rules.health.remedies import (
-    do,
-    if_decided,
-    investigate,
-    run,
-)
+from curve_py.rules.health.remedies import do, if_decided, investigate, run
 
 if TYPE_CHECKING:
     from curve_py.client.security_operations import SecurityStatus

@@ -6,19 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import (
-    Finding,
-    finding,
-)
-from curve_py.rules.health.remedies import (
-    do,
-    if_decided,
-    investigate,
-)
+from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.remedies import do, if_decided, investigate
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import (
-    some,
-)
+from curve_py.rules.health.wording import some
 from curve_py.version import UNREPORTED_VERSION
 
 

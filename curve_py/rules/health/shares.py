@@ -9,11 +9,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Finding, finding
-from curve_py.rules.health.remedies import (
-    do,
-    if_decided,
-    investigate,
-)
+from curve_py.rules.health.remedies import do, if_decided, investigate
 
 if TYPE_CHECKING:
     from curve_py.client.share_records import ShareInfo, ShareList, ShareUsage

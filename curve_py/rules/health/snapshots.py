@@ -9,13 +9,7 @@ from collections.abc import Iterator
 
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import (
-    do,
-    if_decided,
-    investigate,
-    run,
-    wait,
-)
+from curve_py.rules.health.remedies import do, if_decided, investigate, run, wait
 
 
 def snapshot_findings(summary: pb.SnapshotSummary) -> Iterator[Finding]:

@@ -5,40 +5,51 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.proto import meta_pb2 as pb
-from curve_py.rules.health.findings import (
-    NEARLY_FULL_PERCENT,
-    Finding,
-    finding,
-)
+from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Finding, finding
 from curve_py.rules.health.remedies import (
     Action,
     Remedy,
+    RemedyStep,
     do,
     if_decided,
     investigate,
     run,
     step,
+    wait,
 )
 from curve_py.rules.health.survey import Survey
-from curve_py.rules.health.wording import (
-    about,
-    store_id,
-)
+from curve_py.rules.health.wording import about, called, store_id
 
 # A store of version 0.1.0 does not say that it is full. It refuses writes at about 98 %.
 _RELEASE_FULL_PERCENT = 97
+_EMPTY_PERCENT = 10
 
 
 def space_findings(survey: Survey) -> Iterator[Finding]:
+    grow = more_capacity(survey)
     for store in survey.stores_up:
-        yield from _store(store)
+        yield from _store(store, grow)
     for pool in survey.status.pools:
-        yield from _pool_space(pool, survey)
+        yield from _pool_space(pool, survey, grow)
 
 
-def _more_space(subject: str) -> list[Remedy]:
+def more_capacity(survey: Survey) -> RemedyStep:
+    """Another chunkserver like one that stays empty would not help."""
+    for store in survey.stores_up:
+        is_empty = _percent(store) < _EMPTY_PERCENT and not is_full(store)
+        if is_empty and store.life != pb.CHUNKSERVER_LIFE_DRAINING:
+            if survey.status.recovery.running:
+                return wait("for the moves that `curve task list` shows")
+            return investigate(
+                "add a disk that is larger than the full ones and suits the pool's class and "
+                f"failure domains, because no replica moves to the nearly empty {called(store)}"
+            )
+    return step(Action.ADD_CHUNKSERVER)
+
+
+def _more_space(subject: str, grow: RemedyStep) -> list[Remedy]:
     delete = step(Action.DELETE_DATA, "(volumes, snapshots, or files followed by fstrim)", subject)
-    return [do(step(Action.ADD_CHUNKSERVER)), if_decided("some data is not needed", delete)]
+    return [do(grow), if_decided("some data is not needed", delete)]
 
 
 def is_full(chunkserver: pb.Chunkserver) -> bool:
@@ -56,9 +67,9 @@ def _percent(chunkserver: pb.Chunkserver) -> int:
     return min(100, 100 * (usage.used_bytes + usage.reserved_bytes) // usage.capacity_bytes)
 
 
-def _store(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
+def _store(chunkserver: pb.Chunkserver, grow: RemedyStep) -> Iterator[Finding]:
     percent = _percent(chunkserver)
-    remedies = _more_space(store_id(chunkserver))
+    remedies = _more_space(store_id(chunkserver), grow)
     if is_full(chunkserver):
         yield about(chunkserver, "store_full", "is full", *remedies)
     elif percent >= NEARLY_FULL_PERCENT:
@@ -70,13 +81,13 @@ def _store(chunkserver: pb.Chunkserver) -> Iterator[Finding]:
         yield about(chunkserver, "store_not_grown", f"has not grown: {obstacle}", remedy, by_files)
 
 
-def _pool_space(pool: pb.Pool, survey: Survey) -> Iterator[Finding]:
+def _pool_space(pool: pb.Pool, survey: Survey, grow: RemedyStep) -> Iterator[Finding]:
     stores = [each for each in survey.stores_of(pool) if each.state == pb.CHUNKSERVER_STATE_UP]
     full = {each.store_id for each in stores if is_full(each)}
     copysets = [each for each in survey.copysets if each.pool_id == pool.id]
     refusing = sum(_refuses(each, full) for each in copysets)
     percent = 100 if full else max(map(_percent, stores), default=0)
-    remedies = _more_space(pool.name)
+    remedies = _more_space(pool.name, grow)
     if pool.trash_count:
         purge = run("trash purge --all --yes --pool", pool.name)
         remedies.append(if_decided("the volumes in the trash are not needed", purge))

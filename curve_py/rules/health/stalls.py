@@ -16,10 +16,7 @@ from curve_py.rules.health.remedies import (
     step,
     wait,
 )
-from curve_py.rules.health.wording import (
-    called,
-    store_id,
-)
+from curve_py.rules.health.wording import called, store_id
 from curve_py.types import copyset_text, uuid_text
 
 _RETURNS = wait("up to ten minutes for its leadership to return")

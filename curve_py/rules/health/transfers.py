@@ -10,13 +10,7 @@ from collections.abc import Iterator
 
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.rules.health.findings import Finding, finding
-from curve_py.rules.health.remedies import (
-    do,
-    if_decided,
-    investigate,
-    run,
-    wait,
-)
+from curve_py.rules.health.remedies import do, if_decided, investigate, run, wait
 
 
 def transfer_findings(summary: pb.TransferSummary) -> Iterator[Finding]:

@@ -149,6 +149,21 @@ def test_a_pool_is_full_when_a_copyset_has_no_majority_with_space():
     assert "curve volume headroom NAME" in worst.remedy
 
 
+def test_no_further_chunkserver_is_asked_for_while_one_stays_empty():
+    def first_actions():
+        return {each.remedies[0].steps[0].action for each in diagnose(survey_of(status)).findings}
+
+    status = healthy()
+    status.recovery.notes.append("It is full and no other has room for it: add chunkservers.")
+    for store in status.chunkservers:
+        store.usage.used_bytes = 90
+    assert first_actions() == {"add_chunkserver"}
+    status.chunkservers[3].usage.used_bytes = 0
+    assert first_actions() == {"investigate"}
+    status.recovery.running = 1
+    assert first_actions() == {"wait"}
+
+
 def test_only_a_promised_failure_domain_is_missed():
     status = healthy()
     status.pools[0].copysets_sharing_server = 1
