@@ -16,7 +16,13 @@ from curve_py.client import gateway_operations, security_operations, share_opera
 from curve_py.client.calls import AskEach, Operation, Pause, Result, Rpc
 from curve_py.client.keys import own_key
 from curve_py.client.share_records import ShareList
-from curve_py.errors import CurveError, NotFoundError, UnsupportedError
+from curve_py.errors import (
+    CurveError,
+    CurveTimeoutError,
+    NotFoundError,
+    UnavailableError,
+    UnsupportedError,
+)
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.health_pb2 import GetHealthRequest
@@ -27,10 +33,10 @@ from curve_py.rules.health.messages import health_report
 from curve_py.rules.health.metaservers import not_served
 from curve_py.rules.health.space import is_full
 from curve_py.rules.health.survey import Survey
-from curve_py.service.meta_client import HEALTH_SECONDS
 
 # Long enough for an election, and to get past two metaservers that hang.
 _ANSWER_SECONDS = 6.0
+_RETRY_SECONDS = 2.0  # for a call to the leader that has answered a moment ago
 # The metaservers learn of a change of leader from heartbeats, a second or two late. A copyset
 # therefore counts as leaderless only if some copyset still is after these further looks.
 _LOOKS_AGAIN = 6
@@ -48,14 +54,19 @@ def check(addresses: Sequence[str]) -> Operation[HealthReport]:
 
 def verdict(timeout_seconds: float) -> Operation[HealthReport]:
     """Raises CurveError if no leader of the metaservers answers in time."""
-    # This short call finds the leader, so that the long one does not wait for a hung metaserver.
-    cluster = yield Rpc("GetClusterInfo", pb.GetClusterInfoRequest(), timeout_seconds)
-    report = None
+    for _ in range(2):  # the leader may change during its evaluation
+        # This short call finds the leader, so that the long one waits for no hung metaserver.
+        cluster = yield Rpc("GetClusterInfo", pb.GetClusterInfoRequest(), timeout_seconds)
+        if not cluster.evaluates_health:
+            break
+        with contextlib.suppress(UnavailableError, CurveTimeoutError, UnsupportedError):
+            answer = yield Rpc("GetHealth", GetHealthRequest(), _RETRY_SECONDS)
+            return (yield from for_own_key(health_report(answer)))
+    found = yield from survey(timeout_seconds)
     if cluster.evaluates_health:
-        with contextlib.suppress(UnsupportedError):  # an older metaserver leads by now
-            report = health_report((yield Rpc("GetHealth", GetHealthRequest(), HEALTH_SECONDS)))
-    report = report or diagnose((yield from survey(timeout_seconds)))
-    return (yield from for_own_key(report))
+        cause = "The leader answers other calls, but twice gave no verdict."
+        found = replace(found, gaps={**found.gaps, "the cluster": cause})
+    return (yield from for_own_key(diagnose(found)))
 
 
 def for_own_key(report: HealthReport) -> Operation[HealthReport]:
@@ -63,7 +74,7 @@ def for_own_key(report: HealthReport) -> Operation[HealthReport]:
     if not (report.findings or report.notices):
         return report
     try:
-        key = yield from own_key()
+        key = yield from own_key(_RETRY_SECONDS)
     except CurveError:  # metaservers without keys, or an election
         return report
 

@@ -18,7 +18,7 @@ from curve_py.client.security_operations import prepare_for_keys
 from curve_py.client.transfer_records import BackupOrders, backup_orders
 from curve_py.errors import ExistsError, InvalidError
 from curve_py.proto import keys_pb2 as pb
-from curve_py.service.meta_client import AsyncMetaClient, MetaClient
+from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient, MetaClient
 from curve_py.user_files import expand_home
 
 
@@ -119,8 +119,8 @@ def revoke_key(name: str, forget: bool = False, adopt: bool = False) -> Operatio
     return RevokedKey(**asdict(_info(answer)), backups=backup_orders(answer.backups))
 
 
-def own_key() -> Operation[KeyInfo]:
-    return _info((yield from feature_call("keys", "GetOwnKey", pb.GetOwnKeyRequest())))
+def own_key(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[KeyInfo]:
+    return _info((yield from feature_call("keys", "GetOwnKey", pb.GetOwnKeyRequest(), seconds)))
 
 
 def _info(message: pb.KeyInfo) -> KeyInfo:

@@ -167,8 +167,7 @@ class _Attempts:
         self._timeout = timeout
         self._is_long = method in _LONG_METHODS
         self._try_seconds = _SLOW_TRY_SECONDS if method in _SLOW_METHODS else _TRY_SECONDS
-        if method == "GetHealth":
-            self._try_seconds = HEALTH_SECONDS
+        self._try_seconds_min = HEALTH_SECONDS if method == "GetHealth" else 0.001
         self._began = 0.0
         self._pause = _PAUSE_SECONDS
         self._hints = 0
@@ -180,7 +179,7 @@ class _Attempts:
         self._began = time.monotonic()
         if self._is_long:
             return _LONG_TRY_SECONDS
-        return max(0.001, min(self._try_seconds, self._deadline - time.monotonic()))
+        return max(self._try_seconds_min, min(self._try_seconds, self._deadline - time.monotonic()))
 
     def pause_after(self, address: str, error: CurveError) -> float:
         """Seconds to wait before the next try. Raises when there is no next."""

@@ -115,7 +115,7 @@ def test_every_series_that_an_alert_selects_is_exported(pages):
     )
     for group in yaml.safe_load(ALERTS.read_text())["groups"]:
         for rule in group["rules"]:
-            selectors = re.findall(r"(\w+)\{(.*?)\}", rule["expr"])
+            selectors = re.findall(r"(\w+)\{(.*?)\}", rule["expr"], re.S)
             assert selectors, rule["alert"]
             # Prometheus itself adds the metric `up` and the labels `job` and `instance`.
             named = set(re.findall(r"\$labels\.(\w+)", rule["annotations"]["summary"]))

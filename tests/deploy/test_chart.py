@@ -491,7 +491,7 @@ def test_the_alerts_are_those_of_the_file_for_the_job_of_the_release(job, expect
     source = (CHART / "files/alerts.yaml").read_text()
     assert rule["spec"] == yaml.safe_load(source.replace('job=~"curve.*"', f'job="{expected}"'))
     for name, alert in alerts(rule["spec"]).items():
-        for matchers in re.findall(r"\b(?:up|curve_\w+)\b(\{.*?\})?", alert["expr"]):
+        for matchers in re.findall(r"\b(?:up|curve_\w+)\b(\{.*?\})?", alert["expr"], re.S):
             assert f'job="{expected}"' in matchers, name
     servers, agents, share_servers = monitor["spec"]["podMetricsEndpoints"]
     for endpoint in (servers, agents, share_servers):

@@ -52,7 +52,9 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
         step(Action.REPAIR_NETWORK, "to and between the metaservers", each) for each in nodes
     ]
     disks = [step(Action.REPAIR_DISK, "their disks", each) for each in silent]
-    rescues = [step(Action.RESCUE_METASERVER, "them", each) for each in silent]
+    faulty = [address for address, node in nodes.items() if _has_faulty_disk(node)]
+    out = [*faulty, *silent]
+    rescues = [step(Action.RESCUE_METASERVER, "them", each) for each in out]
     restore = step(Action.RESTORE_METADATA, f"from a backup {_RUNBOOK}")
     if len(silent) == len(nodes):
         return finding(
@@ -67,12 +69,14 @@ def not_served(error: CurveError, nodes: Mapping[str, pb.NodeStatus | CurveError
         )
     last_resorts = [otherwise(*disks, *starts)] if silent else []
     last_resorts.append(otherwise(investigate("check their logs and their peer addresses")))
-    if 2 * len(silent) >= len(nodes):  # otherwise a majority has its data, and needs no rescue
+    if len(out) == len(nodes):
+        last_resorts.append(if_lost(out, restore, disks="their disks are"))
+    elif 2 * len(out) >= len(nodes):  # otherwise a majority has its data, and needs no rescue
         elected = wait(f"for a leader {_RUNBOOK}")
-        last_resorts.append(if_lost(silent, *rescues, elected, disks="their disks are"))
+        last_resorts.append(if_lost(out, *rescues, elected, disks="their disks are"))
     detail = f"no answer from {some(silent)}" if silent else "they answer, but no leader does"
     until = "for the election"
-    if faulty := [address for address, node in nodes.items() if _has_faulty_disk(node)]:
+    if faulty:
         detail = f"a faulty disk at {some(faulty)}" + (f", and {detail}" if silent else "")
         until = "until the disks work again"
     return finding(

@@ -24,9 +24,14 @@ _RETURNS = wait("up to ten minutes for its leadership to return")
 
 def stall_findings(status: pb.ClusterStatus) -> Iterator[Finding]:
     stores = {each.store_id: each for each in status.chunkservers}
+    pools = {pool.id: pool.store_ids for pool in status.pools}
     for each in status.stalls:
         seconds = each.stall.waited_ms // 1000
-        cause, remedies = _suspicion(each.stall, stores.get(each.stall.store_id))
+        members = pools.get(each.stall.copyset_id >> 32, ())
+        has_outage = any(stores[i].state != pb.CHUNKSERVER_STATE_UP for i in members if i in stores)
+        cause, remedies = _suspicion(
+            each.stall, stores.get(each.stall.store_id), has_outage=has_outage
+        )
         yield finding(
             "io_hangs" if seconds >= HUNG_REQUEST_SECONDS else "io_slow",
             each.volume_name,
@@ -44,7 +49,17 @@ def _repair_link(ends: str, subject: str = "") -> RemedyStep:
     return step(Action.REPAIR_NETWORK, f"between {ends} ({hint})", subject)
 
 
-def _suspicion(stall: pb.Stall, store: pb.Chunkserver | None) -> tuple[str, list[Remedy]]:
+def _suspicion(
+    stall: pb.Stall, store: pb.Chunkserver | None, *, has_outage: bool
+) -> tuple[str, list[Remedy]]:
+    if stall.suspect == pb.STALL_SUSPECT_OWN_LINK and has_outage:
+        return (
+            "The client misses several chunkservers, and some of the pool's are not up.",
+            [
+                do(wait("until the chunkservers that other findings name are back")),
+                otherwise(_repair_link("the client's host and the chunkservers")),
+            ],
+        )
     if stall.suspect == pb.STALL_SUSPECT_OWN_LINK:
         return (
             "The client reaches several of its chunkservers badly, so its own link is suspected.",

@@ -248,6 +248,19 @@ def test_a_client_shows_the_findings_of_a_later_version():
     assert check(GetClusterInfo=leader, GetHealth=report) == ["too_hot"]
 
 
+def test_a_leader_that_gives_no_verdict_is_neither_ok_nor_without_quorum():
+    leader = pb.ClusterInfo(evaluates_health=True)
+    assert check(healthy(), GetClusterInfo=leader) == ["health_unknown"]
+
+
+def test_a_clients_link_is_not_blamed_while_stores_are_down():
+    status = healthy()
+    status.stalls.add(stall={"suspect": pb.STALL_SUSPECT_OWN_LINK, "copyset_id": 1 << 32})
+    assert "its own link" in str(diagnose(survey_of(status)))
+    status.chunkservers[0].state = pb.CHUNKSERVER_STATE_DOWN
+    assert "its own link" not in str(diagnose(survey_of(status)))
+
+
 def test_a_change_of_leader_is_no_finding():
     changing = healthy()
     changing.copysets_with_leader = 0

@@ -185,6 +185,23 @@ def test_a_report_crosses_the_network_unchanged_and_is_bounded(findings):
     assert len(report_of(findings[:1] * 10_000).findings) == FINDINGS_PER_CODE_MAX
 
 
+@pytest.mark.parametrize(
+    ("states", "last_resort"),
+    [
+        ("fww", []),
+        ("ffw", ["rescue_metaserver"]),
+        ("fsw", ["rescue_metaserver"]),
+        ("ffs", ["restore_metadata"]),
+        ("f", ["restore_metadata"]),
+    ],
+)
+def test_metaservers_with_dead_disks_count_as_lost_although_they_answer(states, last_resort):
+    faulty = pb.NodeStatus(disk_fault={"kind": "KIND_ERROR"})
+    answers = {"f": faulty, "s": SILENT, "w": pb.NodeStatus()}
+    found = not_served(SILENT, {f"m:{n}": answers[state] for n, state in enumerate(states)})
+    assert [r.steps[0].action for r in found.remedies if r.condition == "disk_lost"] == last_resort
+
+
 def test_a_store_that_leads_nothing_is_not_blamed_for_a_stall():
     survey = troubled_servers()
     assert any("That disk" in each.message for each in diagnosis.diagnose(survey).findings)
