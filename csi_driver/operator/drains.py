@@ -47,7 +47,7 @@ def exempt_pods(places: Sequence[Place], cordoned: Set[str], ask: TakeTurn | Non
     return exempt
 
 
-def take_turn(client: MetaClient, view: View, pods: Set[str], stopped: Set[str]) -> bool:
+def _take_turn(client: MetaClient, view: View, pods: Set[str], stopped: Set[str]) -> bool:
     """It begins no maintenance, which would hold up rebuilds while a node is only cordoned."""
     stopping, leaving = view.servers_in(pods), view.servers_in(stopped)
     with contextlib.suppress(CurveError):
@@ -87,7 +87,7 @@ class Drains:
             self._set_budget(1)
         else:
             self._set_budget(0)
-            exempt = exempt_pods(places, cordoned, partial(take_turn, client, view))
+            exempt = exempt_pods(places, cordoned, partial(_take_turn, client, view))
             self._label(places, exempt)
         if not any(place.has_started and place.name in exempt for place in places):
             with contextlib.suppress(CurveError):

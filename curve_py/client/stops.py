@@ -76,6 +76,7 @@ def _message(servers: Set[Server]) -> pb.Servers:
 
 
 def gather() -> Operation[Evidence]:
+    """The evidence for the rule, as a client can learn it."""
     status = yield from _fresh_status()
     moves = (yield Rpc("ListTasks", pb.ListTasksRequest(), _CALL_SECONDS)).running
     learners = {move.copyset_id: move.target for move in moves if move.step != pb.MOVE_STEP_REMOVE}
@@ -92,7 +93,9 @@ def gather() -> Operation[Evidence]:
                 if replica.HasField("report"):
                     reports.setdefault(replica.store_id, {})[copyset.id] = replica.report
     nodes = yield from ask_nodes([m.grpc_address for m in status.leader.members if m.grpc_address])
-    return Evidence(stores, reports, voters, nodes)
+    behind = (each.store_id for each in status.store_lags if each.behind_count)
+    lagging = {(store_id, each) for store_id in behind for each in reports.get(store_id, ())}
+    return Evidence(stores, reports, voters, nodes, lagging)
 
 
 def _fresh_status() -> Operation[pb.ClusterStatus]:

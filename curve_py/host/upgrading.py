@@ -172,7 +172,7 @@ class Upgrade:
         try:
             run(self.cluster.client, request)
         except ConflictError as refusal:
-            return refusal.message
+            return f"{refusal.message} {refusal.remedy}"
         return ""
 
     def _servers_of(self, host: str, service: str) -> set[Server]:

@@ -34,6 +34,7 @@ class Evidence:
     # Each copyset with its voters. One whose voters are changing appears with both sets.
     voters: Sequence[tuple[int, Sequence[bytes]]]
     nodes: Mapping[str, pb.NodeStatus | CurveError]  # what each metaserver has answered
+    lagging: Set[tuple[bytes, int]] = frozenset()  # by store and copyset: behind for a long time
 
 
 def check_stop(
@@ -99,19 +100,21 @@ def _groups(
                 r for r in reports.values() if r and r.role == common_pb2.REPLICA_ROLE_LEADER
             )
             led = max(leading, key=lambda report: report.term, default=None)
-            yield copyset_id, {i: _trouble(evidence.stores[i], reports.get(i), led) for i in voters}
+            yield copyset_id, {i: _trouble(evidence, i, reports.get(i), led) for i in voters}
 
 
 def _trouble(
-    store: pb.Chunkserver,
+    evidence: Evidence,
+    store_id: bytes,
     own: common_pb2.ReplicaReport | None,
     led: common_pb2.ReplicaReport | None,
 ) -> str:
     """Why a replica could not acknowledge a write, by its own report and that of its leader."""
-    peer = next((p for p in led.peers if p.store_id == store.store_id), None) if led else None
+    store = evidence.stores[store_id]
+    peer = next((p for p in led.peers if p.store_id == store_id), None) if led else None
     if store.state != pb.CHUNKSERVER_STATE_UP:
-        is_out = store.state == pb.CHUNKSERVER_STATE_FAILED or (peer and not peer.active)
-        return _OUT if is_out else _SILENT
+        is_closed = store.state == pb.CHUNKSERVER_STATE_FAILED or store.HasField("disk_fault")
+        return _OUT if is_closed or (peer and not peer.active) else _SILENT
     if own and own.damaged:
         return "has a damaged replica"
     if not own or own.role in (common_pb2.REPLICA_ROLE_SYNCING, common_pb2.REPLICA_ROLE_LEARNER):
@@ -120,18 +123,22 @@ def _trouble(
         return "does not answer the copyset's leader" if led else "has no leader"
     if store.usage.full:
         return _FULL
-    return _BEHIND if peer and (peer.syncing or peer.lag_entries > LAG_ENTRIES_MAX) else ""
+    lag_max = 0 if (store_id, own.copyset_id) in evidence.lagging else LAG_ENTRIES_MAX
+    return _BEHIND if peer and (peer.syncing or peer.lag_entries > lag_max) else ""
 
 
 def _node_trouble(evidence: Evidence, address: str) -> str:
     node = evidence.nodes[address]
     if isinstance(node, CurveError):
         return _SILENT
-    if node.role == pb.NODE_ROLE_UNSPECIFIED:  # it has closed its log, because its disk is bad
+    if node.HasField("disk_fault"):
         return _OUT
     if not node.leader_node_id:
         return "has no leader"
-    newest = max(n.commit_index for n in evidence.nodes.values() if isinstance(n, pb.NodeStatus))
+    answers = [each for each in evidence.nodes.values() if isinstance(each, pb.NodeStatus)]
+    if any(m.is_behind and m.grpc_address == address for each in answers for m in each.members):
+        return _BEHIND
+    newest = max(each.commit_index for each in answers)
     votes = node.role in (pb.NODE_ROLE_FOLLOWER, pb.NODE_ROLE_LEADER)
     return "" if votes and newest - node.applied_index <= LAG_ENTRIES_MAX else _BEHIND
 

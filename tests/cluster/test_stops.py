@@ -8,9 +8,11 @@ from functools import partial
 import pytest
 from harness.cluster import RunningCluster
 from harness.wait import TEST_SECONDS, eventually
+from lightkube.resources.core_v1 import Pod
 
 from csi_driver.operator import catch_up, drains, rollout
-from csi_driver.operator.release import ServerPod
+from csi_driver.operator.places import Place
+from csi_driver.operator.release import Release, ServerPod
 from curve_py.client import stops
 from curve_py.client.calls import run
 from curve_py.client.records import store_id_bytes
@@ -67,6 +69,32 @@ class Services:
             {"name": n, "outdated": n not in self.restarts, "ready": True} for n in self._names
         ]
         return host_pb2.HostReport(services=found)
+
+
+class Kubernetes:
+    """Stands in for the API. The servers with one number are on the node of that name."""
+
+    def __init__(self, names):
+        self.budget, self.labels = 0, {name: {} for name in names}
+
+    def get(self, kind, *_, **__):
+        return kind.from_dict({"spec": {"maxUnavailable": self.budget}})
+
+    def patch(self, kind, name, patch, **_):
+        if kind is Pod:
+            self.labels[name] = {k: v for k, v in patch["metadata"]["labels"].items() if v}
+        else:
+            self.budget = patch["spec"]["maxUnavailable"]
+
+    def places(self, stopped):
+        container = {"name": "", "image": "", "imageID": "", "ready": True, "restartCount": 0}
+        for name, labels in self.labels.items():
+            status = {
+                "containerStatuses": [container | {"started": name not in stopped}],
+                "conditions": [{"type": "Ready", "status": "True"}],
+            }
+            pod = Pod.from_dict({"metadata": {"labels": labels}, "status": status})
+            yield Place(name, name not in STORES, name[-1], None, pod)
 
 
 @pytest.fixture(scope="module")
@@ -139,15 +167,24 @@ def test_a_rollout_and_a_drain_exclude_each_other(site, monkeypatch):
     monkeypatch.setattr(rollout, "look", lambda _: view)
     pods = [ServerPod(name, "chunkserver", is_running=True, is_outdated=True) for name in STORES]
     roll = partial(rollout.next_to_restart, pods, client)
-    drain = partial(drains.take_turn, client, view, {TWO, "metaserver-2"})
+    monkeypatch.setattr(drains, "look", lambda _: view)
+    api = Kubernetes(site.names)
+    keeper = drains.Drains(Release(api, "", "", "", 0), "budget")
 
-    assert not drain({"metaserver-3"})  # that Pod is being deleted, and still answers
-    eventually(lambda: drain(set()))
+    def drain(*stopped):
+        """Node 2 is cordoned. Returns the budget, and the running Pods that are exempt."""
+        keeper.update(client, api.places(stopped), {"2"})
+        exempt = {name for name, labels in api.labels.items() if labels}
+        return api.budget, exempt - {*stopped}
+
+    eventually(drain, holds=lambda found: found == (1, set()))
+    assert drain("metaserver-3") == (0, set())  # that Pod is being deleted, and still answers
+    eventually(lambda: drain("metaserver-2") == (0, {TWO}))
     with pytest.raises(ConflictError, match=catch_up.DRAIN):
         roll()
-    site.end(catch_up.DRAIN)
-    assert eventually(roll, retry_on=ConflictError) == pods[:1]
-    assert not drain(set())
+    eventually(drain, holds=lambda found: found == (1, set()))
+    assert len(eventually(roll, retry_on=ConflictError)) == 1
+    assert drain() == (0, set())
     site.end(catch_up.ROLLOUT)
 
 

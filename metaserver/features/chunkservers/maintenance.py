@@ -14,6 +14,7 @@ from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.stopping import Evidence, Server, check_stop
 from metaserver.domain.health_view import StoreState
+from metaserver.domain.limits import TURN_SECONDS
 from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.commands.lives import need_chunkserver
 from metaserver.features.chunkservers.commands.maintenance import (
@@ -100,8 +101,8 @@ class Maintenance:
         if request.holder and turn.holder not in ("", request.holder):
             raise ConflictError(
                 f"It is the turn of {turn.holder}.",
-                "Wait until that has finished. If it was interrupted, repeat it, or wait "
-                f"{(turn.until_ms - now_ms()) // 1000} s until its turn expires.",
+                "Wait until that has finished. If it was interrupted, repeat it, or wait up to "
+                f"{TURN_SECONDS // 60} minutes.",
             )
         return turn
 
@@ -140,7 +141,7 @@ def _evidence(
     tables: Tables, heard: Heard, stores: Mapping[bytes, pb.Chunkserver], nodes: Nodes
 ) -> Evidence:
     reports = {store_id: heartbeat.replicas for store_id, heartbeat in heard.heartbeats.items()}
-    return Evidence(stores, reports, list(voters_of(tables)), nodes)
+    return Evidence(stores, reports, list(voters_of(tables)), nodes, heard.lagging)
 
 
 def voters_of(tables: Tables) -> Iterator[tuple[int, Sequence[bytes]]]:

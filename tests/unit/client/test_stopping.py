@@ -7,8 +7,11 @@ from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.stopping import LAG_ENTRIES_MAX, Evidence, check_stop, stragglers
 
-STATES = dict.fromkeys(("dead", "unheard"), "DOWN") | {"failed": "FAILED", "new": "UNSPECIFIED"}
-TROUBLES = [*STATES, "lagging", "damaged", "syncing", "learner", "apart", "empty"]
+STATES = dict.fromkeys(("dead", "unheard", "hung"), "DOWN") | {
+    "failed": "FAILED",
+    "new": "UNSPECIFIED",
+}
+TROUBLES = [*STATES, "stuck", "lagging", "damaged", "syncing", "learner", "apart", "empty"]
 
 
 def evidence(replicas, metaservers="ok"):
@@ -19,11 +22,14 @@ def evidence(replicas, metaservers="ok"):
         stores[key] = pb.Chunkserver(
             store_id=key,
             state=f"CHUNKSERVER_STATE_{STATES.get(word, 'UP')}",
+            disk_fault={} if word == "hung" else None,
             usage={"full": word == "full"},
             maintenance_until_ms=int(word == "resting"),
         )
         role = word.upper() if word in ("syncing", "learner") else "FOLLOWER"
-        report = common_pb2.ReplicaReport(role=f"REPLICA_ROLE_{role}", damaged=word == "damaged")
+        report = common_pb2.ReplicaReport(
+            copyset_id=1, role=f"REPLICA_ROLE_{role}", damaged=word == "damaged"
+        )
         reports[key] = {} if word == "empty" else {1: report}
         lag, active = LAG_ENTRIES_MAX + (word == "lagging"), word not in ("dead", "apart")
         peers.append(common_pb2.PeerLag(store_id=key, lag_entries=lag, active=active))
@@ -31,7 +37,8 @@ def evidence(replicas, metaservers="ok"):
         report.role = common_pb2.REPLICA_ROLE_LEADER
         report.peers.extend(peers[:-1])
     nodes = {str(number): node(word) for number, word in enumerate(metaservers.split())}
-    return Evidence(stores, reports, [(1, list(stores))], nodes)
+    stuck = {(bytes([n]), 1) for n, word in enumerate(replicas.split()) if word == "stuck"}
+    return Evidence(stores, reports, [(1, list(stores))], nodes, stuck)
 
 
 def node(word):
@@ -41,7 +48,12 @@ def node(word):
     index = 0 if word == "lagging" else LAG_ENTRIES_MAX + 1
     leader = b"" if word in ("apart", "hung") else b"x"
     return pb.NodeStatus(
-        role=f"NODE_ROLE_{role}", leader_node_id=leader, commit_index=index, applied_index=index
+        role=f"NODE_ROLE_{role}",
+        leader_node_id=leader,
+        commit_index=index,
+        applied_index=index,
+        disk_fault={} if word == "hung" else None,
+        members=[{"grpc_address": "1", "is_behind": word == "stuck"}],
     )
 
 
@@ -77,6 +89,7 @@ def test_a_replica_in_trouble_does_not_count_and_may_itself_stop(trouble):
         ("ok dead", ""),
         ("full full full", "MAJORITY ALL"),
         ("full dead ok", ""),
+        ("hung hung hung", "IO MAJORITY ALL"),
         ("failed failed failed", "IO MAJORITY ALL"),
         ("lagging lagging ok ok ok", "IO MAJORITY ALL"),
         ("lagging lagging ok", ""),
@@ -88,7 +101,7 @@ def test_the_first_replica_stops(replicas, needs):
     assert met(evidence(replicas), b"\0") == needs
 
 
-@pytest.mark.parametrize("trouble", ["dead", "hung", "learner", "lagging", "apart"])
+@pytest.mark.parametrize("trouble", ["dead", "hung", "stuck", "learner", "lagging", "apart"])
 def test_a_metaserver_in_trouble_does_not_count_and_may_itself_stop(trouble):
     found = evidence("ok ok ok", f"ok {trouble} ok")
     assert (met(found, "0"), met(found, "1")) == ("", "IO MAJORITY ALL")
