@@ -24,6 +24,7 @@ _OUT = "is down"  # its group works without it already
 _SILENT = "is down or cut off"  # it may still serve its group
 _BEHIND = "is catching up"
 _FULL = "is full"
+_UNLED = "knows no leader"  # by its own report, and no other replica says that it leads
 _WAIT = "Wait until the other servers serve again. `curve health` says what they need."
 
 
@@ -76,6 +77,8 @@ def _suffices(need: pb.StopNeed, size: int, others: Sequence[str], own: Set[str]
     serving_count = others.count("")
     if need == pb.STOP_NEED_IO:
         return 2 * serving_count > size
+    if need == pb.STOP_NEED_ALL and own and {*own, *others} == {_UNLED}:
+        return True  # all are up and intact, yet serve nothing: a new version may be the cure
     # A full replica is no reason to wait if the stop costs no further write. Otherwise the stores
     # of a full pool could never grow.
     if need == pb.STOP_NEED_NONE or own == {_FULL} or 2 * len(others) <= size:
@@ -119,6 +122,8 @@ def _trouble(
         return "has a damaged replica"
     if not own or own.role in (common_pb2.REPLICA_ROLE_SYNCING, common_pb2.REPLICA_ROLE_LEARNER):
         return _BEHIND
+    if not led and not own.leader_store_id:
+        return _UNLED
     if own is not led and not (peer and peer.active):
         return "does not answer the copyset's leader" if led else "has no leader"
     if store.usage.full:

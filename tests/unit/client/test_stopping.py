@@ -30,10 +30,11 @@ def evidence(replicas, metaservers="ok"):
         report = common_pb2.ReplicaReport(
             copyset_id=1, role=f"REPLICA_ROLE_{role}", damaged=word == "damaged"
         )
+        report.leader_store_id = b"" if word == "unled" else b"x"
         reports[key] = {} if word == "empty" else {1: report}
         lag, active = LAG_ENTRIES_MAX + (word == "lagging"), word not in ("dead", "apart")
         peers.append(common_pb2.PeerLag(store_id=key, lag_entries=lag, active=active))
-    if word != "follower":
+    if word not in ("follower", "unled"):
         report.role = common_pb2.REPLICA_ROLE_LEADER
         report.peers.extend(peers[:-1])
     nodes = {str(number): node(word) for number, word in enumerate(metaservers.split())}
@@ -83,6 +84,10 @@ def test_a_replica_in_trouble_does_not_count_and_may_itself_stop(trouble):
     [
         ("ok ok ok", "IO MAJORITY ALL"),
         ("ok ok follower", ""),
+        ("unled unled unled", "ALL"),
+        ("unled unled follower", ""),  # its leadership is moving
+        ("unled dead unled", ""),
+        ("unled damaged unled", ""),
         ("ok", "MAJORITY ALL"),
         ("ok ok", "MAJORITY ALL"),
         ("ok full", "MAJORITY ALL"),
