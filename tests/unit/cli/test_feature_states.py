@@ -84,4 +84,4 @@ def test_a_long_list_is_cut(lines):
 
 
 def test_a_feature_of_a_newer_program_has_a_name():
-    assert feature_names(0b1001) == ("layers", "bit 3")
+    assert feature_names(1 << 40 | 1) == ("layers", "bit 40")
