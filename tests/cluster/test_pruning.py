@@ -80,6 +80,7 @@ def test_pruned_ids_stay_deleted_and_older_live_ones_work_also_after_a_restore(s
         with volumes.open("grown") as grown:
             assert grown.read(0, 4096) == grown.read(99 * GIB, 4096) == DATA
         volumes.resize("blank", 100 * GIB)
+        assert sum(each.chunks for each in volumes.check("blank")) == 6400
         snapshots.create("blank@first")
         assert volumes.clone("grown@kept", "clone").volume_id > last_id
         for name in ("blank", "clone"):

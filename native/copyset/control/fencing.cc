@@ -6,6 +6,25 @@
 
 namespace curve::copyset {
 
+namespace {
+
+// Through which id the horizon will have risen when the next entry is applied.
+VolumeId closed_by_log(const Store& store, const Copyset& copyset) {
+  VolumeId through = copyset.fences.horizon().closed_through;
+  for (Index index = copyset.applied + 1; index <= copyset.raft().last_index(); ++index) {
+    const replica::Entry* entry = store.replica.entry_at(*copyset.group, index);
+    if (!entry || entry->type != raft::EntryType::kData) continue;
+    const auto type = command_type(entry->head);
+    const auto change = type && needs_pruning(*type) ? decode_ids(entry->head) : std::nullopt;
+    if (!change) continue;
+    through = std::max(through, change->command.listed_through);
+    for (const VolumeId id : change->dead) through = std::max(through, id);
+  }
+  return through;
+}
+
+}  // namespace
+
 void Fencing::fence(VolumeId volume, Epoch floor, Epoch ceiling, const std::vector<Epoch>& revoked,
                     const std::vector<CopysetId>& copysets, std::function<void(FenceResult)> done,
                     uint64_t version) {
@@ -60,7 +79,11 @@ void Fencing::change_ids(const IdOrder& order, std::function<void(FenceResult)> 
 }
 
 void Fencing::enroll_closed(Copyset& copyset, std::vector<VolumeId> ids, uint64_t version) {
-  std::erase_if(ids, [&](VolumeId id) { return id == 0 || !copyset.is_closed(id); });
+  const VolumeId closed_through = closed_by_log(store_, copyset);
+  std::erase_if(ids, [&](VolumeId id) {
+    return id == 0 || id > closed_through || copyset.layers.named(id) ||
+           copyset.fences.has_record(id);
+  });
   if (ids.empty() || version == 0) return;
   queue_.propose_control(copyset, encode_ids({{.version = version}, std::move(ids)}), [](Code) {});
 }

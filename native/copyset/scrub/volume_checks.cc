@@ -90,6 +90,11 @@ void VolumeChecks::check(const CheckRequest& request, std::function<void(CheckRe
   }
   check->layers = chain_of(*copyset, request.volume);
   check->top = check->layers.front();
+  // Such a volume has never had a fence or a layer here, so its chunks are empty on every replica.
+  if (copyset->is_closed(request.volume)) {
+    check->report.chunks = count_chunks(request, 0, request.chunks);
+    check->layers.clear();
+  }
   checks_[request.ticket] = check;
   check_next(check);
 }
