@@ -176,6 +176,14 @@ def _rescue_metaserver(world: World, step: RemedyStep) -> None:
 def _restore_metadata(world: World, step: RemedyStep) -> None:
     for machine in world.servers.members(METASERVER):
         world.servers.swap_disk(machine, None)
-    world.note(str(world.servers.curve("metadata", "restore", f"--from={world.url}")))
+    command = ("metadata", "restore", f"--from={world.url}")
+    done = world.servers.run(*command)  # which starts all servers that can start
+    if "add --allow-missing" in done.stderr and any(
+        map(world.servers.is_out, world.servers.members())
+    ):
+        world.note(done.stderr)
+        done = world.servers.run(*command, "--allow-missing", "--timeout=5")
+    assert done.returncode == 0, done.stderr
+    world.note(done.stdout)
     world.part(Losses).is_metadata_restored = True
     volumes.repeat_resizes_and_limits(world)

@@ -21,6 +21,8 @@ from curve_py.client import Finding, HealthReport
 
 _BAD_DISK = {Defect.DISK_HANGS, Defect.DISK_FAILS, Defect.DISK_FULL}
 _NO_LEADER = ("metaservers_unreachable", "metaservers_no_quorum")
+_COPYSET_STATES = ("copysets_without_leader", "copysets_at_risk", "copysets_degraded")
+_FROM_SILENCE = ("chunkserver_down", "chunkserver_gone", "recovery_stalled", *_COPYSET_STATES)
 
 Claim = Callable[["Truth", Finding], object]
 CLAIMS: dict[str, Claim] = {}
@@ -50,7 +52,13 @@ class Truth:
         has_leader = not any(each.code in _NO_LEADER for each in report.findings)
         if has_leader:
             yield from self._unheard(report)
+        # A leader that hears no store cannot know more, and says that it shows only its own view.
+        is_blind = any(
+            f.code == "chunkservers_unheard" and _is_cut_off(self, f) for f in report.findings
+        )
         for each in report.findings + report.notices:
+            if is_blind and each.code in _FROM_SILENCE:
+                continue
             assert each.code in CLAIMS, f"nothing justifies {each.code}: {each.message}"
             if not CLAIMS[each.code](self, each):
                 yield f"{each.code} is false: {each.message}"
@@ -175,6 +183,12 @@ def _is_cut_off(truth: Truth, finding: Finding) -> bool:
     return Defect.CUT_OFF in truth.servers[finding.subject].defects
 
 
+@claim("chunkservers_unheard")
+def _no_store_reaches_the_leader(truth: Truth, finding: Finding) -> bool:
+    stores = truth.servers.members(CHUNKSERVER)
+    return _is_cut_off(truth, finding) or all(map(truth.servers.is_out, stores))
+
+
 @claim("metaserver_changing", "metaserver_lagging", "replicas_lagging")
 def _is_catching_up(truth: Truth, finding: Finding) -> bool:
     return truth.is_doubtful(truth.servers[finding.subject])
@@ -213,7 +227,7 @@ def _most_metaservers_are_behind(truth: Truth, finding: Finding) -> bool:
     return 2 * len(behind) > len(members)
 
 
-@claim("copysets_without_leader", "copysets_at_risk", "copysets_degraded")
+@claim(*_COPYSET_STATES)
 def _has_the_right_count(truth: Truth, finding: Finding) -> bool:
     return _copyset_count(finding) in truth.copyset_counts(finding.code, finding.subject)
 
