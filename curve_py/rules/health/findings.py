@@ -42,6 +42,10 @@ CODES: dict[str, tuple[Severity, str]] = {
         _ERROR,
         "The metaservers refuse the request, usually because of the secret or the clock.",
     ),
+    "chunkservers_unheard": (
+        _ERROR,
+        "The leading metaserver hears no chunkserver. All have stopped, or it is cut off.",
+    ),
     "majority_reverted": (
         _ERROR,
         "A store is in an earlier state and does not start, because writes could be lost.",

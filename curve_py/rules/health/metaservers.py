@@ -110,12 +110,35 @@ def _has_faulty_disk(node: pb.NodeStatus | CurveError | None) -> bool:
     return isinstance(node, pb.NodeStatus) and node.HasField("disk_fault")
 
 
+def _hears_no_store(survey: Survey) -> bool:
+    """A store that is held or has a faulty disk counts as down too, but has reported that."""
+    return any(not each.maintenance_until_ms for each in survey.stores) and all(
+        each.state in (pb.CHUNKSERVER_STATE_DOWN, pb.CHUNKSERVER_STATE_GONE)
+        and not (each.HasField("disk_fault") or each.endangered_count)
+        for each in survey.stores
+    )
+
+
+def _unheard(address: str) -> Finding:
+    return finding(
+        "chunkservers_unheard",
+        address,
+        f"The leading metaserver {address} hears no chunkserver. Either all have stopped, or it is "
+        "cut off from them. In that case I/O may go on, and the findings about chunkservers and "
+        "copysets show only its own view.",
+        do(step(Action.REPAIR_NETWORK, "between it and the chunkservers that run", address)),
+        otherwise(investigate("check its clock", address)),
+    )
+
+
 def metaserver_findings(survey: Survey) -> Iterator[Finding]:
     for member in survey.status.leader.members:
         address = member.grpc_address or uuid_text(member.node_id)
         node = survey.nodes.get(address)
         if _has_faulty_disk(node):  # disks.py names it
             continue
+        if member.is_leader and _hears_no_store(survey):
+            yield _unheard(address)
         reconnect = step(Action.REPAIR_NETWORK, "between it and the other metaservers", address)
         if isinstance(node, CurveError) and member.state != pb.MEMBER_STATE_LEAVING:
             why = "does not answer" if isinstance(node, _SILENT) else f"refuses: {node.message}"

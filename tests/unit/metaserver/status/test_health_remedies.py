@@ -121,12 +121,19 @@ def troubled_keyring(expires_at_ms, *, managed):
     return Survey(pb.ClusterStatus(chunkservers=[{"store_id": IDS[0]}]), security=security)
 
 
+def findings_of_stores(*stores):
+    status = pb.ClusterStatus(chunkservers=[{"store_id": IDS[0], **each} for each in stores])
+    status.leader.members.add(grpc_address="leader:1", is_leader=True)
+    return diagnosis.diagnose(Survey(status)).findings
+
+
 @pytest.fixture(scope="module")
 def findings():
     keyrings = troubled_keyring(1, managed=False), troubled_keyring(NOW_MS + 10**9, managed=True)
     reports = map(diagnosis.diagnose, (troubled_servers(), troubled_volumes(), *keyrings))
     others = (SILENT, pb.NodeStatus(), UnauthenticatedError("The secret differs."))
     return [
+        *findings_of_stores({"state": DOWN}),
         *(each for report in reports for each in (*report.findings, *report.notices)),
         *(not_served(SILENT, {"a:1": SILENT, "b:1": other}) for other in others),
     ]
@@ -141,6 +148,21 @@ def parse(words):
 
 def test_the_examples_have_every_code(findings):
     assert {each.code for each in findings} == CODES.keys()
+
+
+@pytest.mark.parametrize(
+    ("other", "subjects"),
+    [
+        ({"state": pb.CHUNKSERVER_STATE_GONE}, ["leader:1"]),
+        ({"state": pb.CHUNKSERVER_STATE_UP}, []),
+        ({"state": pb.CHUNKSERVER_STATE_UNSPECIFIED}, []),
+        ({"state": DOWN, "disk_fault": {"kind": "KIND_ERROR"}}, []),
+        ({"state": DOWN, "endangered_count": 1}, []),
+    ],
+)
+def test_the_leader_is_suspected_only_if_no_store_reports(other, subjects):
+    found = findings_of_stores({"state": DOWN}, other)
+    assert [each.subject for each in found if each.code == "chunkservers_unheard"] == subjects
 
 
 def test_each_command_is_complete_and_is_the_printed_one(findings):
