@@ -95,6 +95,7 @@ class Heard:
     # Of stores that have sent no heartbeat since: when each fault was last reported, and the fault.
     disk_faults: Mapping[bytes, tuple[float, pb.DiskFault]] = field(default_factory=dict)
     lagging: Set[tuple[bytes, int]] = frozenset()  # by store and copyset: it does not follow
+    joined_at: Mapping[bytes, float] = field(default_factory=dict)  # stores newer than `since`
 
     def disk_fault(self, store_id: bytes) -> pb.DiskFault | None:
         """It expires, because a chunkserver that has fallen silent will reopen nothing."""
@@ -105,7 +106,9 @@ class Heard:
     def unheard_seconds(self, store_id: bytes) -> float:
         """By this metaserver, since it leads."""
         heartbeat = self.heartbeats.get(store_id)
-        return self.now - (heartbeat.received_at if heartbeat else self.since)
+        if heartbeat is None:
+            return self.now - self.joined_at.get(store_id, self.since)
+        return self.now - heartbeat.received_at
 
     def silent_seconds(self, store_id: bytes) -> float:
         """With what earlier leaders have counted."""
@@ -206,6 +209,7 @@ class Health:
         self._removed: frozenset[bytes] = frozenset()
         self._unanswered: dict[bytes, float] = {}
         self._silent_before: dict[bytes, float] = {}
+        self._joined_at: dict[bytes, float] = {}
         self._disk_faults: dict[bytes, tuple[float, pb.DiskFault]] = {}
         self.fence_refused: dict[int, NoSpaceError] = {}  # by volume: its last fence did not fit
         # Volumes whose deletion the copysets that they reached have applied, and others not yet.
@@ -229,6 +233,7 @@ class Health:
         self._leaders = {}
         self._unanswered = {}
         self._disk_faults = {}
+        self._joined_at = {}
         self.fence_refused.clear()
         self.deleted_in_reach.clear()
         self.disk_classes.clear()
@@ -287,6 +292,10 @@ class Health:
         ):
             self._on_news()
         return order.number
+
+    def note_new_store(self, store_id: bytes) -> None:
+        """Its silence counts from now, and not from the election."""
+        self._joined_at = self._joined_at | {store_id: self._now()}  # views share the old one
 
     def note_disk_fault(
         self, store_id: bytes, pid: int, hostname: str, fault: pb.DiskFault
@@ -419,6 +428,7 @@ class Health:
             self.in_maintenance,
             self._disk_faults,
             self.lagging,
+            joined_at=self._joined_at,
         )
 
 

@@ -115,7 +115,9 @@ class ChunkserverCalls(Calls):
         check_chunkserver(chunkserver)
         self._replicator.require_leader()
         known = self._state.chunkservers.get(chunkserver.store_id)
-        if known is not None and not known.is_removed:
+        if known is None:
+            self._meta.health.note_new_store(chunkserver.store_id)
+        elif not known.is_removed:
             if known == replace(
                 chunkserver,
                 registered_at_ms=known.registered_at_ms,

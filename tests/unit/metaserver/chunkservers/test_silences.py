@@ -80,3 +80,13 @@ def test_silences_are_a_part_of_the_state_until_the_store_is_heard_or_removed() 
     machine.execute(state, NoteSilences((Silence(STORES[0], 0),)))
     machine.execute(state, RemoveChunkserver(b"r" * 16, STORES[1]))
     assert list(state.silences) == STORES[2:]
+
+
+def test_the_silence_of_a_new_store_begins_with_its_registration():
+    now, store = [0.0], b"n" * 16
+    health = Health(lambda: now[0], gone_after_seconds=60)
+    now[0] = 1000
+    health.note_new_store(store)
+    assert health.state_of(store) is StoreState.UNKNOWN
+    now[0] = 1061
+    assert health.state_of(store) is StoreState.GONE
