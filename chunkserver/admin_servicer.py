@@ -26,6 +26,8 @@ _WRITE_OFF_STEPS = {
     pb.WRITE_OFF_STEP_HOLD: "hold",
     pb.WRITE_OFF_STEP_LEAD: "lead",
     pb.WRITE_OFF_STEP_ADMIT: "admit",
+    pb.WRITE_OFF_STEP_ABANDON: "abandon",
+    pb.WRITE_OFF_STEP_LEAD_ALONE: "lead_alone",
 }
 _LAYER_STEPS = {
     pb.LAYER_STEP_HOLD: "hold",
@@ -45,6 +47,7 @@ class AdminServicer(ChunkserverAdminServicer):
         self._store = store
         self._data_address = data_address
         self._http_address = http_address
+        self._checked_mark = b""
         self.topology_version = 0  # of the peers table set in this run
         self._newest_topology_version = 0  # it may still wait for the disk
         self.on_formed: Callable[[], None] = lambda: None  # called when copysets were formed
@@ -89,6 +92,9 @@ class AdminServicer(ChunkserverAdminServicer):
 
     async def FenceVolume(self, request: pb.FenceVolumeRequest, _: Any) -> pb.CopysetOutcome:
         self._check(request.header, request.store_id)
+        if request.mark != self._checked_mark:  # the order may come before the first registration
+            self._store.native.exchange_marks(request.mark)
+            self._checked_mark = request.mark
         done = await self._store.fence(
             request.volume_id,
             request.floor_epoch,
@@ -253,9 +259,19 @@ class AdminServicer(ChunkserverAdminServicer):
             request.copyset_id,
             _WRITE_OFF_STEPS[request.step],
             [self._member(store) for store in request.lost_store_ids],
+            request.term,
         )
+        if done.absent:
+            raise UnavailableError("The store does not serve at present.")
         return pb.WriteOffMembersResponse(
-            leads=done.leads, last_term=done.last_term, last_index=done.last_index, why=done.why
+            leads=done.leads,
+            last_term=done.last_term,
+            last_index=done.last_index,
+            why=done.why,
+            has_content=done.has_content,
+            damaged=done.damaged,
+            contradicted=done.contradicted,
+            term=done.term,
         )
 
     async def TransferLeader(

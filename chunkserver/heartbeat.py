@@ -156,25 +156,16 @@ class Heartbeats:
         instance = self._client.instance
         return instance is not None and instance.standing == STANDING_COPY
 
-    async def check_for_revert(self, stop: asyncio.Event) -> None:
-        """After `enter`. A store that has lost part of its past starts only once the metaservers
-        have said that other replicas can make up for it (R19). Raises FencedError like `enter`.
+    async def _seek_admission(self) -> None:
+        """A store that has lost part of its past serves only once the metaservers have said that
+        other replicas make up for it, or that the loss is accepted (R21). Raises CurveError.
         """
         native = self._store.native
-        self._registration.reverted = native.lacks(self._seen_mark)
-        while self._registration.reverted:
-            try:
-                await self._register(_CALL_SECONDS)
-                self._registration.reverted = False
-            except FencedError:
-                raise
-            except CurveError as error:
-                self._is_registered = False
-                self._complain("the store is in an earlier state, and is not served yet", error)
-                with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(stop.wait(), self._interval_seconds)
-                    return
-        native.exchange_marks(self._seen_mark)
+        if not native.awaits_admission():
+            return
+        self._held, self._is_registered = None, False
+        await self._register(_CALL_SECONDS, reverted=True)
+        native.admit()
 
     async def run(self) -> FencedError | ExistsError:
         """Until the metaservers say that the store was removed from the cluster, or is served
@@ -218,7 +209,8 @@ class Heartbeats:
         self._complaint = error.message
         self._obstacle = _obstacle(error)
 
-    async def _register(self, seconds: float) -> None:
+    async def _register(self, seconds: float, *, reverted: bool = False) -> None:
+        self._registration.reverted = reverted
         self._registration.version = VERSION
         status = self._store.native.look()
         self._registration.features.CopyFrom(store_features(status.summary()))
@@ -227,6 +219,7 @@ class Heartbeats:
         self._registration.metadata_progress = self._witness.progress if self._witness else b""
         answer = await self._client.call("RegisterChunkserver", self._registration, seconds)
         self._seen_mark = answer.mark or self._seen_mark
+        self._store.native.exchange_marks(self._seen_mark)
         self._registration.header.Clear()
         if answer.chunkserver.shared_disk != self._registration.shared_disk:
             raise UnavailableError(
@@ -237,6 +230,7 @@ class Heartbeats:
 
     async def beat(self) -> None:
         """One heartbeat. Raises CurveError."""
+        await self._seek_admission()
         if time.monotonic() >= self._whole_at:
             self._held = None
         status = self._store.native.look()
@@ -247,7 +241,8 @@ class Heartbeats:
             self._held = None
             # Metaservers that came back from an older state know an older address.
             await self._register(_CALL_SECONDS)
-            await self._report(status, None)
+            await self._seek_admission()
+            await self._report(self._store.native.look(), None)
         self._may_leave_out = self._interval_seconds <= _LEFT_OUT_SECONDS_MAX
 
     def _holds(self, status: NativeStatus) -> bool:

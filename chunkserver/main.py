@@ -209,7 +209,6 @@ async def serve(
             heartbeats.copy_on_write_path = str(settings.data.absolute())
         servicer.on_formed = heartbeats.hurry
         await heartbeats.enter(stop)
-        await heartbeats.check_for_revert(stop)
         if stop.is_set():
             return
         store.start()

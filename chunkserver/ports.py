@@ -92,6 +92,11 @@ class WriteOffDone:
     last_term: int
     last_index: int
     why: str
+    absent: bool  # the store is out of service, or waits for its admission
+    has_content: bool
+    damaged: bool
+    contradicted: bool
+    term: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,9 +226,11 @@ class NativeStore(Protocol):
         """Which peers the store admits from now on (R18, native/wire/access.h)."""
         ...
 
-    def lacks(self, seen: bytes) -> bool:
-        """Before `start`: whether the store has lost what it had at this mark (R19)."""
+    def awaits_admission(self) -> bool:
+        """After `start`: whether the store was reverted, and is silent until `admit` (R21)."""
         ...
+
+    def admit(self) -> None: ...
 
     def exchange_marks(self, seen: bytes) -> bytes:
         """Distrusts all replicas if the store lacks `seen`. Returns a newer mark, if any."""
@@ -313,8 +320,8 @@ class NativeStore(Protocol):
         """Ticket, then RemoveDone once durable."""
         ...
 
-    def write_off(self, copyset: int, step: str, lost: list[bytes]) -> int:
-        """`step`: hold, lead, admit. Ticket, then WriteOffDone."""
+    def write_off(self, copyset: int, step: str, lost: list[bytes], term: int) -> int:
+        """`step`: hold, lead, admit, abandon, lead_alone. Ticket, then WriteOffDone."""
         ...
 
     def transfer(self, copyset: int, store_id: bytes) -> int:

@@ -279,9 +279,11 @@ class Store:
         )
         return done
 
-    async def write_off(self, copyset: int, step: str, lost: list[bytes]) -> WriteOffDone:
+    async def write_off(
+        self, copyset: int, step: str, lost: list[bytes], term: int
+    ) -> WriteOffDone:
         """A majority is gone for good. Answered at once. Raises CurveError."""
-        done: WriteOffDone = await self._ticket(self.native.write_off(copyset, step, lost))
+        done: WriteOffDone = await self._ticket(self.native.write_off(copyset, step, lost, term))
         return done
 
     async def transfer(self, copyset: int, store_id: bytes) -> TransferDone:

@@ -32,6 +32,7 @@ cdef extern from "native/metanode/metanode.h" namespace "curve::metanode" nogil:
         uint64_t entries
     cdef cppclass Status:
         string role
+        cbool contradicted
         uint64_t term
         StoreId leader
         uint64_t commit
@@ -231,6 +232,7 @@ cdef class MetaNode:
                 {"node_id": _id(status.members[i].id), "lag_entries": status.members[i].entries}
                 for i in range(status.members.size())
             ],
+            "contradicted": bool(status.contradicted),
             "voters": [_id(status.voters[i]) for i in range(status.voters.size())],
             "learners": [_id(status.learners[i]) for i in range(status.learners.size())],
         }

@@ -62,7 +62,8 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         uint64_t damaged_blocks, damaged_pages, chunks_compared, chunks_differ
     cdef cppclass WriteOffOutcome:
         cbool leads
-        uint64_t last_term, last_index
+        cbool absent, has_content, damaged, contradicted
+        uint64_t last_term, last_index, term
         string why
     const uint64_t kFeaturesSupported
     cdef cppclass LayerItem:
@@ -193,7 +194,8 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         cbool direct_io()
         void set_access(const AccessRules& rules)
         Refusals refusals()
-        cbool lacks(const Mark&)
+        cbool awaits_admission()
+        void admit()
         Mark exchange_marks(const Mark&)
         void set_peer(const StoreId& store, const string& address)
         uint64_t form(vector[Genesis] copysets)
@@ -255,7 +257,7 @@ cdef extern from "curve_py/_native/store_glue.h" namespace "curve::glue" nogil:
     int event_type(const StoreEvent& event)
     int role_number(const CopysetStatus& status)
     MemberOrder member_order(uint64_t copyset, int change, const StoreId& store, uint32_t voters_min)
-    WriteOffOrder write_off_order(uint64_t copyset, int step, const vector[StoreId]& lost)
+    WriteOffOrder write_off_order(uint64_t copyset, int step, const vector[StoreId]& lost, uint64_t term)
     LayerOrder layer_order(int step, const vector[LayerItem]& items, uint64_t hold_id, uint64_t hold_ns, uint64_t version)
     IdOrder id_order(int step, uint64_t version, const vector[uint64_t]& copysets, const vector[uint64_t]& dead,
                      const vector[uint64_t]& live, uint64_t listed_through)
@@ -269,7 +271,7 @@ _ROLES = ("follower", "candidate", "candidate", "leader")
 _ID_STEPS = {"retire": 1, "sweep": 2, "prune": 3}
 _CHANGES = {"add_learner": 0, "promote": 1, "remove": 2, "prefer": 3}
 _LAYER_STEPS = {"hold": 1, "cut": 2, "branch": 3, "flatten": 4, "load": 5}  # LayerStep
-_WRITE_OFF_STEPS = ("hold", "lead", "admit")
+_WRITE_OFF_STEPS = ("hold", "lead", "admit", "abandon", "lead_alone")
 _TRACE_STAGES = ("client", "network", "queue", "log", "follower", "commit", "answer", "total")  # TraceStage
 _IO_PATHS = ("file", "block", "nvme-passthrough")  # io::IoPath
 _UNFIT_CAUSES = ("", "link", "disk", "deposed")  # Unfitness::Cause
@@ -583,8 +585,15 @@ cdef class StoreServer:
             raise InvalidError("The oldest secret is not among the secrets.")
         self._open().set_access(access_rules(secrets, oldest, tickets, tls))
 
-    def lacks(self, bytes seen):
-        return self._open().lacks(_to_mark(seen))
+    def awaits_admission(self):
+        cdef StoreNode* node = self._open()
+        cdef cbool awaits
+        with nogil:
+            awaits = node.awaits_admission()
+        return bool(awaits)
+
+    def admit(self):
+        self._open().admit()
 
     def exchange_marks(self, bytes seen):
         cdef StoreNode* node = self._open()
@@ -644,7 +653,9 @@ cdef class StoreServer:
             elif kind == 9:
                 out.append(("WriteOffDone", events[i].ticket, bool(events[i].write_off.leads),
                             events[i].write_off.last_term, events[i].write_off.last_index,
-                            events[i].write_off.why.decode()))
+                            events[i].write_off.why.decode(), bool(events[i].write_off.absent),
+                            bool(events[i].write_off.has_content), bool(events[i].write_off.damaged),
+                            bool(events[i].write_off.contradicted), events[i].write_off.term))
             elif kind == 10:
                 out.append(("LayersDone", events[i].ticket, list(events[i].done), list(events[i].not_leader),
                             list(events[i].no_space), list(events[i].refused), list(events[i].working)))
@@ -761,11 +772,11 @@ cdef class StoreServer:
     def remove_replica(self, uint64_t copyset, uint64_t config_index, uint64_t leader_term):
         return self._open().remove_replica(copyset, config_index, leader_term)
 
-    def write_off(self, uint64_t copyset, str step, list lost):
+    def write_off(self, uint64_t copyset, str step, list lost, uint64_t term):
         cdef vector[StoreId] stores
         for store in lost:
             stores.push_back(_to_id(store))
-        return self._open().write_off(write_off_order(copyset, _WRITE_OFF_STEPS.index(step), stores))
+        return self._open().write_off(write_off_order(copyset, _WRITE_OFF_STEPS.index(step), stores, term))
 
     def set_limits(self, uint64_t sync_bytes_per_second, uint32_t syncs_at_once):
         cdef SyncLimits limits

@@ -189,8 +189,8 @@ inline copyset::MemberOrder member_order(CopysetId copyset, int change, const St
   return {copyset, static_cast<copyset::MemberChange>(change), store, voters_min};
 }
 inline copyset::WriteOffOrder write_off_order(CopysetId copyset, int step,
-                                              const std::vector<StoreId>& lost) {
-  return {copyset, static_cast<copyset::WriteOffStep>(step), lost};
+                                              const std::vector<StoreId>& lost, Term term) {
+  return {copyset, static_cast<copyset::WriteOffStep>(step), lost, term};
 }
 inline copyset::LayerOrder layer_order(int step, const std::vector<copyset::LayerItem>& items,
                                        uint64_t hold_id, uint64_t hold_ns, uint64_t version) {

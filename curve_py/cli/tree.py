@@ -223,6 +223,7 @@ _GROUPS = {
             "show": "metaserver.show",
             "add": "metaserver.add",
             "remove": "metaserver.remove",
+            "recover": "metaserver.recover",
             "replace": "metaserver.replace",
         },
     ),

@@ -26,7 +26,9 @@ from curve_py.client.gateway_records import (
     GatewayList,
 )
 from curve_py.client.gateways import AsyncGateways, Gateways
+from curve_py.client.histories import HistoryChoice
 from curve_py.client.keys import AsyncKeys, KeyInfo, Keys, RevokedKey
+from curve_py.client.losses import Loss
 from curve_py.client.metaservers import (
     AsyncMetaservers,
     ListedMetaserver,
@@ -111,10 +113,12 @@ __all__ = [
     "GatewayList",
     "Gateways",
     "HealthReport",
+    "HistoryChoice",
     "IoRates",
     "KeyInfo",
     "Keys",
     "ListedMetaserver",
+    "Loss",
     "LostMajority",
     "MetaserverList",
     "Metaservers",

@@ -19,6 +19,7 @@ from curve_py.client import (
     headroom,
     health,
     inspections,
+    losses,
     maintenance,
     operations,
     snapshot_operations,
@@ -37,6 +38,7 @@ from curve_py.client.gateways import AsyncGateways
 from curve_py.client.headroom import VolumeHeadroom
 from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.keys import AsyncKeys
+from curve_py.client.losses import Loss
 from curve_py.client.metaservers import AsyncMetaservers
 from curve_py.client.mirrors import AsyncMirrors
 from curve_py.client.native import Buffer, VolumeNode, start_node
@@ -258,9 +260,21 @@ class AsyncCluster:
         """Ends the maintenance of the chunkservers before its time is over."""
         return await run_async(self.client, maintenance.end(store_ids))
 
-    async def remove_chunkserver(self, store_id: str, *, lost: bool = False) -> ChunkserverInfo:
+    async def remove_chunkserver(
+        self, store_id: str, *, lost: bool = False, accept_loss: bool = False
+    ) -> ChunkserverInfo:
         """Removes the chunkserver from the cluster for good. See `Cluster.remove_chunkserver`."""
-        return await run_async(self.client, operations.remove_chunkserver(store_id, lost))
+        return await run_async(
+            self.client, operations.remove_chunkserver(store_id, lost, accept_loss)
+        )
+
+    async def assess_loss(
+        self, *, store_ids: Sequence[str] = (), copyset_ids: Sequence[int] = ()
+    ) -> Loss:
+        """Names the volumes and snapshots that may lose writes if these chunkservers are removed,
+        or these copysets are recovered.
+        """
+        return await run_async(self.client, losses.assess(store_ids, copyset_ids))
 
     async def tasks(self) -> TaskList:
         """Returns running and recent replica moves and transfers, and the scheduler's decisions."""
@@ -281,12 +295,14 @@ class AsyncCluster:
         return await run_async(self.client, operations.copysets(copyset_id))
 
     async def recover_copysets(
-        self, copyset_ids: Sequence[int] = (), *, accept_loss: bool = False
+        self, copyset_ids: Sequence[int] = (), *, accept_loss: bool = False, keep: str = ""
     ) -> list[LostMajority]:
         """Returns the copysets that have lost their majority for good and have no leader yet. See
         `Cluster.recover_copysets`.
         """
-        return await run_async(self.client, operations.recover_copysets(copyset_ids, accept_loss))
+        return await run_async(
+            self.client, operations.recover_copysets(copyset_ids, accept_loss, keep)
+        )
 
     @property
     def secret(self) -> bytes:

@@ -36,7 +36,7 @@ class AskEach(NamedTuple):
 
     addresses: Sequence[str]
     method: str
-    request_type: type
+    request_type: Callable[[], Any]
 
 
 class Pause(NamedTuple):

@@ -21,6 +21,7 @@ from curve_py.client import (
     headroom,
     health,
     inspections,
+    losses,
     maintenance,
     operations,
     snapshot_operations,
@@ -38,6 +39,7 @@ from curve_py.client.gateways import Gateways
 from curve_py.client.headroom import VolumeHeadroom
 from curve_py.client.inspections import CopysetCheck, ScrubReport
 from curve_py.client.keys import Keys
+from curve_py.client.losses import Loss
 from curve_py.client.map_watch import MapWatcher
 from curve_py.client.metaservers import Metaservers
 from curve_py.client.mirrors import Mirrors
@@ -281,11 +283,22 @@ class Cluster:
         """Ends the maintenance of the chunkservers before its time is over."""
         return run(self._client, maintenance.end(store_ids))
 
-    def remove_chunkserver(self, store_id: str, *, lost: bool = False) -> ChunkserverInfo:
+    def remove_chunkserver(
+        self, store_id: str, *, lost: bool = False, accept_loss: bool = False
+    ) -> ChunkserverInfo:
         """Removes the chunkserver from the cluster for good. It must be empty, unless `lost`
-        declares that its data is gone.
+        declares that its data is gone. If that may lose acknowledged writes, it needs
+        `accept_loss`, and fences the volumes.
         """
-        return run(self._client, operations.remove_chunkserver(store_id, lost))
+        return run(self._client, operations.remove_chunkserver(store_id, lost, accept_loss))
+
+    def assess_loss(
+        self, *, store_ids: Sequence[str] = (), copyset_ids: Sequence[int] = ()
+    ) -> Loss:
+        """Names the volumes and snapshots that may lose writes if these chunkservers are removed,
+        or these copysets are recovered.
+        """
+        return run(self._client, losses.assess(store_ids, copyset_ids))
 
     def tasks(self) -> TaskList:
         """Returns running and recent replica moves and transfers, and the scheduler's decisions."""
@@ -308,13 +321,13 @@ class Cluster:
         return run(self._client, operations.copysets(copyset_id))
 
     def recover_copysets(
-        self, copyset_ids: Sequence[int] = (), *, accept_loss: bool = False
+        self, copyset_ids: Sequence[int] = (), *, accept_loss: bool = False, keep: str = ""
     ) -> list[LostMajority]:
         """Returns the copysets that have lost their majority for good and have no leader yet.
         `copyset_ids` limits the search. With `accept_loss`, they continue with their remaining
-        replicas, which may lose acknowledged writes.
+        replicas, or with those on the store `keep`. Volumes that may lose writes are fenced.
         """
-        return run(self._client, operations.recover_copysets(copyset_ids, accept_loss))
+        return run(self._client, operations.recover_copysets(copyset_ids, accept_loss, keep))
 
     @property
     def client(self) -> MetaClient:

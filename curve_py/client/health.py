@@ -29,6 +29,7 @@ from curve_py.proto.health_pb2 import GetHealthRequest
 from curve_py.rules.health.diagnosis import diagnose
 from curve_py.rules.health.disks import metaserver_disk_findings
 from curve_py.rules.health.findings import Finding, HealthReport, report_of
+from curve_py.rules.health.losses import contradicted_metaservers
 from curve_py.rules.health.messages import health_report
 from curve_py.rules.health.metaservers import not_served
 from curve_py.rules.health.space import is_full
@@ -49,7 +50,8 @@ def check(addresses: Sequence[str]) -> Operation[HealthReport]:
         return (yield from verdict(_ANSWER_SECONDS))
     except CurveError as error:
         nodes = yield from ask_nodes(addresses)
-        return report_of([not_served(error, nodes), *metaserver_disk_findings(nodes)])
+        causes = [*metaserver_disk_findings(nodes), *contradicted_metaservers(nodes)]
+        return report_of([not_served(error, nodes), *causes])
 
 
 def verdict(timeout_seconds: float) -> Operation[HealthReport]:

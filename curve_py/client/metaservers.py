@@ -11,6 +11,7 @@ from functools import partial
 
 from curve_py.addresses import numeric_address, parse_address
 from curve_py.client.calls import AskEach, Blocking, Operation, Pause, feature_call, run, run_async
+from curve_py.client.histories import HistoryChoice, choose
 from curve_py.errors import CurveTimeoutError, InvalidError, NotFoundError
 from curve_py.proto import membership_pb2 as pb
 from curve_py.proto.meta_pb2 import GetNodeStatusRequest, NodeStatus
@@ -92,6 +93,12 @@ class Metaservers:
         """
         return run(self._client, _move(hosts))
 
+    def recover(self, *, keep: str = "", accept_loss: bool = False) -> HistoryChoice:
+        """Describes the histories of metaservers that contradict each other. With `accept_loss`,
+        all continue with that of the metaserver `keep`, or else of the majority.
+        """
+        return run(self._client, choose(self._client.metaservers, keep, accept_loss))
+
     def wait(self, timeout_seconds: float = WAIT_SECONDS) -> MetaserverList:
         """Returns once no metaserver is joining or leaving."""
         return run(self._client, _wait(timeout_seconds))
@@ -125,6 +132,10 @@ class AsyncMetaservers:
     async def move(self, hosts: Mapping[str, str]) -> MetaserverList:
         """See `Metaservers.move`."""
         return await run_async(self._client, _move(hosts))
+
+    async def recover(self, *, keep: str = "", accept_loss: bool = False) -> HistoryChoice:
+        """See `Metaservers.recover`."""
+        return await run_async(self._client, choose(self._client.metaservers, keep, accept_loss))
 
     async def wait(self, timeout_seconds: float = WAIT_SECONDS) -> MetaserverList:
         """See `Metaservers.wait`."""

@@ -145,8 +145,12 @@ def drain_chunkserver(
     return records.chunkserver_info(answer)
 
 
-def remove_chunkserver(store_id: str, lost: bool) -> Operation[records.ChunkserverInfo]:
-    request = pb.RemoveChunkserverRequest(store_id=records.store_id_bytes(store_id), lost=lost)
+def remove_chunkserver(
+    store_id: str, lost: bool, accept_loss: bool = False
+) -> Operation[records.ChunkserverInfo]:
+    request = pb.RemoveChunkserverRequest(
+        store_id=records.store_id_bytes(store_id), lost=lost, accept_loss=accept_loss
+    )
     answer = yield Rpc("RemoveChunkserver", request)
     return records.chunkserver_info(answer)
 
@@ -162,9 +166,13 @@ def copysets(copyset_id: int) -> Operation[list[records.CopysetInfo]]:
 
 
 def recover_copysets(
-    copyset_ids: Sequence[int], accept_loss: bool
+    copyset_ids: Sequence[int], accept_loss: bool, keep: str = ""
 ) -> Operation[list[records.LostMajority]]:
-    request = pb.RecoverCopysetsRequest(copyset_ids=copyset_ids, accept_loss=accept_loss)
+    request = pb.RecoverCopysetsRequest(
+        copyset_ids=copyset_ids,
+        accept_loss=accept_loss,
+        keep_store_id=records.store_id_bytes(keep) if keep else b"",
+    )
     answer = yield Rpc("RecoverCopysets", request)
     return [records.lost_majority(message) for message in answer.copysets]
 

@@ -1,8 +1,7 @@
 """Takes stores and whole hosts out of the cluster. It needs no access to those hosts.
 
-Invariants: a refusal leaves the cluster as it was. A store is given up as lost only while each of
-its copysets has a majority without it. Every step can be repeated. Blocks (network), as long as
-replicas move.
+Invariants: a refusal leaves the cluster as it was. A store is given up as lost only if that loses
+no acknowledged write. Every step can be repeated. Blocks (network), as long as replicas move.
 """
 
 from __future__ import annotations
@@ -71,18 +70,9 @@ def retire_stores(
 
 
 def check_dispensable(cluster: Cluster, store_ids: Collection[str]) -> None:
-    """Raises ConflictError if a copyset has no majority without these stores."""
-    for copyset in cluster.copysets() if store_ids else ():
-        voters = [each for each in copyset.replicas if each.role != "learner"]
-        others = [each for each in voters if each.store_id not in store_ids]
-        whole = sum(each.state == "up" and each.role in ("leader", "follower") for each in others)
-        if len(others) < len(voters) and 2 * whole <= len(voters):
-            raise ConflictError(
-                f"Copyset {copyset.name} has no majority without this store, which may hold the "
-                "only copy of some writes.",
-                'Start the chunkservers that are down. If they are lost too, see "When a copyset '
-                'has lost its majority" in docs/guides/recovery.md.',
-            )
+    """Raises ConflictError if these stores may hold the only copy of acknowledged writes."""
+    if store_ids and (loss := cluster.assess_loss(store_ids=list(store_ids))).copyset_count:
+        raise loss.refusal(store_ids)
 
 
 def await_empty(cluster: Cluster, store_id: str, note: Callable[[str], None]) -> None:

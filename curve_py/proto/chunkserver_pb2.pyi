@@ -21,6 +21,8 @@ class WriteOffStep(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     WRITE_OFF_STEP_HOLD: _ClassVar[WriteOffStep]
     WRITE_OFF_STEP_LEAD: _ClassVar[WriteOffStep]
     WRITE_OFF_STEP_ADMIT: _ClassVar[WriteOffStep]
+    WRITE_OFF_STEP_ABANDON: _ClassVar[WriteOffStep]
+    WRITE_OFF_STEP_LEAD_ALONE: _ClassVar[WriteOffStep]
 
 class LayerStep(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -37,6 +39,8 @@ ID_STEP_PRUNE: IdStep
 WRITE_OFF_STEP_HOLD: WriteOffStep
 WRITE_OFF_STEP_LEAD: WriteOffStep
 WRITE_OFF_STEP_ADMIT: WriteOffStep
+WRITE_OFF_STEP_ABANDON: WriteOffStep
+WRITE_OFF_STEP_LEAD_ALONE: WriteOffStep
 LAYER_STEP_UNSPECIFIED: LayerStep
 LAYER_STEP_HOLD: LayerStep
 LAYER_STEP_CUT: LayerStep
@@ -99,7 +103,7 @@ class FormCopysetsResponse(_message.Message):
     def __init__(self, copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class FenceVolumeRequest(_message.Message):
-    __slots__ = ("header", "store_id", "volume_id", "floor_epoch", "ceiling_epoch", "revoked_epochs", "copyset_ids", "state_version")
+    __slots__ = ("header", "store_id", "volume_id", "floor_epoch", "ceiling_epoch", "revoked_epochs", "copyset_ids", "state_version", "mark")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
@@ -108,6 +112,7 @@ class FenceVolumeRequest(_message.Message):
     REVOKED_EPOCHS_FIELD_NUMBER: _ClassVar[int]
     COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
     STATE_VERSION_FIELD_NUMBER: _ClassVar[int]
+    MARK_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     store_id: bytes
     volume_id: int
@@ -116,7 +121,8 @@ class FenceVolumeRequest(_message.Message):
     revoked_epochs: _containers.RepeatedScalarFieldContainer[int]
     copyset_ids: _containers.RepeatedScalarFieldContainer[int]
     state_version: int
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., volume_id: _Optional[int] = ..., floor_epoch: _Optional[int] = ..., ceiling_epoch: _Optional[int] = ..., revoked_epochs: _Optional[_Iterable[int]] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., state_version: _Optional[int] = ...) -> None: ...
+    mark: bytes
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., volume_id: _Optional[int] = ..., floor_epoch: _Optional[int] = ..., ceiling_epoch: _Optional[int] = ..., revoked_epochs: _Optional[_Iterable[int]] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., state_version: _Optional[int] = ..., mark: _Optional[bytes] = ...) -> None: ...
 
 class DeleteVolumeData(_message.Message):
     __slots__ = ("header", "store_id", "volume_id", "copyset_ids", "more_volume_ids")
@@ -301,30 +307,40 @@ class RemoveReplicaResponse(_message.Message):
     def __init__(self, removed: _Optional[bool] = ...) -> None: ...
 
 class WriteOffMembersRequest(_message.Message):
-    __slots__ = ("header", "store_id", "copyset_id", "step", "lost_store_ids")
+    __slots__ = ("header", "store_id", "copyset_id", "step", "lost_store_ids", "term")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     COPYSET_ID_FIELD_NUMBER: _ClassVar[int]
     STEP_FIELD_NUMBER: _ClassVar[int]
     LOST_STORE_IDS_FIELD_NUMBER: _ClassVar[int]
+    TERM_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     store_id: bytes
     copyset_id: int
     step: WriteOffStep
     lost_store_ids: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., copyset_id: _Optional[int] = ..., step: _Optional[_Union[WriteOffStep, str]] = ..., lost_store_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    term: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., copyset_id: _Optional[int] = ..., step: _Optional[_Union[WriteOffStep, str]] = ..., lost_store_ids: _Optional[_Iterable[bytes]] = ..., term: _Optional[int] = ...) -> None: ...
 
 class WriteOffMembersResponse(_message.Message):
-    __slots__ = ("leads", "last_term", "last_index", "why")
+    __slots__ = ("leads", "last_term", "last_index", "why", "has_content", "damaged", "contradicted", "term")
     LEADS_FIELD_NUMBER: _ClassVar[int]
     LAST_TERM_FIELD_NUMBER: _ClassVar[int]
     LAST_INDEX_FIELD_NUMBER: _ClassVar[int]
     WHY_FIELD_NUMBER: _ClassVar[int]
+    HAS_CONTENT_FIELD_NUMBER: _ClassVar[int]
+    DAMAGED_FIELD_NUMBER: _ClassVar[int]
+    CONTRADICTED_FIELD_NUMBER: _ClassVar[int]
+    TERM_FIELD_NUMBER: _ClassVar[int]
     leads: bool
     last_term: int
     last_index: int
     why: str
-    def __init__(self, leads: _Optional[bool] = ..., last_term: _Optional[int] = ..., last_index: _Optional[int] = ..., why: _Optional[str] = ...) -> None: ...
+    has_content: bool
+    damaged: bool
+    contradicted: bool
+    term: int
+    def __init__(self, leads: _Optional[bool] = ..., last_term: _Optional[int] = ..., last_index: _Optional[int] = ..., why: _Optional[str] = ..., has_content: _Optional[bool] = ..., damaged: _Optional[bool] = ..., contradicted: _Optional[bool] = ..., term: _Optional[int] = ...) -> None: ...
 
 class TransferLeaderRequest(_message.Message):
     __slots__ = ("header", "store_id", "copyset_id", "to_store_id")

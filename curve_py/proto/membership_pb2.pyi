@@ -7,6 +7,43 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class GetHistoryRequest(_message.Message):
+    __slots__ = ("header",)
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
+
+class History(_message.Message):
+    __slots__ = ("node_id", "contradicted", "objects", "complete_since_ms")
+    class Object(_message.Message):
+        __slots__ = ("id", "name", "created_at_ms")
+        ID_FIELD_NUMBER: _ClassVar[int]
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        CREATED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+        id: int
+        name: str
+        created_at_ms: int
+        def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., created_at_ms: _Optional[int] = ...) -> None: ...
+    NODE_ID_FIELD_NUMBER: _ClassVar[int]
+    CONTRADICTED_FIELD_NUMBER: _ClassVar[int]
+    OBJECTS_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_SINCE_MS_FIELD_NUMBER: _ClassVar[int]
+    node_id: bytes
+    contradicted: bool
+    objects: _containers.RepeatedCompositeFieldContainer[History.Object]
+    complete_since_ms: int
+    def __init__(self, node_id: _Optional[bytes] = ..., contradicted: _Optional[bool] = ..., objects: _Optional[_Iterable[_Union[History.Object, _Mapping]]] = ..., complete_since_ms: _Optional[int] = ...) -> None: ...
+
+class ChooseHistoryRequest(_message.Message):
+    __slots__ = ("header", "keep_id", "accept_loss")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    KEEP_ID_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_LOSS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    keep_id: bytes
+    accept_loss: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., keep_id: _Optional[bytes] = ..., accept_loss: _Optional[bool] = ...) -> None: ...
+
 class GetMemberViewRequest(_message.Message):
     __slots__ = ("header",)
     HEADER_FIELD_NUMBER: _ClassVar[int]
@@ -14,18 +51,20 @@ class GetMemberViewRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class MemberView(_message.Message):
-    __slots__ = ("node_id", "log_version", "roster_version", "grpc_addresses", "configured_ids")
+    __slots__ = ("node_id", "log_version", "roster_version", "grpc_addresses", "configured_ids", "contradicted")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     LOG_VERSION_FIELD_NUMBER: _ClassVar[int]
     ROSTER_VERSION_FIELD_NUMBER: _ClassVar[int]
     GRPC_ADDRESSES_FIELD_NUMBER: _ClassVar[int]
     CONFIGURED_IDS_FIELD_NUMBER: _ClassVar[int]
+    CONTRADICTED_FIELD_NUMBER: _ClassVar[int]
     node_id: bytes
     log_version: int
     roster_version: int
     grpc_addresses: _containers.RepeatedScalarFieldContainer[str]
     configured_ids: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, node_id: _Optional[bytes] = ..., log_version: _Optional[int] = ..., roster_version: _Optional[int] = ..., grpc_addresses: _Optional[_Iterable[str]] = ..., configured_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    contradicted: bool
+    def __init__(self, node_id: _Optional[bytes] = ..., log_version: _Optional[int] = ..., roster_version: _Optional[int] = ..., grpc_addresses: _Optional[_Iterable[str]] = ..., configured_ids: _Optional[_Iterable[bytes]] = ..., contradicted: _Optional[bool] = ...) -> None: ...
 
 class ListMetaserversRequest(_message.Message):
     __slots__ = ("header",)

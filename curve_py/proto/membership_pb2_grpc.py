@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 from curve_py.proto import membership_pb2 as curve__py_dot_proto_dot_membership__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
@@ -49,6 +50,16 @@ class MembershipServiceStub:
                 request_serializer=curve__py_dot_proto_dot_membership__pb2.ChangeMetaserversRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_membership__pb2.MetaserverList.FromString,
                 _registered_method=True)
+        self.GetHistory = channel.unary_unary(
+                '/curve.v1.MembershipService/GetHistory',
+                request_serializer=curve__py_dot_proto_dot_membership__pb2.GetHistoryRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_membership__pb2.History.FromString,
+                _registered_method=True)
+        self.ChooseHistory = channel.unary_unary(
+                '/curve.v1.MembershipService/ChooseHistory',
+                request_serializer=curve__py_dot_proto_dot_membership__pb2.ChooseHistoryRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
 
 
 class MembershipServiceServicer:
@@ -74,6 +85,20 @@ class MembershipServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetHistory(self, request, context):
+        """R21: any metaserver answers these two, for itself.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ChooseHistory(self, request, context):
+        """The metaserver `keep_id` takes part again. One with another history sets its log aside, and is filled anew.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_MembershipServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -91,6 +116,16 @@ def add_MembershipServiceServicer_to_server(servicer, server):
                     servicer.ChangeMetaservers,
                     request_deserializer=curve__py_dot_proto_dot_membership__pb2.ChangeMetaserversRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_membership__pb2.MetaserverList.SerializeToString,
+            ),
+            'GetHistory': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetHistory,
+                    request_deserializer=curve__py_dot_proto_dot_membership__pb2.GetHistoryRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_membership__pb2.History.SerializeToString,
+            ),
+            'ChooseHistory': grpc.unary_unary_rpc_method_handler(
+                    servicer.ChooseHistory,
+                    request_deserializer=curve__py_dot_proto_dot_membership__pb2.ChooseHistoryRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -174,6 +209,60 @@ class MembershipService:
             '/curve.v1.MembershipService/ChangeMetaservers',
             curve__py_dot_proto_dot_membership__pb2.ChangeMetaserversRequest.SerializeToString,
             curve__py_dot_proto_dot_membership__pb2.MetaserverList.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetHistory(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MembershipService/GetHistory',
+            curve__py_dot_proto_dot_membership__pb2.GetHistoryRequest.SerializeToString,
+            curve__py_dot_proto_dot_membership__pb2.History.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ChooseHistory(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MembershipService/ChooseHistory',
+            curve__py_dot_proto_dot_membership__pb2.ChooseHistoryRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -176,7 +176,7 @@ class GetNodeStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class NodeStatus(_message.Message):
-    __slots__ = ("node_id", "role", "term", "leader_node_id", "leader_address", "cluster_id", "commit_index", "applied_index", "first_index", "last_index", "snapshot_index", "wal_bytes", "volume_count", "pid", "hostname", "grpc_address", "http_address", "members", "log_version", "version", "disk_fault", "snapshot_failure")
+    __slots__ = ("node_id", "role", "term", "leader_node_id", "leader_address", "cluster_id", "commit_index", "applied_index", "first_index", "last_index", "snapshot_index", "wal_bytes", "volume_count", "pid", "hostname", "grpc_address", "http_address", "members", "log_version", "version", "disk_fault", "snapshot_failure", "contradicted")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
@@ -199,6 +199,7 @@ class NodeStatus(_message.Message):
     VERSION_FIELD_NUMBER: _ClassVar[int]
     DISK_FAULT_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_FAILURE_FIELD_NUMBER: _ClassVar[int]
+    CONTRADICTED_FIELD_NUMBER: _ClassVar[int]
     node_id: bytes
     role: NodeRole
     term: int
@@ -221,7 +222,8 @@ class NodeStatus(_message.Message):
     version: str
     disk_fault: _common_pb2.DiskFault
     snapshot_failure: str
-    def __init__(self, node_id: _Optional[bytes] = ..., role: _Optional[_Union[NodeRole, str]] = ..., term: _Optional[int] = ..., leader_node_id: _Optional[bytes] = ..., leader_address: _Optional[str] = ..., cluster_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., wal_bytes: _Optional[int] = ..., volume_count: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., grpc_address: _Optional[str] = ..., http_address: _Optional[str] = ..., members: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., log_version: _Optional[int] = ..., version: _Optional[str] = ..., disk_fault: _Optional[_Union[_common_pb2.DiskFault, _Mapping]] = ..., snapshot_failure: _Optional[str] = ...) -> None: ...
+    contradicted: bool
+    def __init__(self, node_id: _Optional[bytes] = ..., role: _Optional[_Union[NodeRole, str]] = ..., term: _Optional[int] = ..., leader_node_id: _Optional[bytes] = ..., leader_address: _Optional[str] = ..., cluster_id: _Optional[bytes] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., wal_bytes: _Optional[int] = ..., volume_count: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., grpc_address: _Optional[str] = ..., http_address: _Optional[str] = ..., members: _Optional[_Iterable[_Union[MetaserverMember, _Mapping]]] = ..., log_version: _Optional[int] = ..., version: _Optional[str] = ..., disk_fault: _Optional[_Union[_common_pb2.DiskFault, _Mapping]] = ..., snapshot_failure: _Optional[str] = ..., contradicted: _Optional[bool] = ...) -> None: ...
 
 class MetaserverMember(_message.Message):
     __slots__ = ("node_id", "grpc_address", "peer_address", "is_leader", "lag_entries", "state", "is_behind")
@@ -306,7 +308,7 @@ class GetClusterStatusRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ...) -> None: ...
 
 class ClusterStatus(_message.Message):
-    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags")
+    __slots__ = ("cluster", "leader", "chunkservers", "pools", "volume_count", "volume_bytes", "attachment_count", "deletions_pending", "capacity_bytes", "used_bytes", "copysets_total", "copysets_with_leader", "copysets_degraded", "copysets_at_risk", "recovery", "pool_conditions", "share_count", "gateway_count", "export_count", "features_required", "features_enabled", "snapshots", "transfers", "foreign_chunkservers", "metadata_reverted", "features_automatic", "copies", "stalls", "long_migrations", "troubled_mirrors", "store_lags", "losses")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     CHUNKSERVERS_FIELD_NUMBER: _ClassVar[int]
@@ -338,6 +340,7 @@ class ClusterStatus(_message.Message):
     LONG_MIGRATIONS_FIELD_NUMBER: _ClassVar[int]
     TROUBLED_MIRRORS_FIELD_NUMBER: _ClassVar[int]
     STORE_LAGS_FIELD_NUMBER: _ClassVar[int]
+    LOSSES_FIELD_NUMBER: _ClassVar[int]
     cluster: ClusterInfo
     leader: NodeStatus
     chunkservers: _containers.RepeatedCompositeFieldContainer[Chunkserver]
@@ -369,7 +372,8 @@ class ClusterStatus(_message.Message):
     long_migrations: _containers.RepeatedScalarFieldContainer[str]
     troubled_mirrors: _containers.RepeatedCompositeFieldContainer[_mirror_pb2.Mirror]
     store_lags: _containers.RepeatedCompositeFieldContainer[_health_pb2.StoreLag]
-    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ...) -> None: ...
+    losses: LossSummary
+    def __init__(self, cluster: _Optional[_Union[ClusterInfo, _Mapping]] = ..., leader: _Optional[_Union[NodeStatus, _Mapping]] = ..., chunkservers: _Optional[_Iterable[_Union[Chunkserver, _Mapping]]] = ..., pools: _Optional[_Iterable[_Union[Pool, _Mapping]]] = ..., volume_count: _Optional[int] = ..., volume_bytes: _Optional[int] = ..., attachment_count: _Optional[int] = ..., deletions_pending: _Optional[int] = ..., capacity_bytes: _Optional[int] = ..., used_bytes: _Optional[int] = ..., copysets_total: _Optional[int] = ..., copysets_with_leader: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., recovery: _Optional[_Union[RecoveryProgress, _Mapping]] = ..., pool_conditions: _Optional[_Iterable[_Union[PoolCondition, _Mapping]]] = ..., share_count: _Optional[int] = ..., gateway_count: _Optional[int] = ..., export_count: _Optional[int] = ..., features_required: _Optional[int] = ..., features_enabled: _Optional[int] = ..., snapshots: _Optional[_Union[_snapshot_pb2.SnapshotSummary, _Mapping]] = ..., transfers: _Optional[_Union[_transfer_pb2.TransferSummary, _Mapping]] = ..., foreign_chunkservers: _Optional[_Iterable[str]] = ..., metadata_reverted: _Optional[bool] = ..., features_automatic: _Optional[int] = ..., copies: _Optional[_Iterable[_Union[ServiceCopy, _Mapping]]] = ..., stalls: _Optional[_Iterable[_Union[VolumeStall, _Mapping]]] = ..., long_migrations: _Optional[_Iterable[str]] = ..., troubled_mirrors: _Optional[_Iterable[_Union[_mirror_pb2.Mirror, _Mapping]]] = ..., store_lags: _Optional[_Iterable[_Union[_health_pb2.StoreLag, _Mapping]]] = ..., losses: _Optional[_Union[LossSummary, _Mapping]] = ...) -> None: ...
 
 class PoolCondition(_message.Message):
     __slots__ = ("pool_id", "copysets_degraded", "copysets_at_risk", "copysets_without_leader")
@@ -536,14 +540,16 @@ class DrainChunkserverRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., undrain: _Optional[bool] = ..., accept_risk: _Optional[bool] = ...) -> None: ...
 
 class RemoveChunkserverRequest(_message.Message):
-    __slots__ = ("header", "store_id", "lost")
+    __slots__ = ("header", "store_id", "lost", "accept_loss")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_LOSS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     store_id: bytes
     lost: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., lost: _Optional[bool] = ...) -> None: ...
+    accept_loss: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., lost: _Optional[bool] = ..., accept_loss: _Optional[bool] = ...) -> None: ...
 
 class RegisterChunkserverRequest(_message.Message):
     __slots__ = ("header", "cluster_id", "store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "version", "features", "disk_class", "copyset_ids", "reverted", "metadata_progress", "shared_disk")
@@ -886,14 +892,59 @@ class ListCopysetsResponse(_message.Message):
     def __init__(self, copysets: _Optional[_Iterable[_Union[Copyset, _Mapping]]] = ...) -> None: ...
 
 class RecoverCopysetsRequest(_message.Message):
-    __slots__ = ("header", "copyset_ids", "accept_loss")
+    __slots__ = ("header", "copyset_ids", "accept_loss", "keep_store_id")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
     ACCEPT_LOSS_FIELD_NUMBER: _ClassVar[int]
+    KEEP_STORE_ID_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     copyset_ids: _containers.RepeatedScalarFieldContainer[int]
     accept_loss: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., accept_loss: _Optional[bool] = ...) -> None: ...
+    keep_store_id: bytes
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., accept_loss: _Optional[bool] = ..., keep_store_id: _Optional[bytes] = ...) -> None: ...
+
+class AssessLossRequest(_message.Message):
+    __slots__ = ("header", "store_ids", "copyset_ids")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    STORE_IDS_FIELD_NUMBER: _ClassVar[int]
+    COPYSET_IDS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    store_ids: _containers.RepeatedScalarFieldContainer[bytes]
+    copyset_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class Loss(_message.Message):
+    __slots__ = ("copyset_count", "volumes", "volume_count", "snapshots", "snapshot_count", "trashed")
+    COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
+    VOLUMES_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_COUNT_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOTS_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_COUNT_FIELD_NUMBER: _ClassVar[int]
+    TRASHED_FIELD_NUMBER: _ClassVar[int]
+    copyset_count: int
+    volumes: _containers.RepeatedScalarFieldContainer[str]
+    volume_count: int
+    snapshots: _containers.RepeatedScalarFieldContainer[str]
+    snapshot_count: int
+    trashed: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, copyset_count: _Optional[int] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_count: _Optional[int] = ..., snapshots: _Optional[_Iterable[str]] = ..., snapshot_count: _Optional[int] = ..., trashed: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class LossSummary(_message.Message):
+    __slots__ = ("lost", "irreplaceable_store_ids")
+    class LostCopysets(_message.Message):
+        __slots__ = ("pool_id", "copyset_count", "store_ids")
+        POOL_ID_FIELD_NUMBER: _ClassVar[int]
+        COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
+        STORE_IDS_FIELD_NUMBER: _ClassVar[int]
+        pool_id: int
+        copyset_count: int
+        store_ids: _containers.RepeatedScalarFieldContainer[bytes]
+        def __init__(self, pool_id: _Optional[int] = ..., copyset_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    LOST_FIELD_NUMBER: _ClassVar[int]
+    IRREPLACEABLE_STORE_IDS_FIELD_NUMBER: _ClassVar[int]
+    lost: _containers.RepeatedCompositeFieldContainer[LossSummary.LostCopysets]
+    irreplaceable_store_ids: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, lost: _Optional[_Iterable[_Union[LossSummary.LostCopysets, _Mapping]]] = ..., irreplaceable_store_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class LostMajority(_message.Message):
     __slots__ = ("copyset_id", "lost_store_ids", "left_store_ids", "under_way", "waits_for")

@@ -141,6 +141,11 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.RecoverCopysetsRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.RecoverCopysetsResponse.FromString,
                 _registered_method=True)
+        self.AssessLoss = channel.unary_unary(
+                '/curve.v1.MetaService/AssessLoss',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.AssessLossRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.Loss.FromString,
+                _registered_method=True)
         self.ScrubStores = channel.unary_unary(
                 '/curve.v1.MetaService/ScrubStores',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.ScrubStoresRequest.SerializeToString,
@@ -713,6 +718,13 @@ class MetaServiceServicer:
 
     def RecoverCopysets(self, request, context):
         """Copysets that have lost their majority for good go on with what is left.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AssessLoss(self, request, context):
+        """Names what RemoveChunkserver or RecoverCopysets may lose. It changes nothing.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1419,6 +1431,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.RecoverCopysets,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.RecoverCopysetsRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.RecoverCopysetsResponse.SerializeToString,
+            ),
+            'AssessLoss': grpc.unary_unary_rpc_method_handler(
+                    servicer.AssessLoss,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.AssessLossRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.Loss.SerializeToString,
             ),
             'ScrubStores': grpc.unary_unary_rpc_method_handler(
                     servicer.ScrubStores,
@@ -2379,6 +2396,33 @@ class MetaService:
             '/curve.v1.MetaService/RecoverCopysets',
             curve__py_dot_proto_dot_meta__pb2.RecoverCopysetsRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.RecoverCopysetsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AssessLoss(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/AssessLoss',
+            curve__py_dot_proto_dot_meta__pb2.AssessLossRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.Loss.FromString,
             options,
             channel_credentials,
             insecure,

@@ -59,7 +59,7 @@ class Reopener(Generic[Opened]):
         self._stop = stop
         self._loop = asyncio.get_running_loop()
         self._ending = asyncio.Event()
-        self._is_requested = False
+        self._requested: Callable[[], None] | None = None
         self._store: Opened | None = None
         self._watch: DiskWatch | None = None
         self._attempts = 0
@@ -80,7 +80,7 @@ class Reopener(Generic[Opened]):
             while (served := self._store) is not None and not self._stop.is_set():
                 self._ending = asyncio.Event()
                 files = await asyncio.to_thread(self._files.watched)
-                self.fault, self._is_requested = None, False
+                self.fault = self._requested = None
                 self._watch = DiskWatch(files, self._settings.disk_timeout_seconds, self._leave)
                 await serve(served, self._ending)
                 if self._store is served:
@@ -92,11 +92,11 @@ class Reopener(Generic[Opened]):
 
     @property
     def is_leaving(self) -> bool:
-        return self._is_requested or self.fault is not None
+        return self._requested is not None or self.fault is not None
 
-    def request(self) -> None:
+    def request(self, while_closed: Callable[[], None]) -> None:
         """Has the store closed and opened again although its disk is sound."""
-        self._is_requested = True
+        self._requested = while_closed
         self._ending.set()
 
     def blames_disk(self) -> bool:
@@ -115,7 +115,8 @@ class Reopener(Generic[Opened]):
             _log.error("the store is closed", extra={"reason": describe_fault(self.fault)})
         await stop_store()
         await self._close()
-        if self.fault is None:
+        if self.fault is None and self._requested is not None:
+            await asyncio.to_thread(self._requested)
             self._store = await asyncio.to_thread(self._files.open)
         while self._store is None and not self._stop.is_set():
             if self._attempts < self._settings.reopen_attempts_max:

@@ -41,6 +41,8 @@ _WRITE_OFF_STEPS = {
     WriteOffStep.HOLD: pb.WRITE_OFF_STEP_HOLD,
     WriteOffStep.LEAD: pb.WRITE_OFF_STEP_LEAD,
     WriteOffStep.ADMIT: pb.WRITE_OFF_STEP_ADMIT,
+    WriteOffStep.ABANDON: pb.WRITE_OFF_STEP_ABANDON,
+    WriteOffStep.LEAD_ALONE: pb.WRITE_OFF_STEP_LEAD_ALONE,
 }
 _CALL_SECONDS = 2.0
 _ORDERS_AT_ONCE = 512  # more would be over before they were sent
@@ -60,9 +62,15 @@ class _Channel:
 class GrpcChunkserverGateway:
     """Implements ports.ChunkserverGateway."""
 
-    def __init__(self, credential: Credential, state: Callable[[], MetaState] = MetaState) -> None:
+    def __init__(
+        self,
+        credential: Credential,
+        state: Callable[[], MetaState] = MetaState,
+        mark_of: Callable[[bytes], bytes] = lambda _: b"",
+    ) -> None:
         self._credential = credential
         self._state = state
+        self._mark_of = mark_of
         self._orders = asyncio.Semaphore(_ORDERS_AT_ONCE)
         self._channels: dict[bytes, _Channel] = {}
         self._closing: set[asyncio.Task[None]] = set()  # channels to earlier addresses
@@ -148,6 +156,7 @@ class GrpcChunkserverGateway:
             floor_epoch=floor,
             ceiling_epoch=ceiling,
             revoked_epochs=revoked,
+            mark=self._mark_of(store_id),
             copyset_ids=copyset_ids,
             state_version=self._version_with([volume_id]),
         )
@@ -257,15 +266,26 @@ class GrpcChunkserverGateway:
         copyset_id: int,
         step: WriteOffStep,
         lost: tuple[bytes, ...],
+        term: int,
     ) -> Survivor:
         request = pb.WriteOffMembersRequest(
             store_id=store_id,
             copyset_id=copyset_id,
             step=_WRITE_OFF_STEPS[step],
             lost_store_ids=lost,
+            term=term,
         )
         answer = await self._call(address, "WriteOffMembers", request, _CALL_SECONDS)
-        return Survivor(answer.leads, answer.last_term, answer.last_index, answer.why)
+        return Survivor(
+            answer.leads,
+            answer.last_term,
+            answer.last_index,
+            answer.why,
+            answer.has_content,
+            answer.damaged,
+            answer.contradicted,
+            answer.term,
+        )
 
     async def transfer_leader(
         self, address: str, store_id: bytes, copyset_id: int, to_store_id: bytes

@@ -24,7 +24,7 @@ async def ask_members(credential: Credential, members: Sequence[Member]) -> dict
         except CurveError:
             pass
         else:  # by the id in the answer, because a replacement may have taken the address
-            views[view.node_id] = MemberView(tuple(view.configured_ids))
+            views[view.node_id] = MemberView(tuple(view.configured_ids), view.contradicted)
 
     async with AsyncMetaClient([member.grpc_address for member in members], credential) as client:
         await asyncio.gather(*map(ask, members))

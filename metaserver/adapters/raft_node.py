@@ -153,4 +153,5 @@ class NativeRaftNode:
             ),
             voters=tuple(view["voters"]),
             learners=tuple(view["learners"]),
+            contradicted=view.get("contradicted", False),
         )

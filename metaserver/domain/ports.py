@@ -138,6 +138,7 @@ class NodeView:
     lag_entries: tuple[tuple[bytes, int], ...]  # by member, known by the leader
     voters: tuple[bytes, ...] = ()  # members as this node knows
     learners: tuple[bytes, ...] = ()  # those without a vote
+    contradicted: bool = False  # R19: other metaservers have another history
 
 
 class RaftNode(Protocol):
@@ -271,6 +272,8 @@ class WriteOffStep(StrEnum):
     HOLD = "hold"
     LEAD = "lead"
     ADMIT = "admit"
+    ABANDON = "abandon"
+    LEAD_ALONE = "lead_alone"
 
 
 @dataclass(frozen=True, slots=True)
@@ -281,6 +284,10 @@ class Survivor:
     last_term: int = 0
     last_index: int = 0
     why: str = ""
+    has_content: bool = False  # it could lead alone
+    damaged: bool = False
+    contradicted: bool = False
+    term: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -378,6 +385,7 @@ class ChunkserverGateway(Protocol):
         copyset_id: int,
         step: WriteOffStep,
         lost: tuple[bytes, ...],
+        term: int,
     ) -> Survivor:
         """Of the survivors only the one with the best log is to lead, and all of them are to let
         clients in again only once it has every fence (R12).

@@ -5,7 +5,7 @@ Thread: the asyncio loop of the process, which must be running.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
@@ -16,6 +16,7 @@ from curve_py.incarnation import read_incarnation
 from metaserver.adapters import log_version
 from metaserver.adapters.child_worker import ChildWorker
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
+from metaserver.adapters.discarded_history import discard_snapshots, is_discarded
 from metaserver.adapters.image_copier import ClientImageCopier
 from metaserver.adapters.keyring_gateway import deliver
 from metaserver.adapters.member_views import ask_members
@@ -50,6 +51,7 @@ from metaserver.features.gateways.duties import Gateways
 from metaserver.features.gateways.metrics import GatewayMetrics
 from metaserver.features.gateways.rpc import GatewayCalls
 from metaserver.features.members.duties import Membership
+from metaserver.features.members.histories import HistoryCalls
 from metaserver.features.members.host_orders import HostCalls
 from metaserver.features.members.member_list import MemberList
 from metaserver.features.members.records import Member
@@ -62,6 +64,7 @@ from metaserver.features.pools.duties import Forming, Pools
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.rpc import PoolCalls
 from metaserver.features.replicas.duties import Recovery
+from metaserver.features.replicas.loss_rpc import LossCalls
 from metaserver.features.replicas.lost_layers import LostLayers
 from metaserver.features.replicas.rpc import ReplicaCalls
 from metaserver.features.replicas.write_offs import WriteOffs
@@ -116,6 +119,9 @@ def open_node(
     settings: MetaserverSettings, members: Sequence[Member], credential: Credential
 ) -> RaftNode:
     """The native raft node. Raises CurveError."""
+    if is_discarded(settings.data_dir):
+        discard_snapshots(settings.data_dir)
+        settings = settings.model_copy(update={"rescue": True, "join": False})
     return open_native(
         data_dir=settings.data_dir,
         node_id=settings.node_id,
@@ -148,7 +154,11 @@ def basic_duties(replicator: Replicator, gateway: ChunkserverGateway, health: He
 
 
 def assemble(
-    node: RaftNode, listed: MemberList, credential: Credential, settings: MetaserverSettings
+    node: RaftNode,
+    listed: MemberList,
+    credential: Credential,
+    settings: MetaserverSettings,
+    reopen: Callable[[bool], None],
 ) -> Parts:
     """Everything above the node, not yet running."""
     ask_log_versions = partial(log_version.ask_members, listed.members, credential)
@@ -162,7 +172,8 @@ def assemble(
         on_news=replicator.watches.notify_news,
         listened_seconds=listened_seconds,
     )
-    gateway = GrpcSurveyGateway(credential, lambda: replicator.state)
+    marks = StoreMarks(replicator, health)
+    gateway = GrpcSurveyGateway(credential, lambda: replicator.state, marks.mark_of)
     features, failover_seconds = (
         Features(replicator, health, gateway),
         settings.gateway_failover_seconds,
@@ -178,7 +189,7 @@ def assemble(
     )
     staying = listed.staying_addresses
     membership = Membership(replicator, node, listed, partial(ask_members, credential))
-    marks, foreign_stores = StoreMarks(replicator, health), ForeignStores(health)
+    foreign_stores = ForeignStores(health)
     recovery = Recovery(replicator, gateway, health, settings.recovery)
     write_offs = WriteOffs(replicator, gateway, health, LostLayers(replicator, gateway, gateway))
     pools = Pools(meta, foreign_stores, settings.grow_pools_after_seconds)
@@ -258,11 +269,13 @@ def assemble(
         MirrorStepCalls(*base, sightings, taker),
         ChunkserverCalls(*base, marks, foreign_stores, maintenance, inspections, hear),
         PoolCalls(*base, pools, Headroom(replicator, gateway, health)),
-        ReplicaCalls(*base, journal, write_offs, workers),
+        ReplicaCalls(*base, journal, workers),
+        LossCalls(*base, write_offs),
         SecurityCalls(*base, security),
         JoinCalls(*base, keys),
         LoginCalls(replicator, keys, settings.kubernetes_audience, settings.kubernetes_accounts),
         MemberCalls(*base, membership, listed, node),
+        HistoryCalls(*base, listed, node, reopen),
         HostCalls(*base),
         EventCalls(*base),
         RestoreCalls(*base, restore),

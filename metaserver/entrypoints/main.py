@@ -40,6 +40,7 @@ from curve_py.service.server import GRACE_SECONDS, Server, listen, make_server
 from curve_py.service.structured_log import set_up_logging
 from curve_py.types import uuid_text
 from curve_py.volume_map import split_address
+from metaserver.adapters.discarded_history import discard_log, is_discarded
 from metaserver.adapters.roster_file import load_roster, save_roster
 from metaserver.api.gatekeeper import RoleGatekeeper
 from metaserver.api.servicer import Servicer
@@ -123,7 +124,7 @@ def _check_directory(settings: MetaserverSettings) -> None:
     # the root of every new ext4.
     unused = ("wal.new", "lost+found", RESTORE_MARK, INSTANCE_FILE, "instance.new")
     used = directory.is_dir() and any(entry.name not in unused for entry in directory.iterdir())
-    if used and not (directory / "wal").exists():
+    if used and not ((directory / "wal").exists() or is_discarded(directory)):
         found = ", ".join(sorted(entry.name for entry in directory.iterdir())[:5])
         raise ConfigError(
             f"{directory} is not empty ({found}), but the metaserver's log `wal` is missing.",
@@ -159,7 +160,14 @@ async def serve(
     listed = _member_list(settings)
     node.set_keyring(credential.keyring())
     node.set_members(listed.members, applied_term=0)  # the log may hold a newer list
-    parts = assemble(node, listed, credential, settings)
+
+    def reopen(is_emptied: bool) -> None:
+        if reopener:
+            reopener.request(
+                partial(discard_log, settings.data_dir) if is_emptied else lambda: None
+            )
+
+    parts = assemble(node, listed, credential, settings, reopen)
     replicator = parts.replicator
     if reopener:
         replicator.disk_fault = lambda: reopener.fault

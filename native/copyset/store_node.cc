@@ -121,9 +121,16 @@ wire::Refusals StoreNode::refusals() {
   return out;
 }
 
-bool StoreNode::lacks(const replica::Mark& seen) const {
-  return !state_->stopped && !state_->thread->running() &&
-         state_->server->replica().witness().lacks(seen);
+bool StoreNode::awaits_admission() {
+  bool awaits = false;
+  if (state_->stopped || !state_->thread->running()) return awaits;
+  state_->thread->call_and_wait(
+      [&] { awaits = state_->server->replica().witness().awaits_admission(); });
+  return awaits;
+}
+
+void StoreNode::admit() {
+  state_->thread->call([this] { state_->server->replica().witness().admit(); });
 }
 
 replica::Mark StoreNode::exchange_marks(const replica::Mark& seen) {

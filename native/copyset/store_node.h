@@ -63,9 +63,10 @@ class StoreNode {
   bool direct_io() const;
   void set_access(const wire::AccessRules& rules);
   wire::Refusals refusals();  // blocks briefly
-  // R19, as in replica::Witness. lacks() is for the time before start(). exchange_marks() checks
-  // what the metaservers remember, and returns the mark that may replace it; it blocks briefly.
-  bool lacks(const replica::Mark& seen) const;
+  // R19, as in replica::Witness. exchange_marks() checks what the metaservers remember, and returns
+  // the mark that may replace it. The first two calls are for the time after start().
+  bool awaits_admission();  // blocks briefly, like exchange_marks()
+  void admit();
   replica::Mark exchange_marks(const replica::Mark& seen);
   void set_peer(const StoreId& store, const std::string& address);
   uint64_t form(std::vector<replica::Genesis> copysets);

@@ -45,7 +45,7 @@ struct StoreFormat {
 };
 
 struct ServerOptions {
-  raft::HostOptions raft;
+  raft::HostOptions raft{.supervised = true};
   wal::Options wal;
   // What has come is moved to its place and into a checkpoint once nobody has written for so long,
   // and at the latest so long after it came; sooner when the log has become fuller.
@@ -348,17 +348,25 @@ enum class WriteOffStep : uint8_t {
   kHold,   // this replica admits no client for 10 s, and says how good it is
   kLead,   // without `lost`; of the survivors only for the one with the best log
   kAdmit,  // clients again: every fence is told
+  // R21: the copyset continues with one replica. The others first fall silent, and keep their data.
+  kAbandon,
+  kLeadAlone,
 };
 struct WriteOffOrder {
   CopysetId copyset = 0;
   WriteOffStep step = WriteOffStep::kHold;
   std::vector<StoreId> lost;
+  Term term = 0;  // kAbandon, kLeadAlone: above the terms of all histories before the order
 };
 struct WriteOffOutcome {
   bool leads = false;  // surely, by a committed configuration without any of `lost`
   Term last_term = 0;  // of its log: the greater (term, index), the better
   Index last_index = 0;
-  std::string why;  // not empty: it can never lead, or not now
+  std::string why;           // not empty: it can never lead, or not now
+  bool absent = false;       // the store is out of service, so that it says nothing of its replica
+  bool has_content = false;  // it could lead alone
+  bool damaged = false, contradicted = false;
+  Term term = 0;
 };
 
 struct SyncLimits {

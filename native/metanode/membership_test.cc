@@ -368,5 +368,42 @@ TEST_F(Metaservers, WhoDoesNotKnowAnyMoreThatItIsAMemberSaysSo) {
   EXPECT_NE(opened.error().message.find("records of that are damaged"), std::string::npos);
 }
 
+// R21: two metaservers return to a disk snapshot while the third is off, and go on.
+struct Rivals : Metaservers {
+  void run(const std::vector<size_t>& numbers, bool bootstrap = false) {
+    running_.clear();
+    for (const size_t i : numbers) start(i, list({0, 1, 2}), bootstrap);
+    // Marks travel four times a second, and are logged a tick later.
+    for (int round = 0; round < 4; ++round) {
+      ASSERT_TRUE(goes_on());
+      std::this_thread::sleep_for(std::chrono::milliseconds(300));
+    }
+  }
+  void expect_third_rejected() {
+    ASSERT_TRUE(eventually([&] { return running_[2]->status().contradicted; }));
+    const auto third = running_.extract(2);
+    EXPECT_TRUE(goes_on());
+    EXPECT_EQ(third.mapped()->gave_up(), "");
+  }
+};
+
+TEST_F(Rivals, TheWorkingMajorityStaysWhicheverStartsFirst) {
+  run({0, 1, 2}, true);
+  running_.clear();
+  for (const size_t i : {0u, 1u}) std::filesystem::copy(directory_of(i), directory_of(i) + ".old");
+  for (int term = 0; term < 2; ++term) run({0, 1, 2});
+  running_.clear();
+  for (const size_t i : {0u, 1u}) {
+    lose(i);
+    std::filesystem::rename(directory_of(i) + ".old", directory_of(i));
+  }
+  run({0, 1});
+  start(2, list({0, 1, 2}));
+  ASSERT_NO_FATAL_FAILURE(expect_third_rejected());
+  running_.clear();
+  for (const size_t i : {2u, 1u, 0u}) start(i, list({0, 1, 2}));
+  expect_third_rejected();
+}
+
 }  // namespace
 }  // namespace curve::metanode

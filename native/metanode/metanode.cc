@@ -522,6 +522,7 @@ Status MetaNode::State::make_status() {
   } else if (!raft::is_voter(raft.config(), options.id)) {
     out.role = "learner";
   }
+  out.contradicted = raft.contradicted() || replica->witness().is_rejected();
   out.term = raft.term();
   out.leader = raft.leader();
   out.commit = raft.commit();

@@ -71,6 +71,7 @@ struct Status {
   StoreId leader;
   Index commit = 0, applied = 0, first = 0, last = 0;
   uint64_t wal_bytes = 0;
+  bool contradicted = false;  // R19: it is silent, because the others have another history
   std::string listen;
   struct Lag {
     StoreId id;

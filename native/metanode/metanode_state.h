@@ -190,11 +190,6 @@ struct MetaNode::State final : replica::StateMachine, io::Listener {
   void peer_closed(const StoreId& peer) override;
   void moved(replica::ReplicaGroup&, replica::Entry&, uint64_t) override {}
   void recovered_local(CopysetId, const wal::RecoveredRecord&) override {}
-  void contradicted(replica::ReplicaGroup&) override {
-    give_up(
-        "another metaserver contradicts what this one has committed, so its directory is left "
-        "as it is; see \"A replica is contradicted\" in docs/guides/recovery.md");
-  }
   void failed(Code code) override {
     push({.type = EventType::kStopped,
           .text = "a durable write to the log failed (" + std::string(code_name(code)) +

@@ -421,7 +421,23 @@ Code Group::write_off(std::span<const StoreId> lost, uint64_t now_ns) {
   core_->host.advance(now_ns);
   return core_->write_off(lost);
 }
-void Group::hold_back() { core_->held_back = true; }
+void Group::lead_alone(Term term, uint64_t now_ns) {
+  core_->host.advance(now_ns);
+  core_->lead_alone(term);
+}
+void Group::allow_loss() { core_->may_lose = true; }
+void Group::contradict(const char* reason, uint64_t now_ns) {
+  core_->host.advance(now_ns);
+  if (!core_->contradicted) core_->contradict(reason, {});
+}
+void Group::hold_back(uint64_t now_ns) {
+  core_->host.advance(now_ns);
+  core_->held_back = true;
+  // A damaged follower promises nothing, and still has to tell its leader of the damage.
+  if (role() == Role::kFollower && (leader().is_none() || damaged())) return;
+  core_->become_follower(term(), {});
+  core_->forget_leader();
+}
 void Group::release(uint64_t now_ns) {
   core_->host.advance(now_ns);
   if (std::exchange(core_->held_back, false)) core_->schedule_election();

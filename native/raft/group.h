@@ -114,7 +114,7 @@ class Group {
   bool damaged() const;
   bool syncing() const;
   // R19: another member has contradicted what this replica knows to be committed. One of the two
-  // histories is wrong, so the replica keeps its own and is silent until write_off() chooses it.
+  // histories is wrong, so the replica keeps its own and is silent until an order chooses it.
   bool contradicted() const;
   // A silent replica ignores all messages, refuses beats and does not stand for election.
   bool silent() const;
@@ -187,10 +187,19 @@ class Group {
   // lead with a configuration without them. What they alone had acknowledged is lost. Only for the
   // survivor with the best log, and only when those that are left and not damaged are no majority:
   // kInvalid if they are, or if no voter would be left; kBusy while this replica has a leader.
+  // The order is also the consent to an election by a damaged majority (R21), so `lost` may be
+  // empty.
   [[nodiscard]] Code write_off(std::span<const StoreId> lost, uint64_t now_ns);
+  // R21: this replica becomes the only member, whatever its configuration was. All other histories
+  // of the group have terms below `term`. The order does nothing once it has taken effect.
+  void lead_alone(Term term, uint64_t now_ns);
+  // R21: a damaged majority may elect the next leader. For a group that has nothing to lose yet.
+  void allow_loss();
+  // R19: the group has another history than this replica's, so contradicted() becomes true.
+  void contradict(const char* reason, uint64_t now_ns);
 
-  // R19. A replica that is held back is silent. Only one that has no leader yet may be held back.
-  void hold_back();
+  // R19. A replica that is held back is silent.
+  void hold_back(uint64_t now_ns);
   void release(uint64_t now_ns);
   // R19: the store has lost part of its past, so this replica becomes damaged (R3). The log may get
   // shorter, down to the commit index.

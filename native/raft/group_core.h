@@ -104,6 +104,8 @@ struct GroupCore {
   uint32_t failed_campaigns = 0;
   uint64_t abstain_until_ns = 0;  // after resign(): no campaign before, until somebody else leads
   std::vector<StoreId> written_off;  // their votes are not needed; ends when there is a leader
+  bool may_lose = false;             // R21: a damaged majority may elect; ends likewise
+  bool alone = false;                // all other members are written off; ends likewise
 
   // Leader.
   std::vector<Follower> followers;
@@ -179,6 +181,7 @@ struct GroupCore {
   void on_lost();
   void distrust();
   void contradict(const char* sentence, const StoreId& peer);
+  bool disagrees_with_committed(Index index, Term term) const;
   bool replaces_committed(std::span<const EntryMeta> entries) const;
 
   // group_election.cc
@@ -204,6 +207,7 @@ struct GroupCore {
   void on_vote_outcome();
   bool has_enough(const Message& candidate) const;
   bool won_by_all() const;
+  bool lacks_consent() const;
   void on_pre_vote(const Message& message);
   void on_vote(const Message& message);
   void on_vote_reply(const Message& message);
@@ -211,6 +215,9 @@ struct GroupCore {
   void on_timeout_now(const Message& message);
   void on_peer_up_election(Peer* peer);
   Code write_off(std::span<const StoreId> lost);
+  void lead_alone(Term term);
+  void end_write_off();
+  bool writes_off() const { return alone || !written_off.empty(); }
   Config without_written_off() const;
 
   // group_leader.cc

@@ -31,7 +31,7 @@ uint64_t GroupCore::promise_end_ns(const StoreId& candidate) const {
 // replica whose removal is not committed may still be the only one that can commit it (Ongaro's
 // thesis 4.2.2): it leads without counting itself.
 bool GroupCore::electable() const {
-  return configured() && configs.may_vote(host.self) && !syncing;
+  return (alone || (configured() && configs.may_vote(host.self))) && !syncing;
 }
 
 uint64_t GroupCore::campaign_after_ns() const {
@@ -83,6 +83,7 @@ void GroupCore::reset_votes() {
 }
 
 Config GroupCore::without_written_off() const {
+  if (alone) return {.members = {Member{host.self}}, .count = 1, .preferred = host.self};
   Config left = config();
   for (const StoreId& store : written_off) left = without_member(left, store);
   return left;
@@ -97,14 +98,28 @@ Code GroupCore::write_off(std::span<const StoreId> lost) {
   const size_t voters = voters_in(config()), voters_left = voters_in(left);
   Config whole = damaged ? without_member(left, host.self) : left;
   for (const StoreId& store : known_damaged) whole = without_member(whole, store);
-  if (voters_left == 0 || voters_left == voters || voters_in(whole) >= quorum_of(voters) ||
-      !electable()) {
+  if (voters_left == 0 || voters_in(whole) >= quorum_of(voters) || !electable()) {
     written_off = before;
     return Code::kInvalid;
   }
   held_back = contradicted = false;
+  may_lose = true;
   if (role == Role::kFollower) schedule_election(true);
   return Code::kOk;
+}
+
+// The new term makes this replica deaf to the leaders of the other histories.
+void GroupCore::lead_alone(Term term) {
+  const bool is_done = log.term_at(commit) >= term || (role == Role::kLeader && hard.term >= term);
+  if (alone || syncing || (is_done && !CURVE_MUTANT("r21_late_order_leads_alone"))) return;
+  held_back = contradicted = false;
+  alone = may_lose = true;
+  become_follower(std::max(term, hard.term + 1), {});
+}
+
+void GroupCore::end_write_off() {
+  written_off.clear();
+  alone = may_lose = false;
 }
 
 // The first answer of a voter counts.
@@ -117,7 +132,17 @@ void GroupCore::record_vote(const StoreId& voter, Answer answer) {
 ElectionOutcome GroupCore::count_votes() const {
   std::array<Answer, kReplicasMax> answers;
   for (size_t i = 0; i < votes_count; ++i) answers[i] = votes[i].answer;
+  if (lacks_consent()) return ElectionOutcome::kLost;
   return election_outcome({answers.data(), votes_count});
+}
+
+// R21: an acknowledged entry may have been on the damaged voters only, if they are a majority.
+bool GroupCore::lacks_consent() const {
+  if (!host.options.supervised || may_lose || CURVE_MUTANT("r21_damaged_majority_elects"))
+    return false;
+  const auto count = std::ranges::count(std::span(votes).first(votes_count),
+                                        Answer::kGrantedDamaged, &Vote::answer);
+  return static_cast<size_t>(count) >= quorum_of(votes_count);
 }
 
 // R3: it took the votes of damaged members.
@@ -176,7 +201,7 @@ void GroupCore::become_candidate(bool transfer, bool by_all) {
   transferred = transfer;
   // Those that are written off may have led in terms of which nobody left has heard, but clients
   // have, and they follow nobody back to an earlier one (R13).
-  const bool unheard = !written_off.empty() && !CURVE_MUTANT("liveness_write_off_goes_back");
+  const bool unheard = writes_off() && !CURVE_MUTANT("liveness_write_off_goes_back");
   const Term more = unheard || by_all ? kTermsUnheardOf : 1;
   set_hard({hard.term + more, host.self});
   reset_votes();

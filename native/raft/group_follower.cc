@@ -42,7 +42,7 @@ void GroupCore::become_follower(Term term, const StoreId& new_leader) {
     broken_invariant(id, "two leaders in one term", term);
   leader = new_leader;
   if (std::exchange(deposed, false) && config().preferred == host.self) ++host.depositions;
-  written_off.clear();
+  end_write_off();
   failed_campaigns = transfers_failed = 0;
   if (!damaged || CURVE_MUTANT("r3_damaged_promises")) return follow(host.peer_of(new_leader));
   // R9: it refuses the beats, so that no lease rests on what it may have forgotten, and a leader
@@ -99,14 +99,20 @@ void GroupCore::contradict(const char* sentence, const StoreId& peer) {
              {"term", hard.term},
              {"commit", commit}});
   contradicted = contradiction_found = !CURVE_MUTANT("r19_contradiction_is_forgotten");
+  end_write_off();
   become_follower(hard.term, {});
   forget_leader();
 }
 
+// Terms never fall along a log, so an entry before the base cannot have a later term than the base.
+bool GroupCore::disagrees_with_committed(Index index, Term term) const {
+  if (index >= log.base()) return index <= commit && log.term_at(index) != term;
+  return term > log.term_at(log.base()) && !CURVE_MUTANT("r19_trimmed_log_agrees");
+}
+
 bool GroupCore::replaces_committed(std::span<const EntryMeta> entries) const {
   return std::ranges::any_of(entries, [this](const EntryMeta& entry) {
-    return entry.index >= log.base() && entry.index <= commit &&
-           log.term_at(entry.index) != entry.term;
+    return disagrees_with_committed(entry.index, entry.term);
   });
 }
 
@@ -147,7 +153,8 @@ AppendVerdict GroupCore::step_append(const Message& message, std::span<const Ent
   const bool agrees =
       message.index < log.base() ||
       (message.index <= log.last() && log.term_at(message.index) == message.log_term);
-  if (agrees ? replaces_committed(entries) : message.index <= commit) {
+  if (disagrees_with_committed(message.index, message.log_term) ||
+      (agrees && replaces_committed(entries))) {
     contradict("a leader disagrees with what is committed", message.peer);
     return {};
   }
@@ -259,6 +266,7 @@ void GroupCore::distrust() {
   damaged = damage_found = hard_changed = acknowledge = true;
   damage_cleared = false;
   damage_persist = persist_next;
+  end_write_off();
   become_follower(hard.term, role == Role::kLeader ? StoreId{} : StoreId{leader});
   const bool ends_with_own = led_term != 0 && log.last_term() == led_term && log.last() > commit;
   if (ends_with_own && !syncing && !CURVE_MUTANT("r19_reverted_leader_keeps_entries"))

@@ -53,8 +53,8 @@ void GroupCore::become_leader() {
     f.elected_without = has(late ? known_damaged : known_before_votes, f.peer->id) && !counted;
   }
   append_slot({hard.term, 0, 0, EntryType::kNoop});
-  if (!written_off.empty() || (won_by_all() && !CURVE_MUTANT("r3_learners_know_more")))
-    leave_lost();
+  if (writes_off() || (won_by_all() && !CURVE_MUTANT("r3_learners_know_more"))) leave_lost();
+  end_write_off();
   leader_timers();
 }
 
@@ -63,12 +63,11 @@ void GroupCore::become_leader() {
 // anything that is left.
 void GroupCore::leave_lost() {
   Config left = without_written_off();
-  written_off.clear();
   for (size_t i = left.count; i-- > 0;) {
     if (left.members[i].role == MemberRole::kLearner)
       left = without_member(left, left.members[i].store);
   }
-  if (left.count == config().count) return;
+  if (left.count == config().count && !alone) return;
   const auto bytes = static_cast<uint32_t>(encode_config(left).size());
   append_slot({hard.term, 0, bytes, EntryType::kConfig});
   configs.push(log.last(), left);

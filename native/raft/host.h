@@ -33,6 +33,9 @@ struct HostOptions {
   // R19: after a start, the owner holds each replica back until the other voters have said how far
   // they have seen this store come, but no longer than this. Peers dial at least twice a second.
   uint64_t witness_wait_ns = 1'500'000'000;
+  // R21: the metaservers decide for this store whether it may go on after a possible loss. This
+  // holds for chunkservers. The metaservers' own group has no such authority above it.
+  bool supervised = false;
 };
 
 // One beat to send. Valid until the next call into the host.

@@ -24,6 +24,11 @@ bool History::lacks(const Mark& mark, uint64_t sequence) const {
   return mark.sequence > (next == runs_.end() ? sequence : next->after_sequence);
 }
 
+bool History::has_run_since(uint64_t run) const {
+  const auto newest = std::span(runs_).last(std::min<size_t>(runs_.size(), 2));
+  return std::ranges::find(newest, run, &Run::id) == newest.end();
+}
+
 std::vector<std::byte> History::encode() const {
   std::vector<std::byte> bytes;
   base::Writer writer(bytes);

@@ -37,6 +37,8 @@ class History {
   Mark mark(uint64_t sequence) const { return {era_, runs_.back().id, sequence}; }
   // `sequence` says how far the present run has come.
   bool lacks(const Mark& mark, uint64_t sequence) const;
+  // Whether a whole run has written something between that run and the present one.
+  bool has_run_since(uint64_t run) const;
   uint64_t reverted_at_ns() const { return reverted_at_ns_; }  // wall clock; 0: never
 
   std::vector<std::byte> encode() const;

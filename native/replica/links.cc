@@ -107,7 +107,7 @@ bool Replica::peer_accepted(wire::Connection* connection) {
   const bool dialled = peer.dialing == connection;
   if (dialled) peer.dialing = nullptr;
   if (peer.barred || refuses_copy(peer, *connection)) return false;
-  peer.up = false;
+  if (std::exchange(peer.up, false)) witness_.parted(peer.store);
   if (peer.connection) {  // the newer one counts: the peer has lost the older
     wire::Connection* old = peer.connection;
     peer.connection = nullptr;
@@ -134,7 +134,7 @@ void Replica::peer_closed(wire::Connection* connection, Code code, int error) {
   const bool was_open = peer->connection == connection;
   if (was_open) {
     peer->connection = nullptr;
-    peer->up = false;
+    if (std::exchange(peer->up, false)) witness_.parted(peer->store);
   }
   if (peer->dialing == connection) peer->dialing = nullptr;
   if (stopped_) return;
@@ -169,6 +169,7 @@ void Replica::malformed(wire::Connection* connection, const char* what) {
 void Replica::peer_frame(wire::Connection* connection, wire::Frame& frame) {
   const StoreId from = connection->peer_id();
   if (stopped_) return;
+  if (frame.type != wire::FrameType::kPeerMarks && witness_.ignores(from)) return;
   switch (frame.type) {
     case wire::FrameType::kPeerAppend:
       return on_peer_append(connection, frame);

@@ -20,6 +20,7 @@ Replica::Replica(io::Loop& loop, base::BufferPool& pool, wal::Wal& wal, StateMac
       machine_(machine),
       self_(self),
       host_(self.id, self.incarnation, options, loop.now_ns(), loop.random_u64()),
+      witness_(*this, options.supervised),
       witness_wait_ns_(options.witness_wait_ns) {
   hook_.owner = this;
   hook_.run = [](io::TurnHook* hook) { static_cast<Replica*>(hook->owner)->turn(); };
@@ -328,6 +329,7 @@ void Replica::take_ready(ReplicaGroup& group) {
                {"remedy", std::string("it is filled from its peers")}});
   }
   if (ready.damage_cleared) {  // R3: the next start need not doubt it again
+    witness_.healed(group.id());
     wal::Record& record = log_hard_state(group, group.raft().hard());
     record.entry_type = wal::kHealed;
     record.index = group.raft().last_index();

@@ -317,7 +317,7 @@ class Replica {
   StateMachine& machine_;
   wire::Identity self_;
   raft::Host host_;
-  Witness witness_{*this};
+  Witness witness_;
   const uint64_t witness_wait_ns_;
   EntryPool entries_;
   std::unordered_map<CopysetId, std::unique_ptr<ReplicaGroup>> groups_;

@@ -104,6 +104,7 @@ Outcome HashStore::open() {
   wal_ = std::move(*wal);
   raft::HostOptions host = cluster_.plan.server.raft;
   host.fresh = fresh;
+  host.supervised = false;
   replica_ = std::make_unique<replica::Replica>(loop_, pool_, *wal_, *this, identity_, host);
   auto report = replica_->recover(blobs, cut_position_);
   if (!report) return report.error();

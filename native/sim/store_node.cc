@@ -381,6 +381,9 @@ void StoreNodes::look_at(size_t number, StoreNode& store) {
   const copyset::ServerStatus status = store.server().status(false);
   const replica::Mark mark = store.server().replica().witness().mark();
   if (plan_.metaserver_witnesses && !mark.is_none()) reported_marks_[number] = mark;
+  // Only one store is ever reverted, so the metaservers would admit it (R21).
+  if (store.server().replica().witness().awaits_admission())
+    store.call([](copyset::StoreServer& server) { server.replica().witness().admit(); });
   count(number, status.counters);
   store_checker_.look(at, store.server(), status);
 }

@@ -60,6 +60,7 @@ RPCS = {
     "AaPpW": "UpdateBackupNotes",
     "AW": "WorkerHeartbeat RenewBackupClaim StepMirror",
     "A": """CreatePool GrowPool UpdatePool DeletePool RecoverCopysets StartEvents DrainChunkserver
+        AssessLoss GetHistory ChooseHistory
         RemoveChunkserver SetMaintenance RemoveGateway ChangeMetaservers ScheduleMetadata
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken
         EnableFeature AdoptBackups OrderHost ListHosts RequestStop EndTurn""",

@@ -361,7 +361,7 @@ def test_the_copysets_have_lost_their_majority_too(site):
         report = site.restore("--allow-missing")
         assert report["copysets_without_leader"] == {"default"}
         for store in report["chunkserver_missing"]:
-            site.curve("chunkserver", "remove", store, "--lost")
+            site.curve("chunkserver", "remove", store, "--lost", "--accept-loss")
         site.curve("copyset", "recover", "--accept-loss")
         site.back_up()
         site.lose_metaservers()

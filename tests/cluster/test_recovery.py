@@ -28,7 +28,6 @@ from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import FencedError
 from curve_py.placement import CHUNK_BYTES, copyset_index
-from curve_py.proto import meta_pb2 as pb
 
 MIB = 1 << 20
 BOUND_SECONDS = 200.0
@@ -244,7 +243,7 @@ def lose_the_first_answer_to_accept_loss(monkeypatch):
     """The client's retry then arrives after the copysets have recovered."""
     recover = Cluster.recover_copysets
 
-    def retried(cluster, copyset_ids=(), *, accept_loss=False):
+    def retried(cluster, copyset_ids=(), *, accept_loss=False, keep=""):
         if accept_loss:
             recover(cluster, copyset_ids, accept_loss=True)
             eventually(lambda: not recover(cluster), "recovered", explain=cluster.tasks)
@@ -286,31 +285,25 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
                     "down",
                     explain=cluster.tasks,
                 )
-                eventually(
-                    lambda name=name: (
-                        not four.run("chunkserver", "remove", name, "--lost").returncode
-                    ),
-                    "removed",
-                    explain=cluster.tasks,
-                )
+            refused = four.run("chunkserver", "remove", lost[0], "--lost")
+            assert "--accept-loss" in refused.stderr
+            assert not writes.done()
+            for name in lost:
+                removed = four.curve("chunkserver", "remove", name, "--lost", "--accept-loss")
+                assert {"bereft", "mounted"} <= set(removed["volumes"])
             listed = four.run("copyset", "recover")
             assert listed.returncode == 3
             copysets = json.loads(listed.stdout)["copysets"]
             assert len(copysets) > 8
             assert all(len(copyset["left_store_ids"]) == 1 for copyset in copysets)
-            assert not writes.done()
-            # A file system must not go on over what may have been lost under it.
-            end = pb.DetachVolumeRequest(
-                volume_id=cluster.volumes().get("mounted").volume_id,
-                attachment_id=mounted.attachment_id,
-            )
-            assert cluster.client.call("DetachVolume", end).was_attached
             lose_the_first_answer_to_accept_loss(monkeypatch)
             options = ["--accept-loss", "--json", "--dir", str(four.directory)]
             assert main(["copyset", "recover", *options]) == 0
             recovered = json.loads(capsys.readouterr().out)
-            assert recovered == {"recovered": len(copysets), "copysets": []}
-            writes.result(BOUND_SECONDS)
+            assert (recovered["recovered"], recovered["copysets"]) == (len(copysets), [])
+            # A file system must not go on over what may have been lost under it.
+            with pytest.raises(FencedError):
+                writes.result(BOUND_SECONDS)
             writer.shutdown()
             with pytest.raises(FencedError):
                 mounted.write(0, b"late" * 1024)
@@ -333,7 +326,10 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
             assert len(four.up("--chunkservers", "4")["started"]) == 2
             eventually(lambda: is_even(cluster), "whole again", explain=cluster.tasks)
         with cluster.volumes().open("bereft", AttachMode.EXCLUSIVE) as volume:
+            for offset, data in pieces(3):
+                assert volume.read(offset, PIECE_BYTES) in (data, b"wait" * (PIECE_BYTES // 4))
             for offset, data in later.items():
+                volume.write(offset, data)
                 assert volume.read(offset, PIECE_BYTES) == data, f"at {offset}"
         assert four.curve("volume", "check", "bereft")["differences"] == []
         cluster.volumes().delete("bereft")

@@ -259,7 +259,7 @@ def test_a_forced_reconfiguration_repeats_what_it_can_and_marks_the_rest(four):
 
         def remove(store_id):
             with contextlib.suppress(CurveError):
-                return client.remove_chunkserver(store_id, lost=True)
+                return client.remove_chunkserver(store_id, lost=True, accept_loss=True)
 
         for store_id in lost_ids:
             eventually(lambda store_id=store_id: remove(store_id), "removed")

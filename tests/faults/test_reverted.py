@@ -1,8 +1,10 @@
 """Servers that come back from an old copy of their disk (R19)."""
 
+import re
 import shutil
 import subprocess
 import time
+import urllib.request
 
 import pytest
 import zstandard
@@ -11,7 +13,7 @@ from harness.faults import MIB, curve
 from harness.wait import eventually
 
 from curve_py.client import AttachMode
-from curve_py.errors import ConflictError, FencedError
+from curve_py.errors import ConflictError, CurveError, FencedError
 from curve_py.proto import transfer_pb2
 from metaserver.domain.state_file import restore
 
@@ -117,6 +119,83 @@ def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
             fenced.write(0, NEW)
     assert "snapshot_damaged" in codes(cluster)
     assert "majority_reverted" not in codes(cluster)
+    cluster.snapshots().delete("all@lost")
+
+
+def await_health(cluster):
+    eventually(lambda: cluster.health().findings, "health is OK", holds=lambda found: not found)
+
+
+def snapshot_with_witness(machines, cluster, names):
+    """Returns once the metaservers have seen these stores come further than their snapshots."""
+    addresses = [
+        each.data_address for each in machines.description.chunkservers if each.name in names
+    ]
+    old = {each: eventually(lambda a=each: committed_run(cluster, a)) for each in addresses}
+    machines.snapshot(*names)
+    eventually(lambda: all(committed_run(cluster, a) != run for a, run in old.items()))
+
+
+def await_election(machines, name):
+    (store,) = (each for each in machines.description.chunkservers if each.name == name)
+
+    def leads():
+        with urllib.request.urlopen(f"http://{store.http_address}/metrics", timeout=10) as page:
+            return re.search(
+                rb'^curve_chunkserver_replicas\{role="leader"\} [1-9]', page.read(), re.M
+            )
+
+    eventually(leads, "the stores go on without the metaservers", retry_on=OSError)
+
+
+def test_two_that_went_on_before_any_witness_yield_to_the_intact_replica(machines, cluster):
+    *reverted, intact = (each.name for each in machines.description.chunkservers)
+    cluster.volumes().create("forked", 64 * MIB)
+    snapshot_with_witness(machines, cluster, reverted)
+    write(cluster, "forked", NEW)
+    cluster.snapshots().create("forked@s")
+    machines.caught_up()
+    machines.stop()
+    machines.revert(*reverted)
+    machines.launch(*reverted)
+    await_election(machines, reverted[0])
+    machines.launch(intact, *(each.name for each in machines.description.metaservers))
+    eventually(lambda: "majority_reverted" in codes(cluster), "the stores stop")
+    told = machines.curve("copyset", "recover", "--accept-loss", "--keep", intact)
+    assert "forked" in told["volumes"]
+    assert "forked@s" in told["snapshots"]
+    assert read(cluster, "forked") == read(cluster, "forked@s") == NEW
+    await_health(cluster)
+    assert machines.curve("volume", "check", "forked")["differences"] == []
+
+
+@pytest.mark.parametrize("keeps_third", [False, True])
+def test_a_returning_metaserver_leaves_the_choice_to_the_operator(machines, cluster, keeps_third):
+    *reverted, third = (each.name for each in machines.description.metaservers)
+    ours, theirs = f"ours{keeps_third:d}", f"theirs{keeps_third:d}"
+    machines.snapshot(*reverted)
+    machines.stop(*(each.name for each in machines.description.chunkservers))
+    cluster.volumes().create(theirs, 64 * MIB)
+    time.sleep(1.5)  # marks travel four times a second
+    machines.stop()
+    machines.revert(*reverted)
+    machines.launch(*reverted)
+    eventually(cluster.pools, "the two serve", retry_on=CurveError)
+    cluster.volumes().create(ours, 64 * MIB)
+    machines.launch(third)
+    eventually(lambda: "metaserver_contradicted" in codes(cluster), "the third stops")
+    cluster.volumes().resize(ours, 128 * MIB)
+    assert "only copy" in machines.run("metaserver", "remove", third).stderr
+
+    command = ["metaserver", "recover", *(["--keep", third] if keeps_third else [])]
+    kept, lost = (theirs, ours) if keeps_third else (ours, theirs)
+    assert machines.run(*command).returncode == 3
+    assert machines.curve(*command, "--accept-loss")["volumes"] == [lost]
+    machines.start()
+    await_health(cluster)
+    assert {ours, theirs} & {each.name for each in cluster.volumes().list()} == {kept}
+    write(cluster, kept, NEW)
+    assert machines.curve(*command, "--accept-loss")["discarded"] == []
 
 
 def test_a_reverted_metaserver_is_rebuilt(machines, cluster):

@@ -1,6 +1,6 @@
 // libFuzzer target: what another metaserver, which holds the secret, may send: what members of a
-// group say to each other, pieces of a state, and who the members are. The metaserver may stop
-// itself where somebody contradicts what is committed (docs/rules.md); nothing else ends it. Each
+// group say to each other, pieces of a state, and who the members are. The metaserver may fall
+// silent where a peer contradicts what is committed (docs/rules.md); nothing may crash it. Each
 // input has a thread of its own, because a world belongs to one.
 #include <unistd.h>
 

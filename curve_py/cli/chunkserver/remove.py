@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from typing import Annotated
 
 import typer
 
 from curve_py.cli.chunkserver.find import HELP, find_chunkserver
 from curve_py.cli.chunkserver.names import Names
+from curve_py.cli.copyset.losses import note_loss
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.client import Cluster
+from curve_py.client import Cluster, Loss
 from curve_py.client.directory import ClusterDirectory
 from curve_py.local.cluster import LocalCluster
 
@@ -19,6 +21,12 @@ def run(
     chunkserver: Annotated[str, typer.Argument(metavar="ID", help=HELP)],
     lost: Annotated[
         bool, typer.Option("--lost", help="Its data is gone: remove it even if it holds replicas.")
+    ] = False,
+    accept_loss: Annotated[
+        bool,
+        typer.Option(
+            "--accept-loss", help="Remove it even if it may have the only copy of some writes."
+        ),
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
@@ -29,7 +37,12 @@ def run(
     names = Names(directory)
     with Cluster.connect(directory.path) as cluster:
         found = find_chunkserver(cluster, directory, chunkserver)
-        removed = cluster.remove_chunkserver(found.store_id, lost=lost)
+        is_given_up = accept_loss or (lost and found.state != "up")
+        loss = cluster.assess_loss(store_ids=[found.store_id]) if is_given_up else Loss(0)
+        note_loss(output, loss)
+        if loss.copyset_count and not accept_loss:  # older metaservers would not refuse
+            raise loss.refusal([found.store_id])
+        removed = cluster.remove_chunkserver(found.store_id, lost=lost, accept_loss=accept_loss)
         # After a change of disks a new store is at that address, and its process goes on.
         is_replaced = any(
             other.data_address == removed.data_address and other.life != "removed"
@@ -39,6 +52,8 @@ def run(
     name = LocalCluster(directory).forget(removed.data_address) if is_local else ""
     local = f"; {name} was stopped, and {directory.data_dir(name)} can be deleted" if name else ""
     output.result(
-        {"chunkserver": names.fields(removed), "stopped": [name] if name else []},
+        {"chunkserver": names.fields(removed), "stopped": [name] if name else [], **asdict(loss)},
         names.told(f"Chunkserver {removed.data_address} is removed") + f"{local}.",
     )
+    if loss.copyset_count:
+        output.note("`curve copyset recover` lists the copysets that now wait for you.")

@@ -8,10 +8,13 @@ from typing import Annotated
 
 import typer
 
+from curve_py.cli.chunkserver.find import find_chunkserver
 from curve_py.cli.copyset.fields import parse_copyset
+from curve_py.cli.copyset.losses import note_loss
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, LostMajority
+from curve_py.client.directory import ClusterDirectory
 
 UNFINISHED_EXIT = 3
 _WAIT_SECONDS = 60.0
@@ -28,23 +31,32 @@ def run(
             "--accept-loss", help="Continue with the remaining replicas. This cannot be undone."
         ),
     ] = False,
+    keep: Annotated[
+        str,
+        typer.Option(
+            metavar="ID", help="Keep the history of this chunkserver, not the longest one."
+        ),
+    ] = "",
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """List copysets that have lost their majority for good, or force them to continue.
 
-    Writes that only the lost replicas had are then gone. The exit code is 3 if such copysets
+    Writes that only the lost replicas had are then gone, and a copyset without any replica begins
+    empty. The volumes are named, and their attachments end. The exit code is 3 if such copysets
     remain.
     """
     output = Output(json)
     wanted = [parse_copyset(copyset) for copyset in copysets or ()]
     with Cluster.connect(dir) as cluster:
         left = cluster.recover_copysets(wanted)
+        kept = find_chunkserver(cluster, ClusterDirectory(dir), keep).store_id if keep else ""
+        named = [each.copyset_id for each in left]  # the consent covers no others
+        loss = cluster.assess_loss(copyset_ids=named)
+        note_loss(output, loss)
         begun = 0
-        if accept_loss:
-            # If the call is retried, its answer omits the copysets that have recovered meanwhile.
-            listed, left = left, cluster.recover_copysets(wanted, accept_loss=True)
-            begun = len({each.copyset_id for each in listed + left})
+        if accept_loss and named:
+            begun, left = len(named), cluster.recover_copysets(named, accept_loss=True, keep=kept)
         with output.progress() as step:
             deadline = time.monotonic() + (_WAIT_SECONDS if accept_loss else 0)
             while left and time.monotonic() < deadline:
@@ -57,7 +69,7 @@ def run(
     done = max(0, begun - len(left))
     empty = f"{done} copysets go on with what was left of them." if done else ""
     output.table(
-        {"recovered": done, "copysets": [asdict(each) for each in left]},
+        {"recovered": done, "copysets": [asdict(each) for each in left], **asdict(loss)},
         ("copyset", "lost", "left", "state"),
         [
             (
@@ -77,6 +89,6 @@ def run(
 
 
 def _state(each: LostMajority) -> str:
-    if not each.left_store_ids:
+    if not (each.left_store_ids or each.waits_for):
         return "nothing is left of it"
     return each.waits_for or ("begun" if each.under_way else "nobody leads it")

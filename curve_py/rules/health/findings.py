@@ -48,11 +48,19 @@ CODES: dict[str, tuple[Severity, str]] = {
     ),
     "majority_reverted": (
         _ERROR,
-        "A store is in an earlier state and does not start, because writes could be lost.",
+        "A store is in an earlier state and does not serve, because writes could be lost.",
     ),
     "replicas_contradicted": (
         _ERROR,
         "Replicas have stopped, because their peers contradict what they have committed.",
+    ),
+    "metaserver_contradicted": (
+        _ERROR,
+        "The metaservers have two histories, and an operator must choose one.",
+    ),
+    "copysets_lost": (
+        _ERROR,
+        "Copysets have lost their majority for good, and wait for an operator.",
     ),
     "copysets_without_leader": (_ERROR, "Copysets have no leader, so their I/O waits."),
     "io_hangs": (_ERROR, f"A request to a volume has waited for {HUNG_REQUEST_SECONDS} s or more."),

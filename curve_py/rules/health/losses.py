@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
+from curve_py.errors import CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.findings import (
     REVERT_NOTICE_HOURS,
@@ -30,40 +31,60 @@ from curve_py.rules.health.wording import (
     short_id,
     store_id,
 )
+from curve_py.types import uuid_text
 
 _REVERTED = "came back in an earlier state, as from an old disk snapshot"
+_RECOVER = run("copyset recover --accept-loss")
 
 
 def loss_findings(survey: Survey) -> Iterator[Finding]:
     yield from (_majority_reverted(each) for each in survey.stores if each.endangered_count)
     for store in survey.stores_up:
         yield from _lost_writes(store, survey.now_ms)
+    lost = {each.pool_id: each for each in survey.status.losses.lost}
     for pool, condition in survey.pool_conditions():
+        if pool.id in lost:
+            yield _lost_copysets(pool, lost[pool.id], survey)
         if condition.copysets_without_leader:
             yield _without_leader(pool, condition.copysets_without_leader, survey)
+    yield from contradicted_metaservers(survey.nodes, survey.status.metadata_reverted)
     if survey.status.metadata_reverted:
         yield _metadata_reverted(survey)
 
 
 def giving_up(store: pb.Chunkserver, survey: Survey) -> Remedy:
     """The last remedy of every finding about a store that does not serve."""
-    return if_lost([store_id(store)], run("chunkserver remove --lost", short_id(store)))
+    removal = run("chunkserver remove --lost", short_id(store))
+    if store.store_id in survey.status.losses.irreplaceable_store_ids:
+        note = "it may hold the only copy of some writes"
+        removal = run("chunkserver remove --lost --accept-loss", short_id(store), note=note)
+    return if_lost([store_id(store)], removal)
+
+
+def _lost_copysets(pool: pb.Pool, lost: pb.LossSummary.LostCopysets, survey: Survey) -> Finding:
+    new_store = [] if survey.stores else [step(Action.ADD_CHUNKSERVER)]
+    return finding(
+        "copysets_lost",
+        pool.name,
+        f"{copysets_of(lost.copyset_count, pool)} cannot go on, because too many of their replicas "
+        "are removed or incomplete. `curve copyset recover` names the volumes in danger.",
+        if_lost(map(uuid_text, lost.store_ids), *new_store, _RECOVER, disks="those replicas are"),
+    )
 
 
 def _without_leader(pool: pb.Pool, count: int, survey: Survey) -> Finding:
-    absent = [each for each in survey.stores_of(pool) if each.state != pb.CHUNKSERVER_STATE_UP]
+    stores = survey.stores_of(pool)
+    remedies = [do(wait("until the other findings about their chunkservers are resolved"))]
+    if stores and all(each.state == pb.CHUNKSERVER_STATE_UP for each in stores):
+        links = (step(Action.REPAIR_NETWORK, "between them", store_id(each)) for each in stores)
+        remedies.append(otherwise(*links))
     return finding(
         "copysets_without_leader",
         pool.name,
         f"{copysets_of(count, pool)} have no leader. Their I/O waits, as do attaches that reach "
         "them.",
-        do(wait("until their chunkservers are back, which the other findings name")),
-        if_lost(
-            map(store_id, absent),
-            *(run("chunkserver remove --lost", short_id(each)) for each in absent),
-            run("copyset recover --accept-loss"),
-            disks="their disks are",
-        ),
+        *remedies,
+        otherwise(investigate("see what `curve copyset recover` says about them")),
     )
 
 
@@ -72,7 +93,7 @@ def _majority_reverted(chunkserver: pb.Chunkserver) -> Finding:
     return about(
         chunkserver,
         "majority_reverted",
-        f"{_REVERTED}. It does not start, because {chunkserver.endangered_count} of its copysets "
+        f"{_REVERTED}. It does not serve, because {chunkserver.endangered_count} of its copysets "
         "may have no other replica with all acknowledged writes",
         do(
             step(Action.PUT_BACK_DISK, "the chunkserver", subject),
@@ -91,13 +112,12 @@ def _lost_writes(chunkserver: pb.Chunkserver, now_ms: int) -> Iterator[Finding]:
         yield about(
             chunkserver,
             "replicas_contradicted",
-            f"has stopped {chunkserver.contradicted_count} replicas, which hold acknowledged "
-            "writes that their peers lack. Their data is kept",
-            do(
-                investigate(
-                    "choose one of the two histories, as in 'A replica is contradicted' in "
-                    "docs/guides/recovery.md"
-                )
+            f"has stopped {counted(chunkserver.contradicted_count, 'replica')}, which may hold "
+            "acknowledged writes that their peers lack. Their data is kept",
+            if_decided("the history with more writes is to be kept", _RECOVER),
+            if_decided(
+                "that of this chunkserver is to be kept",
+                run("copyset recover --accept-loss --keep", short_id(chunkserver)),
             ),
         )
     damaged = chunkserver.damaged_count - chunkserver.contradicted_count
@@ -129,23 +149,49 @@ def _lost_writes(chunkserver: pb.Chunkserver, now_ms: int) -> Iterator[Finding]:
         )
 
 
+def contradicted_metaservers(
+    nodes: Mapping[str, pb.NodeStatus | CurveError], is_leader_behind: bool = False
+) -> Iterator[Finding]:
+    """Also for a client that no leader answers."""
+    for address in _contradicted(nodes):
+        choices = [
+            if_decided(
+                "the majority's history is to be kept", run("metaserver recover --accept-loss")
+            ),
+            if_decided(
+                "this metaserver's history is to be kept",
+                run("metaserver recover --accept-loss --keep", address),
+            ),
+        ]
+        yield finding(
+            "metaserver_contradicted",
+            address,
+            f"Metaserver {address} takes part in nothing, because other metaservers have another "
+            "history, as after a return to a disk snapshot. Its data is kept.",
+            *(reversed(choices) if is_leader_behind else choices),
+        )
+
+
+def _contradicted(nodes: Mapping[str, pb.NodeStatus | CurveError]) -> list[str]:
+    return [a for a, node in nodes.items() if isinstance(node, pb.NodeStatus) and node.contradicted]
+
+
 def _metadata_reverted(survey: Survey) -> Finding:
-    addresses = [each.grpc_address for each in survey.status.leader.members if each.grpc_address]
+    ahead = _contradicted(survey.nodes)
+    running = [
+        a for a, n in survey.nodes.items() if isinstance(n, pb.NodeStatus) and a not in ahead
+    ]
+    last_resort = step(Action.RESTORE_METADATA, "as in docs/guides/recovery.md, Reverted metadata")
+    if ahead:
+        last_resort = run("metaserver recover --accept-loss --keep", ahead[0])
     return finding(
         "metadata_reverted",
         "",
         "The metaservers have lost changes, as after a return to a disk snapshot. They refuse new "
         "ones. Attached volumes keep working.",
         do(
-            *(step(Action.PUT_BACK_DISK, each, each) for each in addresses),
-            *(step(Action.START, each, each) for each in addresses),
+            *(step(Action.PUT_BACK_DISK, "each reverted metaserver", each) for each in running),
+            *(step(Action.START, "all metaservers", each) for each in survey.nodes),
         ),
-        if_lost(
-            addresses,
-            investigate(
-                "back up the metadata, and restore that backup (docs/guides/recovery.md, "
-                "Reverted metadata)"
-            ),
-            disks="those disks are",
-        ),
+        if_lost(running, last_resort, disks="those disks are"),
     )

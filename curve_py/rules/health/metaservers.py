@@ -163,7 +163,7 @@ def metaserver_findings(survey: Survey) -> Iterator[Finding]:
                 do(wait()),
                 otherwise(investigate("check that all metaservers have the same list of members")),
             )
-        elif isinstance(node, pb.NodeStatus) and not node.leader_node_id:
+        elif isinstance(node, pb.NodeStatus) and not (node.leader_node_id or node.contradicted):
             message = f"Metaserver {address} runs, but knows no leader."
             yield finding("metaserver_cut_off", address, message, do(reconnect))
         elif member.is_behind:

@@ -1,7 +1,7 @@
 """Remembers how far each store has come, so that one from an old disk snapshot is noticed (R19).
 
 A store sends a mark with its heartbeats, and gets the last one back when it registers. It judges
-the mark itself. If it lacks the mark, it may start only while the other replicas are sure to have
+the mark itself. If it lacks the mark, it may serve only while the other replicas are sure to have
 every acknowledged write. Otherwise it waits for its right disk, or for `curve copyset recover`.
 Invariant: a mark is replaced only after the store has checked it. Thread: the asyncio loop.
 """
@@ -14,8 +14,8 @@ from curve_py.proto.meta_pb2 import HeartbeatRequest
 from metaserver.domain.cluster import has_guards
 from metaserver.features.chunkservers.commands.lives import NoteMarks
 from metaserver.features.chunkservers.records import StoreMark
-from metaserver.features.pools.records import Copyset
 from metaserver.service.health import Health
+from metaserver.service.losses import Evidence
 from metaserver.service.passes import every
 from metaserver.service.replicator import Replicator
 
@@ -73,10 +73,11 @@ class StoreMarks:
         """Raises ConflictError if the store must wait, or UnavailableError if that is unknown."""
         state = self._replicator.state
         self._health.reverted.setdefault(store_id, frozenset())
-        copysets = [each for each in state.copysets.values() if store_id in each.replicas]
-        endangered = frozenset(each.copyset_id for each in copysets if self._is_endangered(each))
+        evidence = Evidence.live(state, self._health)
+        copysets = [each for each in state.copysets.values() if store_id in state.members_of(each)]
+        endangered = frozenset(each.copyset_id for each in copysets if evidence.is_endangered(each))
         self._health.reverted[store_id] = endangered
-        if waiting := endangered - state.write_offs.keys():
+        if waiting := endangered - {i for i, each in state.write_offs.items() if not each.lossless}:
             raise ConflictError(
                 f"The store is in an earlier state, and {len(waiting)} of its copysets may have no "
                 "other replica with all acknowledged writes.",
@@ -86,15 +87,3 @@ class StoreMarks:
         self._health.reverted[store_id] = frozenset()
         peers = {peer for copyset in copysets for peer in copyset.replicas}
         self._health.check_heard(peers - self._health.reverted.keys())
-
-    def _is_endangered(self, copyset: Copyset) -> bool:
-        """An acknowledged write may have been on no more than a majority."""
-        behind = sum(self._is_behind(store, copyset.copyset_id) for store in copyset.replicas)
-        return 2 * behind > len(copyset.replicas)
-
-    def _is_behind(self, store_id: bytes, copyset_id: int) -> bool:
-        heartbeat = self._health.heartbeat(store_id)
-        if store_id in self._health.reverted or heartbeat is None:
-            return store_id in self._health.reverted
-        replica = heartbeat.replicas.get(copyset_id)
-        return replica.damaged if replica else bool(heartbeat.report.reverted_at_ms)

@@ -14,8 +14,6 @@ from curve_py.volume_map import check_numeric_address, split_address
 from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import ADMINS, ALL, CLUSTER_ADMINS, SERVERS, VIEWERS, Calls, rpc, to
 from metaserver.domain import limits
-from metaserver.domain.command import Command
-from metaserver.domain.health_view import StoreState
 from metaserver.domain.key_scope import forbid
 from metaserver.domain.progress import progress_of
 from metaserver.domain.state import MetaState
@@ -24,7 +22,6 @@ from metaserver.features.access.records import KeyRecord
 from metaserver.features.chunkservers.commands.lives import (
     DrainChunkserver,
     RegisterChunkserver,
-    RemoveChunkserver,
     drain_risk,
 )
 from metaserver.features.chunkservers.commands.maintenance import SetMaintenance
@@ -224,30 +221,9 @@ class ChunkserverCalls(Calls):
             if known and (risk := drain_risk(state, known)):
                 remedy = "Add a chunkserver there or elsewhere first, or give --accept-risk."
                 raise ConflictError(risk, remedy)
-        return await self._change_life(
+        result = await self._meta.change(
             DrainChunkserver(request_id_of(request.header), request.store_id, not request.undrain)
         )
-
-    @rpc(CLUSTER_ADMINS)
-    async def RemoveChunkserver(
-        self, request: pb.RemoveChunkserverRequest, _: Any
-    ) -> pb.Chunkserver:
-        self._replicator.require_leader()  # nobody else hears of chunkservers
-        if request.lost:
-            self._meta.health.check_heard([request.store_id])
-            if self._meta.health.state_of(request.store_id) is StoreState.UP:
-                raise ConflictError(
-                    "The chunkserver is up, or was a moment ago: what it holds is not lost.",
-                    "Drain it, or stop it for good.",
-                )
-        removed = await self._change_life(
-            RemoveChunkserver(request_id_of(request.header), request.store_id, request.lost)
-        )
-        self._meta.health.forget(request.store_id)
-        return removed
-
-    async def _change_life(self, command: Command[Chunkserver]) -> pb.Chunkserver:
-        result = await self._meta.change(command)
         assigned = count_assigned(self._state)
         return chunkserver_message(self._meta.health, result, assigned[result.store_id])
 

@@ -12,7 +12,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from curve_py.errors import BusyError
+from curve_py.errors import BusyError, ConflictError
 from metaserver.domain.ports import RaftNode
 from metaserver.domain.results import Done, RefusedError
 from metaserver.features.members import commands as rules
@@ -58,6 +58,11 @@ class Membership:
     async def change(self, new: Member | None, old_id: bytes) -> set[bytes]:
         """Commits the list with `new` and without `old_id`. Returns as `find_up` does."""
         survey = await self._survey()
+        if old_id in survey.views and survey.views[old_id].contradicted:
+            raise ConflictError(
+                "This metaserver may have the only copy of some changes.",
+                "Choose a history first. See: curve metaserver recover",
+            )
         members = rules.plan_change(survey.group, new, old_id)
         if members != survey.group.members:
             await self._commit(survey.roster, survey.group.members, members)
@@ -91,8 +96,9 @@ class Membership:
         members = list(self._listed.members)
         views = await self._ask(members)
         voters = set(self._node.status().voters)
+        up = {node_id for node_id, view in views.items() if not view.contradicted}
         former_ids = roster.former_ids if roster else ()
-        return _Survey(roster, rules.Group(members, voters, set(views), former_ids), views)
+        return _Survey(roster, rules.Group(members, voters, up, former_ids), views)
 
     async def _commit(
         self,

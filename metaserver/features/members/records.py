@@ -54,3 +54,4 @@ class MemberView(NamedTuple):
     """What a running metaserver says about itself."""
 
     configured_ids: tuple[bytes, ...] = ()  # its settings' members, without those that leave
+    contradicted: bool = False

@@ -40,6 +40,7 @@ class MemberCalls(Calls):
             roster_version=listed.roster.version if listed.roster else 0,
             grpc_addresses=[member.grpc_address for member in staying_first],
             configured_ids=staying_ids(listed.configured),
+            contradicted=self._node.status().contradicted,
         )
 
     @rpc(VIEWERS)

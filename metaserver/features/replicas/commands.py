@@ -1,8 +1,8 @@
 """The commands that move replicas, choose preferred leaders and force a reconfiguration.
 
-Invariants: the number of replicas in a copyset's table changes only towards that of its pool, by
-one at a time; a copyset has at most one move; a target gets into the table of clients before it
-can lead, and a source leaves it only after it is out of the committed configuration.
+Invariants: a move changes the number of replicas in a copyset's table only towards that of its
+pool, by one at a time; a copyset has at most one move; a target gets into the table of clients
+before it can lead, and a source leaves it only after it is out of the committed configuration.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from curve_py.types import copyset_text
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, store_names
-from metaserver.domain.log_version import LOG_0_3, since
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, since
 from metaserver.domain.mirrors import halt_in_pool
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState
@@ -29,13 +29,16 @@ FINISHED_MAX = 256
 
 
 @since(LOG_0_3, "reverted")
+@since(LOG_0_4, "lossless", "keep")
 @dataclass(frozen=True, slots=True)
 class WriteOffMembers(Command[Done]):
     """The copyset is to go on without its members on removed chunkservers."""
 
     copyset_id: int
     request_id: bytes = b""
-    reverted: bool = False  # it needs no removed member: a majority is in an earlier state (R19)
+    reverted: bool = False  # it needs no removed member: replicas have lost their past (R19)
+    lossless: bool = False  # this and the next are as in WriteOff
+    keep: bytes = b""
 
 
 def _event(action: str, copyset_id: int, detail: str = "", reason: str = "") -> Text:
@@ -51,7 +54,8 @@ def _event(action: str, copyset_id: int, detail: str = "", reason: str = "") -> 
 )
 def write_off_members(state: MetaState, command: WriteOffMembers) -> Done:
     copyset = _need_copyset(state, command.copyset_id)
-    if copyset.copyset_id in state.write_offs:
+    known = state.write_offs.get(copyset.copyset_id)
+    if known is not None and (command.lossless or not known.lossless):
         return Done(changed=False)
     members = state.members_of(copyset)
     if not command.reverted and all(not state.chunkservers[s].is_removed for s in members):
@@ -62,9 +66,12 @@ def write_off_members(state: MetaState, command: WriteOffMembers) -> Done:
             "Start its chunkservers; say of those whose data is gone: "
             "curve chunkserver remove --lost.",
         )
-    state.write_offs[copyset.copyset_id] = WriteOff(copyset.copyset_id)
-    reload_pool(state, copyset.copyset_id >> 32)
-    halt_in_pool(state, copyset.copyset_id >> 32)
+    state.write_offs[copyset.copyset_id] = replace(
+        known or WriteOff(copyset.copyset_id), lossless=command.lossless, keep=command.keep
+    )
+    if not command.lossless:
+        reload_pool(state, copyset.copyset_id >> 32)
+        halt_in_pool(state, copyset.copyset_id >> 32)
     move = state.moves.get(copyset.copyset_id)
     if move is not None and move.step in (MoveStep.JOIN, MoveStep.FILL):
         # What is there of it may be newer than what the survivors have.
@@ -72,6 +79,40 @@ def write_off_members(state: MetaState, command: WriteOffMembers) -> Done:
         state.moves[move.copyset_id] = replace(move, step=MoveStep.CANCEL, cancelled=why)
     state.next_version()
     state.changes.moves = True
+    return Done(changed=True)
+
+
+@since(LOG_0_4)
+@dataclass(frozen=True, slots=True)
+class KeepReplica(Command[Done]):
+    """Leaves a copyset that is being written off with one replica. The scheduler adds more."""
+
+    copyset_id: int
+    store_id: bytes
+    abandoned: tuple[bytes, ...]
+    term: int
+    request_id: bytes = b""
+
+
+@handles(
+    KeepReplica,
+    NOTHING,
+    fates.MEMBERS_READ,
+    lambda s, c: _event("copyset.keep", c.copyset_id, f"on {store_names(s, c.store_id)}"),
+)
+def keep_replica(state: MetaState, command: KeepReplica) -> Done:
+    record, store = state.write_offs.get(command.copyset_id), command.store_id
+    if record is None or command.term <= record.term or store not in state.chunkservers:
+        return Done(changed=False)
+    copyset = state.copysets[record.copyset_id]
+    state.write_offs[record.copyset_id] = replace(
+        record, term=command.term, abandoned=command.abandoned
+    )
+    state.moves.pop(record.copyset_id, None)
+    state.changes.moves = True
+    _put_copyset(state, replace(copyset, replicas=(store,), preferred_leader=store))
+    for former in copyset.replicas:
+        _forget_unformed(state, record.copyset_id >> 32, former)
     return Done(changed=True)
 
 

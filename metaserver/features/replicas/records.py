@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from metaserver.domain.log_version import LOG_0_4, since
+
 
 class MoveReason(StrEnum):
     """Why a replica goes elsewhere; the most urgent first."""
@@ -57,11 +59,16 @@ class Move:
         return self.target if self.step is MoveStep.CANCEL else self.source
 
 
+@since(LOG_0_4, "lossless", "keep", "term", "abandoned")
 @dataclass(frozen=True, slots=True)
 class WriteOff:
     """A copyset whose majority is gone for good, and that is to go on with what is left."""
 
     copyset_id: int
+    lossless: bool = False  # no operator has consented to a loss (R21)
+    keep: bytes = b""  # the operator wants the history of this store
+    term: int = 0  # not 0: its one replica is to lead alone, in a later term than this
+    abandoned: tuple[bytes, ...] = ()  # the stores of its other replicas
 
 
 @dataclass(frozen=True, slots=True)

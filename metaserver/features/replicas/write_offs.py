@@ -1,9 +1,8 @@
 """Copysets whose majority is gone for good, and that an operator told to go on with what is left.
 
-Owns: who of the survivors leads, and when clients are let in again. Invariants: only the one with
-the best log is told to lead, after every survivor has said how good its own is; clients are let in
-once every fence was told again, for the newest may be lost (R12). Every order is idempotent, so
-that a new leader just goes on. Thread: the asyncio loop.
+Owns: when clients are let in again, after forced_elections.py has found a leader. Invariant: that
+happens once every fence was told again, for the newest may be lost (R12). Every order is
+idempotent, so that a new leader just goes on. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -12,20 +11,20 @@ import asyncio
 import logging
 
 from metaserver.domain.fencing import in_parts
-from metaserver.domain.ports import ChunkserverGateway, Survivor, UnreachableError, WriteOffStep
+from metaserver.domain.ports import ChunkserverGateway, UnreachableError, WriteOffStep
 from metaserver.domain.reach import fenced_copysets
 from metaserver.domain.state import MetaState
-from metaserver.features.pools.records import Copyset
 from metaserver.features.replicas.commands import EndWriteOff
+from metaserver.features.replicas.forced_elections import ForcedElections
 from metaserver.features.replicas.lost_layers import LostLayers
 from metaserver.features.volumes.records import Volume
 from metaserver.service.health import Health
+from metaserver.service.losses import Evidence
 from metaserver.service.passes import for_each
 from metaserver.service.replicator import Replicator
 
 _log = logging.getLogger(__name__)
 
-_ORDERS_AT_ONCE = 64
 _VOLUMES_AT_ONCE = 32
 _TELL_SECONDS = 2.0
 
@@ -45,7 +44,7 @@ class WriteOffs:
         self._gateway = gateway
         self._health = health
         self._told: dict[int, set[int]] = {}  # volumes whose fence it has, once its layers agree
-        self._orders = asyncio.Semaphore(_ORDERS_AT_ONCE)
+        self._elections = ForcedElections(replicator, gateway, health)
         self.waits: dict[int, str] = {}  # what a copyset is held up by
 
     @property
@@ -57,56 +56,21 @@ class WriteOffs:
 
         Raises UnavailableError as long as a new leader cannot know that.
         """
-        state = self._state
-        certain = self.reverted() | state.write_offs.keys()
-        if not certain and all(not c.is_removed for c in state.chunkservers.values()):
-            return []
-        return [
-            copyset.copyset_id
-            for copyset in state.copysets.values()
-            if copyset.copyset_id in certain
-            or (self._has_lost_majority(copyset) and not self._is_led(copyset.copyset_id))
-        ]
-
-    def reverted(self) -> set[int]:
-        """Copysets whose majority is in an earlier state (R19)."""
-        return set().union(*self._health.reverted.values())
-
-    def _has_lost_majority(self, copyset: Copyset) -> bool:
-        """Of its members, or of its replicas. (Of a move that has just begun or ended the target
-        counts or does not; the copyset itself knows.) R3: damaged ones make no majority either.
-        """
-        members = self._state.members_of(copyset)
-        lost = {store for store in members if self._is_lost(store)}
-        if not lost:
-            return False
-        lost.update(store for store in members if self._is_damaged(copyset.copyset_id, store))
-        return any(
-            2 * len(lost.intersection(stores)) >= len(stores)
-            for stores in (members, copyset.replicas)
-        )
-
-    def _is_damaged(self, copyset_id: int, store: bytes) -> bool:
-        heartbeat = self._health.heartbeat(store)
-        report = heartbeat.replicas.get(copyset_id) if heartbeat else None
-        return report is not None and report.damaged
-
-    def _is_led(self, copyset_id: int) -> bool:
-        if self._health.leader_of(copyset_id) is not None:
-            return True
-        self._health.check_heard(self.survivors(copyset_id))
-        return False
+        evidence = Evidence.live(self._state, self._health)
+        stuck = {copyset.copyset_id for copyset in evidence.stuck()} - self._state.write_offs.keys()
+        unsure = stuck.difference(*evidence.reverted.values())
+        survivors = {store for copyset_id in unsure for store in self.survivors(copyset_id)}
+        self._health.check_heard(survivors - evidence.reverted.keys())
+        return sorted(stuck | self._state.write_offs.keys())
 
     def survivors(self, copyset_id: int) -> list[bytes]:
         members = self._state.members_of(self._state.copysets[copyset_id])
-        return [store for store in members if not self._is_lost(store)]
-
-    def _is_lost(self, store: bytes) -> bool:
-        return self._state.chunkservers[store].is_removed
+        return [store for store in members if not self._state.chunkservers[store].is_removed]
 
     async def carry_on(self) -> None:
         self._told.clear()
         self.waits.clear()
+        self._elections.reset()
         await for_each(
             self._replicator.watches,
             lambda: list({copyset_id >> 32 for copyset_id in self._state.write_offs}),
@@ -117,50 +81,22 @@ class WriteOffs:
 
     async def _recover_pool(self, pool_id: int) -> bool:
         """Whether a copyset of it is through."""
-        copysets = [c for c in self._state.write_offs if c >> 32 == pool_id]
-        leaders = await asyncio.gather(*(self._leader_of(copyset) for copyset in copysets))
+        records = [
+            each for each in self._state.write_offs.values() if each.copyset_id >> 32 == pool_id
+        ]
+        contradicted = Evidence.live(self._state, self._health).contradicted
+        outcomes = await asyncio.gather(
+            *(self._elections.advance(r, contradicted.get(r.copyset_id, set())) for r in records)
+        )
         led: dict[bytes, list[int]] = {}
-        for copyset, leader in zip(copysets, leaders, strict=True):
-            if leader is not None:
-                led.setdefault(leader, []).append(copyset)
+        for record, outcome in zip(records, outcomes, strict=True):
+            if isinstance(outcome, str):
+                self._told.pop(record.copyset_id, None)  # the next leader may lack them
+                self._wait(record.copyset_id, outcome)
+            else:
+                led.setdefault(outcome, []).append(record.copyset_id)
         through = await asyncio.gather(*(self._admit(store, ids) for store, ids in led.items()))
         return any(through)
-
-    # --- A leader -------------------------------------------------------------------------------
-
-    async def _leader_of(self, copyset_id: int) -> bytes | None:
-        """Who leads it without the lost ones. If nobody does, the best is told to."""
-        found: dict[bytes, Survivor] = {}
-        silent = ""
-        for store in self.survivors(copyset_id):
-            try:
-                found[store] = await self._order(copyset_id, store, WriteOffStep.HOLD)
-            except UnreachableError as error:
-                silent = f"a survivor is to say how good its replica is, but: {error}"
-        leader = next((store for store, survivor in found.items() if survivor.leads), None)
-        if leader is not None:
-            return leader
-        able = {store: survivor for store, survivor in found.items() if not survivor.why}
-        if silent:
-            self._wait(copyset_id, silent)
-        elif not able:
-            whys = "; ".join(sorted({survivor.why for survivor in found.values()}))
-            self._wait(copyset_id, whys or "nothing is left of it")
-        else:
-            best = max(able, key=lambda store: (able[store].last_term, able[store].last_index))
-            try:
-                told = await self._order(copyset_id, best, WriteOffStep.LEAD)
-                self._wait(copyset_id, told.why or "it is being elected")
-            except UnreachableError as error:
-                self._wait(copyset_id, str(error))
-        return None
-
-    async def _order(self, copyset_id: int, store: bytes, step: WriteOffStep) -> Survivor:
-        state = self._state
-        lost = tuple(store for store in state.chunkservers if self._is_lost(store))
-        address = state.chunkservers[store].admin_address
-        async with self._orders:
-            return await self._gateway.write_off(address, store, copyset_id, step, lost)
 
     # --- Clients --------------------------------------------------------------------------------
 
@@ -234,7 +170,7 @@ class WriteOffs:
         """Whoever does not hear it lets clients in some seconds later."""
         for store in self.survivors(copyset_id):
             try:
-                await self._order(copyset_id, store, WriteOffStep.ADMIT)
+                await self._elections.order(copyset_id, store, WriteOffStep.ADMIT)
             except UnreachableError as error:
                 _log.info("clients are let in later", extra={"error": str(error)})
         await self._replicator.submit(EndWriteOff(copyset_id))

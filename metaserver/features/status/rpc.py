@@ -43,6 +43,7 @@ from metaserver.features.replicas.journal import Journal
 from metaserver.features.status.activity import ActivityMeter
 from metaserver.features.status.copyset_condition import CopysetCounts, count_by_pool
 from metaserver.features.status.lag_watch import LagWatch
+from metaserver.features.status.loss_summary import summarize_losses
 from metaserver.features.transfers.convert import transfer_message
 from metaserver.features.transfers.records import DamagedBackup, Transfer, TransferKind
 from metaserver.features.transfers.workers import Workers
@@ -101,6 +102,7 @@ class StatusCalls(Calls):
         by_pool = await asyncio.to_thread(
             count_by_pool, Tables.of(state), self._meta.health.heard()
         )
+        losses = await summarize_losses(state, self._meta.health)
         counts = sum(by_pool.values(), CopysetCounts())
         stalls = (each for i, each in self._meta.health.stalls.current() if is_visible(state, i))
         troubled = (m for m in visible_mirrors(state) if self._sightings.verdict(m).state != "ok")
@@ -126,6 +128,7 @@ class StatusCalls(Calls):
             share_count=len(state.shares),
             gateway_count=len(state.gateways),
             export_count=len(state.exports),
+            losses=losses,
             metadata_reverted=self._replicator.is_reverted,
             foreign_chunkservers=self._foreign_stores.addresses(),
             features_required=state.agreement.required,
@@ -178,6 +181,7 @@ class StatusCalls(Calls):
             snapshot_index=replicator.snapshot_index,
             snapshot_failure=replicator.snapshot_failure,
             wal_bytes=view.wal_bytes,
+            contradicted=view.contradicted,
             volume_count=state.plain_volume_count,
             pid=os.getpid(),
             hostname=socket.gethostname(),

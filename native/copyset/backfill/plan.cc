@@ -28,15 +28,16 @@ bool BackfillPlan::part_done(const chunkstore::PageId& page) {
   return true;
 }
 
-// A replica with a corrupt log may lack what it says it has applied (R3). After a forced
-// reconfiguration, its pages may carry indexes of a log that no longer exists
-// (docs/decisions/0018).
+// A replica with a corrupt log may lack what it says it has applied (R3), whereas a reverted
+// one has that, as after a crash (R19). After a forced reconfiguration, its pages may carry indexes
+// of a log that no longer exists (docs/decisions/0018).
 bool BackfillPlan::doubts_own_pages() const {
   const raft::Group& raft = copyset_.raft();
   const bool is_new = copyset_.applied == 0 && !raft::is_voter(raft.config(), store_.id);
   const bool written_off =
       !is_new && raft::history_may_be_lost(raft.term_at(copyset_.applied), raft.term());
-  return raft.damaged() || (written_off && !CURVE_MUTANT("r10_pages_outlive_a_write_off"));
+  const bool is_corrupt = raft.damaged() && !store_.replica.witness().is_merely_behind(copyset_.id);
+  return is_corrupt || (written_off && !CURVE_MUTANT("r10_pages_outlive_a_write_off"));
 }
 
 // What an earlier pass of this attempt has fetched is never in doubt.

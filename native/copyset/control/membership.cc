@@ -215,7 +215,8 @@ constexpr uint64_t kHoldNs = 10'000'000'000;
 WriteOffOutcome Membership::write_off(const WriteOffOrder& order) {
   WriteOffOutcome outcome;
   replica::ReplicaGroup* group = store_.replica.find(order.copyset);
-  if (!group || !store_.service.serving()) {
+  outcome.absent = !store_.service.serving() || store_.replica.witness().awaits_admission();
+  if (!group || outcome.absent) {
     outcome.why = "it has no replica of the copyset that serves";
     return outcome;
   }
@@ -223,6 +224,13 @@ WriteOffOutcome Membership::write_off(const WriteOffOrder& order) {
   Copyset& copyset = copysets_.of(*group);
   copyset.clients_held_until_ns = order.step == WriteOffStep::kAdmit ? 0 : now + kHoldNs;
   raft::Group& raft = group->raft();
+  if (order.step == WriteOffStep::kAbandon && raft.term() < order.term)
+    raft.contradict("an operator has chosen another replica", now);
+  if (order.step == WriteOffStep::kLeadAlone) raft.lead_alone(order.term, now);
+  outcome.has_content = !raft.syncing() && raft.config().count != 0;
+  outcome.damaged = raft.damaged();
+  outcome.contradicted = raft.contradicted();
+  outcome.term = raft.term();
   outcome.last_term = raft.last_term();
   outcome.last_index = raft.last_index();
   const raft::Config& config = raft.config();
@@ -274,6 +282,14 @@ bool member_later(raft::Group& raft, const StoreId& self, const CommittedConfig&
          (raft.term_at(index) >= without.leader_term && !CURVE_MUTANT("r1_not_known_is_never"));
 }
 
+// R21: a contradicted replica may have the only copy of acknowledged writes. It goes only after a
+// forced election, or with its pool.
+bool may_remove(raft::Group& raft, const StoreId& self, const CommittedConfig& without) {
+  if (raft.contradicted() && !CURVE_MUTANT("r21_contradicted_replica_is_removed"))
+    return raft::history_may_be_lost(raft.term(), without.leader_term);
+  return !member_later(raft, self, without);
+}
+
 }  // namespace
 
 void Membership::remove_replica(CopysetId id, const CommittedConfig& without,
@@ -283,7 +299,7 @@ void Membership::remove_replica(CopysetId id, const CommittedConfig& without,
     return running->second.push_back(std::move(done));
   replica::ReplicaGroup* group = store_.replica.find(id);
   if (!group) return done(true);
-  if (member_later(group->raft(), store_.id, without)) return done(false);
+  if (!may_remove(group->raft(), store_.id, without)) return done(false);
   removals_[id].push_back(std::move(done));
   forget(copysets_.find_or_add(id));
   store_.replica.remove_group(id, [this, id](Code code) {

@@ -66,7 +66,34 @@ struct Revert : SimulatedSpine {
   int64_t count_of(int i, bool CopysetStatus::*flag) {
     return std::ranges::count(servers[i]->status(true).copysets, true, flag);
   }
+  void admit(int i) {
+    run_until([] {}, [&] { return witness(i).awaits_admission(); });
+    witness(i).admit();
+  }
+  void order(int i, WriteOffStep step, Term term = 0) {
+    for (uint32_t c = 0; c < kCopysets; ++c)
+      servers[i]->write_off({base::copyset_id(kPool, c), step, {}, term});
+    wait(kSecond);
+  }
+  bool remove(int i, Term leader_term) {
+    std::optional<bool> removed;
+    run_until(
+        [&] {
+          servers[i]->remove_replica(base::copyset_id(kPool, 0), {1000, leader_term},
+                                     [&](bool done) { removed = done; });
+        },
+        [&] { return removed.has_value(); });
+    return removed.value_or(false);
+  }
+  // Store 0 is reverted, and goes on with store 1. Store 2 has the new data, and is down.
+  void fork() {
+    lose_a_write();
+    start(0);
+    start(1);
+    wait(5 * kSecond);
+  }
   void expect_rebuilt() {
+    admit(0);
     run_until([] {}, [&] { return count_of(0, &CopysetStatus::damaged) == 0 && in_step(); });
     EXPECT_EQ(read(), new_data);
     EXPECT_EQ(contents(0), contents(2));
@@ -140,6 +167,7 @@ TEST_F(Revert, ARunningLeaderDropsWhatItAloneHasAppended) {
     EXPECT_EQ(each.last, each.commit);
   }
   world->network().heal_all();
+  admit(leader);
   run_until(
       [] {},
       [&] { return pending.ended && count_of(leader, &CopysetStatus::damaged) == 0 && in_step(); });
@@ -148,10 +176,7 @@ TEST_F(Revert, ARunningLeaderDropsWhatItAloneHasAppended) {
 }
 
 TEST_F(Revert, AReplicaThatComesTooLateKeepsItsDataAndCanBeChosen) {
-  lose_a_write();
-  start(0);
-  start(1);
-  wait(5 * kSecond);
+  fork();
   for (Epoch epoch = 1; epoch < 4; ++epoch) fence(6, epoch);
   start(2);
   wait(5 * kSecond);
@@ -169,6 +194,120 @@ TEST_F(Revert, AReplicaThatComesTooLateKeepsItsDataAndCanBeChosen) {
   kill_server(2);
   start(2);
   EXPECT_EQ(read(), new_data);
+}
+
+TEST_F(Revert, TheCurrentDiskIsWholeIfItReturnsBeforeTheAdmission) {
+  write(new_data);
+  stop_server(0);
+  const sim::Disk::Image current = disk_of(0).take_image();
+  disk_of(0).revert(image);
+  for (int run = 0; run < 2; ++run) {
+    start(0);
+    write(new_data);
+    wait(5 * kSecond);
+    EXPECT_EQ(count_of(0, &CopysetStatus::damaged), kCopysets);
+    stop_server(0);
+  }
+  disk_of(0).revert(current);
+  start(0);
+  run_until([] {}, [&] { return in_step(); });
+  EXPECT_FALSE(witness(0).found_revert());
+}
+
+TEST_F(Revert, AMajorityGoesOnOnlyByOrder) {
+  const sim::Disk::Image images[] = {std::move(image), disk_of(1).take_image(),
+                                     disk_of(2).take_image()};
+  write(new_data);
+  const replica::Mark marks[] = {witness(0).mark(), witness(1).mark(), witness(2).mark()};
+  stop_servers();
+  for (int i : {0, 1, 2}) disk_of(i).revert(images[i]);
+  start_servers();
+  wait(5 * kSecond);  // the metaservers come late
+  for (int i : {0, 1, 2}) witness(i).check(marks[i], "test");
+  for (int i : {0, 1, 2}) admit(i);
+  wait(10 * kSecond);
+  EXPECT_EQ(leaders(), 0u);
+  order(0, WriteOffStep::kLead);
+  order(0, WriteOffStep::kAdmit);
+  EXPECT_EQ(read(), old_data);
+}
+
+TEST_F(Revert, OneOfTwoHistoriesIsChosenAndOnlyThenMayTheOtherGo) {
+  constexpr Term kTerm = 5000;
+  fork();
+  start(2);
+  admit(0);
+  EXPECT_EQ(count_of(0, &CopysetStatus::contradicted), kCopysets);
+  EXPECT_FALSE(remove(0, kTerm));
+  for (int i : {0, 1}) order(i, WriteOffStep::kAbandon, kTerm);
+  order(2, WriteOffStep::kLeadAlone, kTerm);
+  const Term led = servers[2]->status(true).copysets[0].term;
+  for (const WriteOffStep late : {WriteOffStep::kLeadAlone, WriteOffStep::kAbandon})
+    order(2, late, kTerm);
+  EXPECT_EQ(servers[2]->status(true).copysets[0].term, led);
+  kill_server(2);
+  start(2);
+  EXPECT_EQ(read(), new_data);
+  EXPECT_TRUE(remove(0, led));
+  EXPECT_TRUE(remove(1, led));
+}
+
+TEST_F(Revert, AReplicaWithATrimmedLogNoticesAnotherHistory) {
+  stop_server(1);
+  overwrite_the_log();
+  stop_servers();
+  disk_of(0).revert(image);
+  for (int run = 0; run < 4; ++run) {  // their terms pass those of store 2
+    for (int i : {0, 1}) start(i);
+    wait(5 * kSecond);
+    stop_servers();
+  }
+  for (int i : {1, 2}) start(i);
+  wait(5 * kSecond);
+  int trimmed = 0;
+  for (const CopysetStatus& each : servers[2]->status(true).copysets) {
+    trimmed += each.first > 20;
+    EXPECT_TRUE(each.first <= 20 || each.contradicted);
+  }
+  EXPECT_GT(trimmed, 0);
+}
+
+TEST_F(Revert, OnlyTheDifferenceIsFetched) {
+  auto data = pattern(kIoBytesMax, 3);
+  for (uint64_t i = 1; i < 16; ++i)
+    ASSERT_EQ(io(client::IoType::kWrite, i * kIoBytesMax, data), Code::kOk);
+  wait(kSecond);
+  checkpoint_all();
+  image = disk_of(0).take_image();
+  overwrite_the_log();
+  write(new_data);
+  stop_server(0);
+  disk_of(0).revert(image);
+  start(0);
+  expect_rebuilt();
+  EXPECT_GT(counters(0).sync_bytes, 0u);
+  EXPECT_LE(counters(0).sync_bytes, 2 * kIoBytesMax);
+}
+
+TEST_F(Revert, AStoreThatMayHaveGoneOnInAnEarlierRunTrustsNoPage) {
+  fork();
+  stop_servers();
+  start(0);
+  witness(0).check(seen, "test");
+  EXPECT_TRUE(witness(0).found_revert());
+  EXPECT_FALSE(witness(0).is_merely_behind(base::copyset_id(kPool, 0)));
+}
+
+TEST_F(Revert, ANewCopysetOnARevertedStoreNeedsNoConsent) {
+  lose_a_write();
+  start_servers();
+  expect_rebuilt();
+  replica::Genesis genesis;
+  genesis.group = base::copyset_id(kPool + 1, 0);
+  genesis.config.members[genesis.config.count++].store = servers[0]->store_id();
+  servers[0]->form(genesis, [](Code) {});
+  wait(5 * kSecond);
+  EXPECT_TRUE(servers[0]->replica().find(genesis.group)->is_leader());
 }
 
 TEST_F(Revert, ACopyIsRefusedWhileTheOriginalIsConnected) {

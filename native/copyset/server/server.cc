@@ -137,7 +137,13 @@ void StoreServer::form(const replica::Genesis& genesis, std::function<void(Code)
   parts_->copysets.find_or_add(genesis.group);
   replica::Genesis mine = genesis;
   mine.damaged |= parts_->has_lost_log();
-  parts_->replica.form_group(mine, std::move(done));
+  // R21: no volume uses a copyset before its first genesis is confirmed.
+  const bool is_first = mine.damaged && !genesis.damaged && !parts_->replica.find(genesis.group);
+  parts_->replica.form_group(
+      mine, [parts = parts_.get(), id = mine.group, is_first, done = std::move(done)](Code code) {
+        if (is_first && code == Code::kOk) parts->replica.find(id)->raft().allow_loss();
+        done(code);
+      });
 }
 
 void StoreServer::join(const std::vector<CopysetId>& copysets,

@@ -244,7 +244,7 @@ class FakeStore:
 
     def set_access(self, *rules: Any) -> None: ...
 
-    def lacks(self, seen: bytes) -> bool:
+    def awaits_admission(self) -> bool:
         return False
 
     def exchange_marks(self, seen: bytes) -> bytes:

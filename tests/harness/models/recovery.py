@@ -276,7 +276,13 @@ class World:
         self.limits[store] = (rate, at_once)
 
     async def write_off(
-        self, address: str, store: bytes, copyset: int, step: WriteOffStep, lost: tuple[bytes, ...]
+        self,
+        address: str,
+        store: bytes,
+        copyset: int,
+        step: WriteOffStep,
+        lost: tuple[bytes, ...],
+        term: int,
     ) -> Survivor:
         await self._reach(store)
         group = self.groups[copyset]
@@ -297,7 +303,7 @@ class World:
         if step is WriteOffStep.ADMIT and copyset in self.untold:
             self.wrong("R12: clients before the fences")
         await self._back()
-        return Survivor(leads, 1, index, why)
+        return Survivor(leads, 1, index, why, damaged=store in group.damaged)
 
     def log_of(self, copyset: int, store: bytes) -> tuple[int, bytes]:
         """How good it is."""

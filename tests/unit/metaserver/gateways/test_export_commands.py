@@ -2,6 +2,7 @@
 
 import random
 from collections import Counter
+from types import SimpleNamespace
 
 import pytest
 from harness.commands.core import run, snapshot
@@ -31,6 +32,7 @@ from metaserver.features.gateways.commands.gateways import (
     choose_active,
 )
 from metaserver.features.gateways.records import ExportHost
+from metaserver.features.replicas.consent import fence_users
 from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume, ResizeVolume
 from metaserver.features.volumes.records import VolumeContent
 
@@ -262,3 +264,18 @@ def test_a_gateway_on_loopback_must_be_named_once_there_are_others(state):
     assert list(state.exports[1].gateways) == ["far"]
     export(state, on_card := new_volume(state, "on-card"), named=("b",))
     assert state.exports[on_card].active == "b"
+
+
+@pytest.mark.parametrize("begin", [export, lambda state: publish(state, "n1")])
+async def test_an_accepted_loss_ends_the_export_so_that_its_hosts_notice(state, begin):
+    async def submit(command, reason):
+        return run(state, command)
+
+    begin(state)
+    attach_active(state)
+    leader = SimpleNamespace(state=state, submit=submit)
+    await fence_users(leader, [99 << 32])
+    assert state.volumes[1].attachments
+    await fence_users(leader, list(state.copysets))
+    assert not state.exports
+    assert not state.volumes[1].attachments

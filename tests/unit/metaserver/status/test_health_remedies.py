@@ -69,6 +69,8 @@ def troubled_servers():
     pool.failure_domain, pool.copysets_sharing_server = "server", 1
     counts = status.pool_conditions.add(pool_id=2)
     counts.copysets_degraded = counts.copysets_at_risk = counts.copysets_without_leader = 1
+    status.losses.lost.add(pool_id=2, copyset_count=1, store_ids=IDS[:1])
+    status.losses.irreplaceable_store_ids.extend(IDS[::2])
     status.recovery.notes.extend(["There is no other chunkserver: add one.", "Nobody leads."])
     status.copies.add(name="c", refusal="It is a copy.", remedy="Stop it.")
     for suspect in pb.StallSuspect.values():
@@ -80,6 +82,7 @@ def troubled_servers():
         "10.0.0.1:1": SILENT,
         "faulty:1": pb.NodeStatus(disk_fault={"kind": "KIND_ERROR"}),
         "alone:1": pb.NodeStatus(version="9"),
+        "other:1": pb.NodeStatus(contradicted=True),
         "full:1": pb.NodeStatus(leader_node_id=IDS[0], snapshot_failure="No space."),
     }
     for address in nodes:

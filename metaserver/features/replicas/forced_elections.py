@@ -1,0 +1,165 @@
+"""Gives a leader to a copyset that is being written off (docs/decisions/0018).
+
+Usually the survivor with the best log is elected by the others. If the replicas have different
+histories, or cannot elect each other, one of them continues alone and the others are rebuilt from
+it. If none is left, the copyset begins again empty.
+
+Invariants: nothing is chosen before every survivor has answered. A write-off without consent stops
+as soon as it could lose a write (R21). All other replicas are silent before one leads alone. Every
+order is idempotent. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Mapping, Set
+
+from metaserver.domain.health_view import StoreState
+from metaserver.domain.log_version import LOG_0_4
+from metaserver.domain.ports import ChunkserverGateway, Survivor, UnreachableError, WriteOffStep
+from metaserver.domain.state import MetaState
+from metaserver.features.replicas.commands import KeepReplica
+from metaserver.features.replicas.consent import fence_users
+from metaserver.features.replicas.records import WriteOff
+from metaserver.service.health import Health
+from metaserver.service.losses import FORCED_TERMS, Evidence
+from metaserver.service.replicator import Replicator
+
+_ORDERS_AT_ONCE = 64
+_ELECTION_SECONDS = 20.0  # then the survivors count as unable to elect each other
+_ELECTING = "it is being elected"
+
+
+class ForcedElections:
+    """One per process."""
+
+    def __init__(self, replicator: Replicator, gateway: ChunkserverGateway, health: Health) -> None:
+        self._replicator = replicator
+        self._gateway = gateway
+        self._health = health
+        self._orders = asyncio.Semaphore(_ORDERS_AT_ONCE)
+        self._leaderless_since: dict[int, float] = {}
+
+    @property
+    def _state(self) -> MetaState:
+        return self._replicator.state
+
+    def reset(self) -> None:
+        self._leaderless_since.clear()
+
+    async def order(self, copyset_id: int, store: bytes, step: WriteOffStep) -> Survivor:
+        """Raises UnreachableError."""
+        stores, record = self._state.chunkservers, self._state.write_offs.get(copyset_id)
+        lost = tuple(each.store_id for each in stores.values() if each.is_removed)
+        address, term = stores[store].admin_address, record.term if record else 0
+        async with self._orders:
+            return await self._gateway.write_off(address, store, copyset_id, step, lost, term)
+
+    async def advance(self, record: WriteOff, contradicted: Set[bytes]) -> bytes | str:
+        """Returns the copyset's leader. Without one, it takes a step and says what it waits for."""
+        state, copyset_id = self._state, record.copyset_id
+        members = state.members_of(state.copysets[copyset_id])
+        since = self._leaderless_since.pop(copyset_id, time.monotonic())
+        found: dict[bytes, Survivor] = {}
+        silent = ""
+        for store in dict.fromkeys((*members, *record.abandoned, *contradicted)):
+            if state.chunkservers[store].is_removed:
+                continue
+            try:
+                found[store] = await self.order(copyset_id, store, WriteOffStep.HOLD)
+            except UnreachableError as error:
+                silent = f"a survivor is to say how good its replica is, but: {error}"
+        must_choose = state.log_version >= LOG_0_4 and (
+            bool(contradicted) or record.keep in found or _have_forked(found)
+        )
+        for store, survivor in found.items():
+            is_final = survivor.term >= record.term if record.term else not must_choose
+            if survivor.leads and is_final:
+                self._health.note_leader(copyset_id, survivor.term, store)
+                return store
+        if silent:
+            return silent
+        if record.lossless and (must_choose or self._may_lose(copyset_id, found)):
+            return "it may lose writes by now, so it needs --accept-loss"
+        try:
+            if record.term and members[0] in found:
+                return await self._lead_alone(record, members[0], found)
+            if self._health.leader_of(copyset_id) is None:
+                self._leaderless_since[copyset_id] = since
+            is_late = time.monotonic() > since + _ELECTION_SECONDS
+            return await self._elect(record, found, must_choose or is_late or bool(record.term))
+        except UnreachableError as error:
+            return str(error)
+
+    def _may_lose(self, copyset_id: int, found: Mapping[bytes, Survivor]) -> bool:
+        evidence, copyset = (
+            Evidence.live(self._state, self._health),
+            self._state.copysets[copyset_id],
+        )
+        whole = {store for store, each in found.items() if not (each.damaged or each.why)}
+        return evidence.may_lose(copyset, evidence.members(copyset) - whole)
+
+    async def _elect(self, record: WriteOff, found: Mapping[bytes, Survivor], alone: bool) -> str:
+        able = {store: each for store, each in found.items() if not each.why}
+        # A chunkserver before version 0.4.0 states no term, and cannot lead alone.
+        are_new = all(each.term or not each.last_index for each in found.values())
+        if (alone or not able) and are_new and self._state.log_version >= LOG_0_4:
+            return await self._choose(record, found)
+        if not able:
+            whys = "; ".join(sorted({each.why for each in found.values()}))
+            return (
+                f"{whys or 'nothing is left of it'}; to begin it anew, run `curve feature enable`"
+            )
+        told = await self.order(record.copyset_id, _best(able), WriteOffStep.LEAD)
+        return told.why or _ELECTING
+
+    async def _choose(self, record: WriteOff, found: Mapping[bytes, Survivor]) -> str:
+        filled = {store: each for store, each in found.items() if each.has_content}
+        if filled:
+            chosen = record.keep if record.keep in filled else _best(filled)
+        elif homes := self._empty_homes(record.copyset_id):
+            chosen = homes[record.copyset_id % len(homes)]
+        else:
+            return "nothing is left of it, and no chunkserver can take it: add one"
+        # The clock also passes the terms that only the lost replicas and their clients have seen.
+        seen = max([record.term, *(each.term for each in found.values())])
+        term = max(seen + 2 * FORCED_TERMS, time.time_ns() // 1000)
+        others = tuple(sorted(found.keys() - {chosen}))
+        await self._replicator.submit(KeepReplica(record.copyset_id, chosen, others, term))
+        return _ELECTING
+
+    def _empty_homes(self, copyset_id: int) -> list[bytes]:
+        heard = self._health.live()
+        return [
+            each.store_id
+            for each in self._state.disks_for(self._state.pools[copyset_id >> 32])
+            if heard.state_of(each.store_id) is StoreState.UP
+            and heard.report_of(each.store_id, copyset_id) is None
+        ]
+
+    async def _lead_alone(
+        self, record: WriteOff, chosen: bytes, found: Mapping[bytes, Survivor]
+    ) -> str:
+        copyset_id = record.copyset_id
+        for store in found.keys() - {chosen}:
+            await self.order(copyset_id, store, WriteOffStep.ABANDON)
+        if record.abandoned and not record.lossless and found[chosen].term < record.term:
+            # Another history may have had a leader, and so new attachments, until just now.
+            await fence_users(self._replicator, [copyset_id], spares_waiting=True)
+        if not found[chosen].has_content:
+            address = self._state.chunkservers[chosen].admin_address
+            await self._gateway.join_copysets(address, chosen, [copyset_id], again=False)
+        await self.order(copyset_id, chosen, WriteOffStep.LEAD_ALONE)
+        return _ELECTING
+
+
+def _have_forked(found: Mapping[bytes, Survivor]) -> bool:
+    return any(each.contradicted for each in found.values())
+
+
+def _best(found: Mapping[bytes, Survivor]) -> bytes:
+    """Terms order the logs of one history. Of two histories, the longer one has more writes."""
+    if _have_forked(found):
+        return max(found, key=lambda store: (found[store].last_index, not found[store].damaged))
+    return max(found, key=lambda store: (found[store].last_term, found[store].last_index))

@@ -1,0 +1,153 @@
+"""The RPCs that give up replicas. Each asks metaserver/service/losses.py first (R21)."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Set
+from dataclasses import dataclass
+from typing import Any
+
+from curve_py.client.losses import loss_of
+from curve_py.errors import ConflictError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.types import uuid_text
+from metaserver.api.convert import request_id_of
+from metaserver.api.rpc import CLUSTER_ADMINS, Calls, rpc
+from metaserver.domain.health_view import StoreState
+from metaserver.domain.log_version import LOG_0_4
+from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
+from metaserver.features.chunkservers.convert import chunkserver_message, count_assigned
+from metaserver.features.replicas.commands import WriteOffMembers
+from metaserver.features.replicas.consent import fence_users, loss_message, submit_all
+from metaserver.features.replicas.write_offs import WriteOffs
+from metaserver.service.losses import Evidence, Standing
+
+
+@dataclass
+class LossCalls(Calls):
+    _write_offs: WriteOffs
+
+    @property
+    def _evidence(self) -> Evidence:
+        return Evidence.live(self._state, self._meta.health)
+
+    @rpc(CLUSTER_ADMINS)
+    async def AssessLoss(self, request: pb.AssessLossRequest, _: Any) -> pb.Loss:
+        state = await self._replicator.read_barrier()
+        lossy = set(await self._discarded_by(set(request.store_ids)))
+        if request.copyset_ids:
+            needed = self._needed(request.copyset_ids)
+            lossy |= set(needed) - self._lossless(needed)
+        return await loss_message(state, lossy)
+
+    @rpc(CLUSTER_ADMINS)
+    async def RemoveChunkserver(
+        self, request: pb.RemoveChunkserverRequest, _: Any
+    ) -> pb.Chunkserver:
+        state, health = await self._replicator.read_barrier(), self._meta.health
+        store_id = request.store_id
+        if request.lost:
+            health.check_heard([store_id])
+            if health.state_of(store_id) is StoreState.UP:
+                raise ConflictError(
+                    "The chunkserver is up, or was a moment ago: what it holds is not lost.",
+                    "Drain it, or stop it for good.",
+                )
+        if request.lost or not count_assigned(state)[store_id]:  # otherwise the command refuses
+            lossy = await self._discarded_by({store_id})
+            if lossy and not request.accept_loss:
+                raise loss_of(await loss_message(state, lossy)).refusal([uuid_text(store_id)])
+            await fence_users(self._replicator, lossy)
+        command = RemoveChunkserver(request_id_of(request.header), store_id, request.lost)
+        removed = await self._meta.change(command)
+        health.forget(store_id)
+        await self._go_on_without(store_id)
+        return chunkserver_message(health, removed, count_assigned(self._state)[store_id])
+
+    async def _discarded_by(self, store_ids: Set[bytes]) -> list[int]:
+        stores, health = self._state.chunkservers, self._meta.health
+        present = {each for each in store_ids if each in stores and not stores[each].is_removed}
+        if not present:
+            return []
+        evidence = Evidence.frozen(Tables.of(self._state), health)
+        lossy = await asyncio.to_thread(evidence.discarded_by, present)
+        copysets = evidence.tables.copysets
+        health.check_heard({store for each in lossy for store in copysets[each].replicas})
+        return lossy
+
+    async def _go_on_without(self, store_id: bytes) -> None:
+        """One of two replicas is no majority, but has every write. It needs no consent to go on."""
+        evidence = self._evidence
+        held = (each for each in self._state.copysets.values() if store_id in each.replicas)
+        stuck = [each.copyset_id for each in held if evidence.cannot_elect(each)]
+        commands = [WriteOffMembers(each, lossless=True) for each in self._lossless(stuck)]
+        await submit_all(self._replicator, commands)
+
+    @rpc(CLUSTER_ADMINS)
+    async def RecoverCopysets(
+        self, request: pb.RecoverCopysetsRequest, _: Any
+    ) -> pb.RecoverCopysetsResponse:
+        await self._replicator.read_barrier()
+        needed = self._needed(request.copyset_ids)
+        if request.accept_loss:
+            await self._begin(needed, request.keep_store_id)
+        evidence = self._evidence
+        return pb.RecoverCopysetsResponse(
+            copysets=[self._lost_majority(evidence, each) for each in needed]
+        )
+
+    async def _begin(self, needed: Collection[int], keep: bytes) -> None:
+        """A retry continues where the last try timed out."""
+        state, evidence, lossless = self._state, self._evidence, self._lossless(needed)
+        if keep and state.log_version < LOG_0_4:
+            raise ConflictError(
+                "This cluster cannot choose a replica yet.", "Run: curve feature enable"
+            )
+        kept = {each for each in needed if evidence.heard.report_of(keep, each)} - lossless
+        if keep and needed and not kept and keep not in evidence.reverted:
+            raise ConflictError(
+                "The chunkserver to keep has reported no replica of these copysets.",
+                "Start it, or name another one. See: curve copyset recover",
+            )
+        commands = [
+            WriteOffMembers(
+                each,
+                reverted=not any(
+                    state.chunkservers[store].is_removed
+                    for store in state.members_of(state.copysets[each])
+                ),
+                lossless=each in lossless,
+                keep=b"" if each in lossless else keep,
+            )
+            for each in needed
+            if each not in state.write_offs or state.write_offs[each].lossless
+        ]
+        await fence_users(self._replicator, [c.copyset_id for c in commands if not c.lossless])
+        await submit_all(self._replicator, commands)
+
+    def _needed(self, wanted: Collection[int]) -> list[int]:
+        chosen = set(wanted)
+        return [each for each in self._write_offs.needed() if not chosen or each in chosen]
+
+    def _lossless(self, copyset_ids: Collection[int]) -> set[int]:
+        """An older log cannot record that an order is no consent, so there each one must be."""
+        state, evidence = self._state, self._evidence
+        return {
+            each
+            for each in copyset_ids
+            if state.log_version >= LOG_0_4
+            and (each not in state.write_offs or state.write_offs[each].lossless)
+            and each not in evidence.contradicted
+            and evidence.has_all_writes(state.copysets[each])
+        }
+
+    def _lost_majority(self, evidence: Evidence, copyset_id: int) -> pb.LostMajority:
+        copyset = self._state.copysets[copyset_id]
+        return pb.LostMajority(
+            copyset_id=copyset_id,
+            lost_store_ids=sorted(evidence.members(copyset, Standing.GONE, Standing.DAMAGED)),
+            left_store_ids=self._write_offs.survivors(copyset_id),
+            under_way=copyset_id in self._state.write_offs,
+            waits_for=self._write_offs.waits.get(copyset_id, ""),
+        )

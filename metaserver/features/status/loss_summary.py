@@ -1,0 +1,43 @@
+"""Tells the health rules what metaserver/service/losses.py makes of the cluster."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Set
+
+from curve_py.proto import meta_pb2 as pb
+from metaserver.domain.state import MetaState
+from metaserver.domain.tables import Tables
+from metaserver.service.health import Health
+from metaserver.service.losses import Evidence, Standing
+
+
+async def summarize_losses(state: MetaState, health: Health) -> pb.LossSummary:
+    lossless = {each.copyset_id for each in state.write_offs.values() if each.lossless}
+    return await asyncio.to_thread(_summary, Evidence.frozen(Tables.of(state), health), lossless)
+
+
+def _summary(evidence: Evidence, lossless: Set[int]) -> pb.LossSummary:
+    """`lossless` are the write-offs without consent. Any thread."""
+    tables, summary = evidence.tables, pb.LossSummary()
+    explained = set(evidence.contradicted).union(*evidence.reverted.values())
+    counts: Counter[int] = Counter()
+    culprits: dict[int, set[bytes]] = {}
+    for copyset in evidence.stuck():
+        copyset_id = copyset.copyset_id
+        is_under_way = copyset_id in tables.write_offs and (
+            copyset_id not in lossless or not evidence.is_endangered(copyset)
+        )
+        if not is_under_way and copyset_id not in explained:
+            counts[copyset_id >> 32] += 1
+            lacking = evidence.members(copyset, Standing.GONE, Standing.DAMAGED, Standing.FILLING)
+            culprits.setdefault(copyset_id >> 32, set()).update(lacking)
+    for pool_id, count in counts.items():
+        summary.lost.add(pool_id=pool_id, copyset_count=count, store_ids=sorted(culprits[pool_id]))
+    irreplaceable = set[bytes]().union(*evidence.contradicted.values())
+    for copyset in tables.copysets.values():
+        if not (evidence.leader_of(copyset) or evidence.has_all_writes(copyset)):
+            irreplaceable |= evidence.members(copyset)
+    summary.irreplaceable_store_ids.extend(sorted(irreplaceable))
+    return summary

@@ -1,0 +1,152 @@
+"""The one rule for the question "does this discard acknowledged data?" (R21).
+
+An acknowledged write may be on no more than a majority of a copyset's voters. Going on without some
+replicas may therefore lose it exactly if those replicas are a majority. The removal of a lost
+chunkserver, the admission of a reverted one, a forced reconfiguration and `curve health` all ask
+here. Pure; with frozen tables and heartbeats, any thread may use it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Set
+from dataclasses import dataclass
+from enum import Enum, auto
+from functools import cached_property
+
+from curve_py.proto import common_pb2 as pb
+from metaserver.domain.health_view import StoreState
+from metaserver.domain.state import MetaState
+from metaserver.domain.tables import Tables
+from metaserver.features.pools.records import Copyset
+from metaserver.features.replicas.records import MoveStep
+from metaserver.service.health import Health, Heard
+
+FORCED_TERMS = 1 << 20  # a forced election raises the term by so much (native/raft/group.h)
+
+
+class Standing(Enum):
+    """What is known of a replica."""
+
+    WHOLE = auto()  # it has all that it has acknowledged
+    UNKNOWN = auto()  # its store is not up, or has not reported it yet
+    FILLING = auto()
+    DAMAGED = auto()  # it votes, but may have lost writes (R3, R19)
+    GONE = auto()  # its store was removed, or reverted to a time before the replica
+
+
+@dataclass(frozen=True)
+class Evidence:
+    """The tables and the chunkservers' reports at one moment."""
+
+    tables: Tables | MetaState
+    heard: Heard
+    reverted: Mapping[bytes, frozenset[int]]  # as in Health
+
+    @classmethod
+    def live(cls, state: MetaState, health: Health) -> Evidence:
+        """Good until the next await."""
+        return cls(state, health.live(), health.reverted)
+
+    @classmethod
+    def frozen(cls, tables: Tables, health: Health) -> Evidence:
+        return cls(tables, health.heard(), dict(health.reverted))
+
+    def standing(self, copyset: Copyset, store_id: bytes) -> Standing:
+        if self.tables.chunkservers[store_id].is_removed:
+            return Standing.GONE
+        report = self.heard.report_of(store_id, copyset.copyset_id)
+        if store_id in self.reverted or (report is not None and report.damaged):
+            return Standing.DAMAGED
+        if self.heard.state_of(store_id) is not StoreState.UP:
+            return Standing.UNKNOWN
+        if report is None:
+            was_formed = store_id not in self._unformed(copyset)
+            has_lost_it = was_formed and self.heard.heartbeats[store_id].report.reverted_at_ms
+            return Standing.GONE if has_lost_it else Standing.UNKNOWN
+        return Standing.FILLING if report.role == pb.REPLICA_ROLE_SYNCING else Standing.WHOLE
+
+    def members(self, copyset: Copyset, *standings: Standing) -> set[bytes]:
+        """All possible voters, or those with one of these standings."""
+        voters = set[bytes]().union(*self._electorates(copyset))
+        return {s for s in voters if not standings or self.standing(copyset, s) in standings}
+
+    def may_lose(self, copyset: Copyset, without: Set[bytes]) -> bool:
+        """Whether these replicas may be the only ones with an acknowledged write."""
+        return any(2 * len(without & each) > len(each) for each in self._electorates(copyset))
+
+    def is_endangered(self, copyset: Copyset) -> bool:
+        """Writes may be lost, even if every silent store returns."""
+        return self.may_lose(copyset, self.members(copyset, Standing.DAMAGED, Standing.GONE))
+
+    def has_all_writes(self, copyset: Copyset, without: Set[bytes] = frozenset()) -> bool:
+        """The other replicas that are whole and up are certain to have every acknowledged write."""
+        whole = self.members(copyset, Standing.WHOLE) - without
+        return not self.may_lose(copyset, self.members(copyset) - whole)
+
+    def discarded_by(self, store_ids: Set[bytes]) -> list[int]:
+        """The copysets that may lose acknowledged writes if these stores are given up."""
+        return [
+            copyset_id
+            for copyset_id, copyset in self.tables.copysets.items()
+            if self.depends_on(copyset, store_ids)
+        ]
+
+    def depends_on(self, copyset: Copyset, store_ids: Set[bytes]) -> bool:
+        if not store_ids.isdisjoint(self.contradicted.get(copyset.copyset_id, ())):
+            return True
+        if store_ids.isdisjoint(self.members(copyset)):
+            return False
+        is_led_by_another = self.leader_of(copyset) not in (None, *store_ids)
+        return not (is_led_by_another or self.has_all_writes(copyset, store_ids))
+
+    def leader_of(self, copyset: Copyset) -> bytes | None:
+        leader = self.heard.leader_of(copyset.copyset_id)
+        return leader[1] if leader and leader[1] not in self.reverted else None
+
+    def cannot_elect(self, copyset: Copyset) -> bool:
+        """Its replicas may never elect a leader by themselves, even if silent stores return."""
+        unable = self.members(copyset, Standing.DAMAGED, Standing.GONE)
+        if not self.members(copyset, Standing.UNKNOWN):  # no store could bring a leader back
+            unable |= self.members(copyset, Standing.FILLING)
+        if not self.members(copyset, Standing.GONE):
+            return self.is_endangered(copyset) or unable == self.members(copyset)
+        return any(2 * len(unable & each) >= len(each) for each in self._electorates(copyset))
+
+    def stuck(self) -> Iterator[Copyset]:
+        """The copysets that need a forced reconfiguration."""
+        certain = set(self.contradicted).union(*self.reverted.values())
+        for copyset_id, copyset in self.tables.copysets.items():
+            if copyset_id in certain or (
+                not self.leader_of(copyset) and self.cannot_elect(copyset)
+            ):
+                yield copyset
+
+    @cached_property
+    def contradicted(self) -> dict[int, set[bytes]]:
+        """By copyset: the stores that keep another history, which no operator has given up yet."""
+        found: dict[int, set[bytes]] = {}
+        for store_id, heartbeat in self.heard.heartbeats.items():
+            for copyset_id, report in heartbeat.replicas.items():
+                if report.contradicted and not self._is_given_up(store_id, report):
+                    found.setdefault(copyset_id, set()).add(store_id)
+        return found
+
+    def _is_given_up(self, store_id: bytes, report: pb.ReplicaReport) -> bool:
+        copyset = self.tables.copysets.get(report.copyset_id)
+        term, _ = self.heard.leaders.get(report.copyset_id, (0, b""))
+        return copyset is None or (
+            store_id not in copyset.replicas and term >= report.term + FORCED_TERMS
+        )
+
+    def _electorates(self, copyset: Copyset) -> Iterator[frozenset[bytes]]:
+        """During a move, only the copyset itself knows which of these are its voters."""
+        replicas = frozenset(copyset.replicas)
+        yield replicas
+        if move := self.tables.moves.get(copyset.copyset_id):
+            widest = replicas | {move.target} if move.listed else replicas
+            yield widest
+            if move.step is MoveStep.REMOVE:
+                yield widest - {move.source}
+
+    def _unformed(self, copyset: Copyset) -> tuple[bytes, ...]:
+        return self.tables.pools[copyset.copyset_id >> 32].unformed_for(copyset.copyset_id)

@@ -1,0 +1,82 @@
+"""The rule for losses (R21), and the forced reconfigurations that need no consent."""
+
+import itertools
+
+import pytest
+from harness.models.recovery import Setup
+
+from curve_py.proto import common_pb2 as pb
+from metaserver.domain.tables import Tables
+from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
+from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
+from metaserver.features.pools.records import Copyset
+from metaserver.features.replicas.commands import WriteOffMembers
+from metaserver.features.replicas.records import Move, MoveReason, MoveStep
+from metaserver.service.health import Health
+from metaserver.service.losses import Evidence
+
+COPYSET = 1 << 32
+STORES = [bytes([number + 1]) * 16 for number in range(5)]
+REPORTS = {
+    "w": {"role": pb.REPLICA_ROLE_CANDIDATE},
+    "l": {"role": pb.REPLICA_ROLE_LEADER},
+    "d": {"role": pb.REPLICA_ROLE_CANDIDATE, "damaged": True},
+    "c": {"role": pb.REPLICA_ROLE_FOLLOWER, "damaged": True, "contradicted": True},
+    "f": {"role": pb.REPLICA_ROLE_SYNCING},
+}
+
+
+def evidence_of(letters, move=None):
+    """One letter for each replica: whole, leader, damaged, contradicted, filling, silent, removed."""
+    health, stores = Health(lambda: 0.0), {}
+    for store_id, letter in zip(STORES, letters, strict=False):
+        life = ChunkserverLife.REMOVED if letter == "r" else ChunkserverLife.IN_SERVICE
+        stores[store_id] = Chunkserver(store_id, "", "", "", "", "", 0, 0, life)
+        if letter in REPORTS:
+            replica = pb.ReplicaReport(copyset_id=COPYSET, term=1, **REPORTS[letter])
+            health.record(store_id, 1, 0, pb.StoreReport(replicas=[replica]), 0, "")
+    copysets = {COPYSET: Copyset(COPYSET, tuple(stores), STORES[0], 1)}
+    return Evidence.frozen(Tables(stores, {}, copysets, {COPYSET: move} if move else {}), health)
+
+
+@pytest.mark.parametrize("count", range(1, 6))
+def test_a_removal_loses_data_if_some_majority_has_no_whole_replica(count):
+    for others in itertools.product("wdsr", repeat=count - 1):
+        letters = "s" + "".join(others)
+        may_lose = any("w" not in each for each in itertools.combinations(letters, count // 2 + 1))
+        assert bool(evidence_of(letters).discarded_by({STORES[0]})) == may_lose, letters
+
+
+def test_a_leader_has_every_write_but_those_of_another_history():
+    assert not evidence_of("slr").discarded_by({STORES[0]})
+    assert evidence_of("clw").discarded_by({STORES[0]})
+
+
+def test_a_replica_that_is_being_dropped_may_be_out_already():
+    drop = Move(1, COPYSET, STORES[1], b"", MoveReason.COUNT, "", 0, 0, MoveStep.REMOVE)
+    assert evidence_of("sw", drop).discarded_by({STORES[0]})
+
+
+def test_only_a_copyset_that_no_returning_store_can_help_is_stuck():
+    for letters in ("r", "d", "f", "rw", "dd", "rrw", "rdw", "ddw", "dds", "rfw", "clw"):
+        assert list(evidence_of(letters).stuck()), letters
+    for letters in ("s", "w", "sw", "dw", "ssw", "rsw", "dsw", "rww", "ffs", "rfs", "rrl"):
+        assert not list(evidence_of(letters).stuck()), letters
+
+
+async def test_a_write_off_without_consent_stops_before_it_loses_a_write(group, hurry):
+    setup = Setup(group, 5, 16, metaservers=1)
+    await setup.start()
+    try:
+        copyset = next(iter(setup.state.copysets.values()))
+        number, waits = copyset.copyset_id, setup.write_offs[0].waits
+        setup.world.dead.update(copyset.replicas[:2])
+        for store in copyset.replicas[:2]:
+            await setup.leader.submit(RemoveChunkserver(store, store, lost=True))
+        await setup.leader.submit(WriteOffMembers(number, lossless=True))
+        await setup.run_until(lambda: "--accept-loss" in waits.get(number, ""))
+        assert setup.world.groups[number].voters == set(copyset.replicas)
+        await setup.leader.submit(WriteOffMembers(number))
+        await setup.run_until(lambda: not setup.state.write_offs)
+    finally:
+        await setup.close()
