@@ -40,7 +40,8 @@ def test_one_server_is_shown_until_added_servers_have_cured_it(running):
 
     warning = (
         f"4 of 4 copysets have two or more replicas on one server ({here}), and depend on it. "
-        "Add a chunkserver on 2 more servers, then wait while the replicas move apart by themselves."
+        "Add a chunkserver on 2 more servers, then wait while the replicas move apart "
+        "by themselves."
     )
     text = " ".join(running.run("status", json=False).stdout.split())
     assert (

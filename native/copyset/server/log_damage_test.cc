@@ -315,6 +315,7 @@ TEST_F(EarlierState, IsFoundByWhoeverLeads) {
     put_back(i, before[i]);
     start_again(i);
     EXPECT_FALSE(servers[i]->status(false).wal_damaged);
+    admit(i);
     run_until([] {}, [&] { return in_step() && damaged(i) == 0; });
   }
   stop_server(2);
@@ -480,6 +481,7 @@ TEST_F(LostRemoval, ThatIsFoundBesideOtherDamageRemovesNoVoter) {
   start_again(2);
   ASSERT_NE(replica(), nullptr);
   EXPECT_TRUE(replica()->raft().damaged());
+  admit(2);
   run_until([] {}, [&] { return damaged(2) == 0 && in_step(); });
   EXPECT_TRUE(contents(2) == contents(0));
 }

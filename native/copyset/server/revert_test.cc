@@ -66,10 +66,6 @@ struct Revert : SimulatedSpine {
   int64_t count_of(int i, bool CopysetStatus::*flag) {
     return std::ranges::count(servers[i]->status(true).copysets, true, flag);
   }
-  void admit(int i) {
-    run_until([] {}, [&] { return witness(i).awaits_admission(); });
-    witness(i).admit();
-  }
   void order(int i, WriteOffStep step, Term term = 0) {
     for (uint32_t c = 0; c < kCopysets; ++c)
       servers[i]->write_off({base::copyset_id(kPool, c), step, {}, term});

@@ -42,6 +42,12 @@ struct SimulatedSpine : Spine {
   }
   io::Loop& loop_of(int i) override { return *loops[i]; }
   sim::Disk& disk_of(int i) { return *world->node(static_cast<uint32_t>(i)).disk; }
+  // What the metaservers do once a store has found that it lacks a mark (R21).
+  void admit(int i) {
+    replica::Witness& witness = servers[i]->replica().witness();
+    run_until([] {}, [&] { return witness.awaits_admission(); });
+    witness.admit();
+  }
   void TearDown() override {
     Spine::TearDown();
     for (auto& each : loops) each.reset();

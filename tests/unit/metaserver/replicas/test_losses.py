@@ -27,7 +27,7 @@ REPORTS = {
 
 
 def evidence_of(letters, move=None):
-    """One letter for each replica: whole, leader, damaged, contradicted, filling, silent, removed."""
+    """A letter per replica: whole, leader, damaged, contradicted, filling, silent, removed."""
     health, stores = Health(lambda: 0.0), {}
     for store_id, letter in zip(STORES, letters, strict=False):
         life = ChunkserverLife.REMOVED if letter == "r" else ChunkserverLife.IN_SERVICE
