@@ -112,6 +112,12 @@ class Evidence:
             return self.is_endangered(copyset) or unable == self.members(copyset)
         return any(2 * len(unable & each) >= len(each) for each in self._electorates(copyset))
 
+    def may_be_whole(self, copyset: Copyset) -> bool:
+        """A silent store may still bring every write back, so it is too early to accept a loss."""
+        return bool(self.members(copyset, Standing.UNKNOWN)) and not (
+            self.is_endangered(copyset) or copyset.copyset_id in self.contradicted
+        )
+
     def stuck(self) -> Iterator[Copyset]:
         """The copysets that need a forced reconfiguration."""
         certain = set(self.contradicted).union(*self.reverted.values())

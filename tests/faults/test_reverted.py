@@ -39,7 +39,7 @@ class Machines(RunningCluster):
 
 @pytest.fixture(scope="module")
 def machines(module_directory):
-    made = Machines(module_directory("cluster"), "128MiB")
+    made = Machines(module_directory("cluster"), "128MiB", copysets=8)
     try:
         made.start()
         yield made

@@ -127,8 +127,13 @@ class LossCalls(Calls):
         await submit_all(self._replicator, commands)
 
     def _needed(self, wanted: Collection[int]) -> list[int]:
-        chosen = set(wanted)
-        return [each for each in self._write_offs.needed() if not chosen or each in chosen]
+        state, evidence, chosen = self._state, self._evidence, set(wanted)
+        return [
+            each
+            for each in self._write_offs.needed()
+            if (not chosen or each in chosen)
+            and (each in state.write_offs or not evidence.may_be_whole(state.copysets[each]))
+        ]
 
     def _lossless(self, copyset_ids: Collection[int]) -> set[int]:
         """An older log cannot record that an order is no consent, so there each one must be."""

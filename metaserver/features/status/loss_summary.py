@@ -29,7 +29,9 @@ def _summary(evidence: Evidence, lossless: Set[int]) -> pb.LossSummary:
         is_under_way = copyset_id in tables.write_offs and (
             copyset_id not in lossless or not evidence.is_endangered(copyset)
         )
-        if not is_under_way and copyset_id not in explained:
+        # The finding about a silent store comes first, because the recovery needs its answer.
+        is_explained = copyset_id in explained or evidence.members(copyset, Standing.UNKNOWN)
+        if not (is_under_way or is_explained):
             counts[copyset_id >> 32] += 1
             lacking = evidence.members(copyset, Standing.GONE, Standing.DAMAGED, Standing.FILLING)
             culprits.setdefault(copyset_id >> 32, set()).update(lacking)

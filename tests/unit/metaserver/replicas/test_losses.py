@@ -64,6 +64,12 @@ def test_only_a_copyset_that_no_returning_store_can_help_is_stuck():
         assert not list(evidence_of(letters).stuck()), letters
 
 
+def test_no_loss_is_accepted_while_a_silent_store_may_have_every_write():
+    for letters, expected in {"rs": True, "rw": False, "rrs": False, "cws": False}.items():
+        evidence = evidence_of(letters)
+        assert evidence.may_be_whole(evidence.tables.copysets[COPYSET]) == expected, letters
+
+
 async def test_a_write_off_without_consent_stops_before_it_loses_a_write(group, hurry):
     setup = Setup(group, 5, 16, metaservers=1)
     await setup.start()
