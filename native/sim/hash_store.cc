@@ -104,7 +104,6 @@ Outcome HashStore::open() {
   wal_ = std::move(*wal);
   raft::HostOptions host = cluster_.plan.server.raft;
   host.fresh = fresh;
-  host.supervised = false;
   replica_ = std::make_unique<replica::Replica>(loop_, pool_, *wal_, *this, identity_, host);
   auto report = replica_->recover(blobs, cut_position_);
   if (!report) return report.error();
@@ -160,6 +159,7 @@ void HashStore::accepted(io::Stream* stream) {
 
 void HashStore::tick() {
   loop_.arm(&timer_, loop_.now_ns() + kMillisecond + loop_.random_u64() % (20 * kMillisecond));
+  replica_->witness().admit();  // as the metaservers would, since only one disk is harmed (R21)
   if (cluster_.load) propose_some();
   if (cluster_.load) transfer_some();
   for (const auto& [group, leader] : syncing_) request_sync(group, leader);
