@@ -230,8 +230,8 @@ class FaultFs(Operations):
 
     def statfs(self, path: str) -> dict[str, int]:
         found = os.statvfs(self.root + path)
-        names = ("f_bsize", "f_frsize", "f_blocks", "f_bfree", "f_bavail", "f_files", "f_namemax")
-        return {name: getattr(found, name) for name in names}
+        names = ("bsize", "frsize", "blocks", "bfree", "bavail", "files", "ffree", "namemax")
+        return {f"f_{name}": getattr(found, f"f_{name}") for name in names}
 
 
 def serve_control(path: str, disk: Disk) -> None:

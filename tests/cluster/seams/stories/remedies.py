@@ -69,6 +69,8 @@ class Operator:
                 return self._has_tried_all_before(finding, remedy)
             case "decision" if remedy.steps[0].action == "delete_data":
                 return self._has_tried_all_before(finding, remedy)
+            case "decision" if _deletes_snapshot(remedy.steps[0]):
+                return True  # the step checks that its loss was accepted
             case "decision":  # which of two histories to keep; the first will do
                 return any("--accept-loss" in step.argv for step in remedy.steps)
         return False
@@ -93,10 +95,14 @@ def _key(finding: Finding, remedy: Remedy) -> tuple[object, ...]:
     )
 
 
+def _deletes_snapshot(step: RemedyStep) -> bool:
+    return step.argv[1:3] == ("snapshot", "delete")
+
+
 @action("run")
 def _run(world: World, step: RemedyStep) -> None:
     losses = world.part(Losses)
-    if step.argv[1:3] == ("snapshot", "delete"):
+    if _deletes_snapshot(step):
         (snapshot,) = (each for each in world.snapshots if each.name in step.argv)
         losses.check_damaged(world, snapshot)
         world.snapshots.remove(snapshot)
