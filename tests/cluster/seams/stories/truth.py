@@ -133,10 +133,12 @@ class Truth:
                 "copysets_degraded": working < max(wanted, majority),
             }[code]
 
-        least, most = (
-            sum(counts(each, is_missing) for each in self.copysets[pool_name])
-            for is_missing in (self.servers.is_out, self.is_doubtful)
-        )
+        members, least, most = self.servers.members(), 0, 0
+        for listed in self.copysets[pool_name]:
+            # A removed store stays listed after a forced reconfiguration has taken its vote.
+            possible = listed, [each for each in listed if each in members]
+            least += all(counts(voters, self.servers.is_out) for voters in possible)
+            most += any(counts(voters, self.is_doubtful) for voters in possible)
         return range(least, most + 1)
 
 
