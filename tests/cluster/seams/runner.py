@@ -69,9 +69,9 @@ def _steps(seed, rounds):
     yield from (delete_everything, *registry.CLEAN_UPS, space_comes_back)
 
 
-def take(step, world):
+def take(step, world, seconds=STEP_SECONDS_MAX):
     before = signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"{step.__name__} hangs"))
-    signal.alarm(STEP_SECONDS_MAX)
+    signal.alarm(seconds)
     try:
         fault, world.next_fault = world.next_fault, None
         with ThreadPoolExecutor(1) as thread:

@@ -46,7 +46,7 @@ VERBS = (
 )
 VERB_COUNT = 5  # before the disks are copied for a revert, and again after that
 TRUTH_SECONDS = 75  # health has 30 s to name a fault, and the machine may be busy
-REMEDY_SECONDS = 200
+REMEDY_SECONDS = 300  # two dead disks need a dozen commands
 
 
 class Story:
@@ -73,7 +73,7 @@ class Story:
             owner = getattr(step, "__self__", self)
             self.note(f"{number:2} {step.__name__} {'' if owner is self else owner}", "")
             self.world.random.seed(f"{self.seed} {number}")
-            runner.take(step, self.world)
+            runner.take(step, self.world, REMEDY_SECONDS + TRUTH_SECONDS)
 
     def _steps(self) -> Iterator[Callable[[World], None]]:
         faults = self.plot.faults
