@@ -3,9 +3,9 @@
 A metaserver cannot return empty under its id (R1). The founding record therefore maps the id that
 the chart gives a metaserver to that of its successor, which the Pod's start script reads.
 
-Invariants: nothing changes unless every Raft group has a majority without the node. Two replicas
-come to share a node only with consent. Every step can be repeated. Blocks, and raises CurveError
-and the Kubernetes client's errors.
+Invariants: nothing changes if the node may have the only copy of a write, or if the metaservers
+have no majority without it. Two replicas come to share a node only with consent. Every step can be
+repeated. Blocks, and raises CurveError and the Kubernetes client's errors.
 """
 
 from __future__ import annotations

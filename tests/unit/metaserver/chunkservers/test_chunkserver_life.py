@@ -146,6 +146,11 @@ def shorten_silence(monkeypatch, seconds):
     monkeypatch.setattr("metaserver.service.instances._TICK_SECONDS", 0.2 * seconds)
 
 
+def removal_of(store_id):
+    """With so short a silence, the other stores may count as down too, so this needs consent."""
+    return pb.RemoveChunkserverRequest(store_id=store_id, lost=True, accept_loss=True)
+
+
 async def stopped_store(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Any:
     """One of a cluster in order; half a second later it counts as down."""
     shorten_silence(monkeypatch, 0.5)
@@ -221,7 +226,7 @@ async def test_a_stall_of_the_leader_is_no_silence_of_a_store(cluster, monkeypat
             zone="default",
             server="server-0",
         ),
-        "RemoveChunkserver": pb.RemoveChunkserverRequest(store_id=store_id, lost=True),
+        "RemoveChunkserver": removal_of(store_id),
         "Heartbeat": pb.HeartbeatRequest(cluster_id=CLUSTER, store_id=store_id, incarnation=0),
     }[method]
     await cluster.stop(cluster.stores[0])
@@ -274,6 +279,5 @@ async def test_a_lost_chunkserver_is_removed_by_a_leader_that_has_not_heard_it(
     store = await stopped_store(cluster, monkeypatch)
     await asyncio.sleep(0.6)
     cluster.group.elect(cluster.group.nodes[1])
-    request = pb.RemoveChunkserverRequest(store_id=store.store_id, lost=True)
-    removed = await cluster.call("RemoveChunkserver", request)
+    removed = await cluster.call("RemoveChunkserver", removal_of(store.store_id))
     assert removed.life == pb.CHUNKSERVER_LIFE_REMOVED

@@ -1,16 +1,13 @@
-"""The rule for losses (R21), and the forced reconfigurations that need no consent."""
+"""The rule for losses (R21)."""
 
 import itertools
 
 import pytest
-from harness.models.recovery import Setup
 
 from curve_py.proto import common_pb2 as pb
 from metaserver.domain.tables import Tables
-from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.pools.records import Copyset
-from metaserver.features.replicas.commands import WriteOffMembers
 from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 from metaserver.service.health import Health
 from metaserver.service.losses import Evidence
@@ -68,21 +65,3 @@ def test_no_loss_is_accepted_while_a_silent_store_may_have_every_write():
     for letters, expected in {"rs": True, "rw": False, "rrs": False, "cws": False}.items():
         evidence = evidence_of(letters)
         assert evidence.may_be_whole(evidence.tables.copysets[COPYSET]) == expected, letters
-
-
-async def test_a_write_off_without_consent_stops_before_it_loses_a_write(group, hurry):
-    setup = Setup(group, 5, 16, metaservers=1)
-    await setup.start()
-    try:
-        copyset = next(iter(setup.state.copysets.values()))
-        number, waits = copyset.copyset_id, setup.write_offs[0].waits
-        setup.world.dead.update(copyset.replicas[:2])
-        for store in copyset.replicas[:2]:
-            await setup.leader.submit(RemoveChunkserver(store, store, lost=True))
-        await setup.leader.submit(WriteOffMembers(number, lossless=True))
-        await setup.run_until(lambda: "--accept-loss" in waits.get(number, ""))
-        assert setup.world.groups[number].voters == set(copyset.replicas)
-        await setup.leader.submit(WriteOffMembers(number))
-        await setup.run_until(lambda: not setup.state.write_offs)
-    finally:
-        await setup.close()

@@ -148,3 +148,14 @@ async def test_who_was_out_before_does_not_stay_in_the_table(
     await setup.leader.submit(WriteOffMembers(copyset_id))
     await setup.run_until(lambda: not {*setup.state.copysets[copyset_id].replicas} & {*others})
     assert world.groups[copyset_id].voters >= {*setup.state.copysets[copyset_id].replicas}
+
+
+async def test_a_write_off_without_consent_stops_before_it_loses_a_write(setup: Setup) -> None:
+    copyset = next(iter(setup.state.copysets.values()))
+    number, waits = copyset.copyset_id, setup.write_offs[0].waits
+    await lose(setup, *copyset.replicas[:2])
+    await setup.leader.submit(WriteOffMembers(number, lossless=True))
+    await setup.run_until(lambda: "--accept-loss" in waits.get(number, ""))
+    assert setup.world.groups[number].voters == set(copyset.replicas)
+    await setup.leader.submit(WriteOffMembers(number))
+    await setup.run_until(lambda: not setup.state.write_offs)
