@@ -67,7 +67,7 @@ class Truth:
                 _names(f, machine) for f in report.findings
             ):
                 yield f"no finding names {machine.name}"
-        if has_leader:
+        if has_leader and not is_blind:
             yield from self._omissions(report)
 
     def _unheard(self, report: HealthReport) -> Iterator[str]:
@@ -108,23 +108,29 @@ class Truth:
         return self.servers.is_out(machine) or Defect.REVERTED in machine.defects
 
     @functools.cached_property
-    def copysets(self) -> dict[str, list[list[Machine]]]:
-        """The servers of each copyset, by pool."""
-        listed = self.world.client.copysets()
-        return {
-            pool.name: [
-                [self.servers[replica.data_address] for replica in each.replicas]
-                for each in listed
-                if each.name.startswith(f"{pool.id}.")
-            ]
-            for pool in self.world.pools
-        }
+    def copysets(self) -> dict[str, list[list[set[Machine]]]]:
+        """The possible sets of voters of each copyset, by pool.
+
+        A copyset also lists stores that may have no vote: a removed one, and the ends of a move.
+        """
+        client, servers = self.world.client, self.servers
+        members, moves = set(servers.members()), client.tasks().running
+        pool_names = {pool.id: pool.name for pool in self.world.pools}
+        found: dict[str, list[list[set[Machine]]]] = {name: [] for name in pool_names.values()}
+        for copyset in client.copysets():
+            listed = {servers[each.data_address] for each in copyset.replicas}
+            possible = [listed, listed & members]
+            for move in (each for each in moves if each.copyset == copyset.name):
+                ends = filter(None, (move.source_address, move.target_address))
+                possible += [listed - {servers[each]} for each in ends]
+            found[pool_names[copyset.copyset_id >> 32]].append(possible)
+        return found
 
     def copyset_counts(self, code: str, pool_name: str) -> range:
         """How many copysets of the pool the finding may count."""
         wanted = next(each.replica_count for each in self.world.pools if each.name == pool_name)
 
-        def counts(replicas: list[Machine], is_missing: Callable[[Machine], bool]) -> bool:
+        def counts(replicas: set[Machine], is_missing: Callable[[Machine], bool]) -> bool:
             working = sum(not is_missing(each) for each in replicas)
             majority = len(replicas) // 2 + 1
             return {
@@ -133,10 +139,8 @@ class Truth:
                 "copysets_degraded": working < max(wanted, majority),
             }[code]
 
-        members, least, most = self.servers.members(), 0, 0
-        for listed in self.copysets[pool_name]:
-            # A removed store stays listed after a forced reconfiguration has taken its vote.
-            possible = listed, [each for each in listed if each in members]
+        least, most = 0, 0
+        for possible in self.copysets[pool_name]:
             least += all(counts(voters, self.servers.is_out) for voters in possible)
             most += any(counts(voters, self.is_doubtful) for voters in possible)
         return range(least, most + 1)
@@ -237,8 +241,8 @@ def _has_the_right_count(truth: Truth, finding: Finding) -> bool:
 @claim("copysets_lost")
 def _lost_disks_had_a_majority(truth: Truth, finding: Finding) -> bool:
     lost_count = sum(
-        2 * sum(Defect.DATA_GONE in each.defects for each in replicas) >= len(replicas)
-        for replicas in truth.copysets[finding.subject]
+        any(2 * sum(Defect.DATA_GONE in m.defects for m in each) >= len(each) for each in possible)
+        for possible in truth.copysets[finding.subject]
     )
     return _copyset_count(finding) <= lost_count
 
