@@ -30,6 +30,7 @@ class Action(StrEnum):
     DELETE_DATA = "delete_data"
     RESCUE_METASERVER = "rescue_metaserver"
     RESTORE_METADATA = "restore_metadata"
+    REATTACH = "reattach"
     WAIT = "wait"
     INVESTIGATE = "investigate"
 
@@ -57,6 +58,10 @@ ACTIONS: dict[Action, tuple[str, str]] = {
     Action.RESTORE_METADATA: (
         "restore the metadata {}",
         "Restore a backup of the metadata onto empty metaservers.",
+    ),
+    Action.REATTACH: (
+        "attach {} again",
+        "Detach the volume or snapshot by force, which fails its requests, and attach it again.",
     ),
     Action.WAIT: ("wait {}", "The cluster does the rest, once the other findings are resolved."),
     Action.INVESTIGATE: ("{}", "A person must look, decide or act, as `text` says."),

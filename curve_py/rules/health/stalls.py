@@ -32,6 +32,11 @@ def stall_findings(status: pb.ClusterStatus) -> Iterator[Finding]:
         cause, remedies = _suspicion(
             each.stall, stores.get(each.stall.store_id), has_outage=has_outage
         )
+        # A client never goes back to a lower term. If it has met reverted stores, it may know a
+        # higher one than their current disks have.
+        is_led = not has_outage and status.copysets_with_leader == status.copysets_total
+        if is_led and each.stall.suspect == pb.STALL_SUSPECT_NO_LEADER:
+            remedies.append(otherwise(step(Action.REATTACH, "the volume", each.volume_name)))
         yield finding(
             "io_hangs" if seconds >= HUNG_REQUEST_SECONDS else "io_slow",
             each.volume_name,

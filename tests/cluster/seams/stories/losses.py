@@ -56,7 +56,6 @@ class Losses:
         record = user.record
         user.start()  # an idle one
         user.stop()
-        user.check()
         assert not user.lacked_space or world.part(Fillers).existed, f"{record.name} lacked space"
         if record in self.accepted or self.is_metadata_restored:
             assert user.error, f"the old attachment of {record.name} is not fenced"
@@ -64,6 +63,4 @@ class Losses:
                 user.handle.read(0, 4096)
         else:
             assert not user.error, f"the I/O of {record.name} has failed: {user.error!r}"
-        user.handle.close()
-        if user.unanswered and world.read(record.name) == user.unanswered:
-            record.change(user.unanswered)
+        user.close(world)

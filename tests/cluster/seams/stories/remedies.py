@@ -13,6 +13,7 @@ from collections.abc import Callable
 from cluster.seams.stories.faults import Fillers
 from cluster.seams.stories.losses import Losses
 from cluster.seams.stories.machines import METASERVER, Defect
+from cluster.seams.stories.users import User, Users
 from cluster.seams.verbs import volumes
 from cluster.seams.world import World
 
@@ -169,6 +170,19 @@ def _delete_data(world: World, step: RemedyStep) -> None:
     fillers = world.part(Fillers)
     while fillers:
         world.delete(fillers.pop())
+
+
+@action("reattach")
+def _reattach(world: World, step: RemedyStep) -> None:
+    """Only a revert excuses a client that does not find its way by itself."""
+    is_excused = any(Defect.REVERTED in each.past_defects for each in world.servers.members())
+    assert is_excused, f"the client of {step.subject} finds no leader, although there is one"
+    users = world.part(Users)
+    (user,) = (each for each in users if each.record.name == step.subject)
+    world.end_attachment(user.handle)
+    user.stop()
+    user.close(world)
+    users[users.index(user)] = User(world, user.record)
 
 
 @action("rescue_metaserver")

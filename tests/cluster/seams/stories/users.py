@@ -46,6 +46,12 @@ class User:
     def stop(self) -> None:
         self._stopping.set()
         eventually(lambda: not self._thread.is_alive(), f"I/O to {self.record.name}", seconds=90)
+        self.check()
+
+    def close(self, world: World) -> None:
+        self.handle.close()
+        if self.unanswered and world.read(self.record.name) == self.unanswered:
+            self.record.change(self.unanswered)
 
     def check(self) -> None:
         """Wrong bytes are never allowed. The story judges errors when it knows what was lost."""
