@@ -19,6 +19,7 @@ class Losses:
     def __init__(self) -> None:
         self.accepted: set[Volume | Snapshot] = set()
         self.is_metadata_restored = False  # which ends all attachments, but loses no data
+        self.unwitnessed_count = 0  # of reverted stores that may have reached no metaserver
 
     def accept(self, world: World, answer: dict[str, Any]) -> None:
         """Takes the output of a command with `--accept-loss`."""
@@ -54,6 +55,8 @@ class Losses:
 
     def _end(self, world: World, user: User) -> None:
         record = user.record
+        pool = getattr(record, "volume", record).pool
+        is_exposed = 2 * self.unwitnessed_count > pool.replica_count
         user.start()  # an idle one
         user.stop()
         assert not user.lacked_space or world.part(Fillers).existed, f"{record.name} lacked space"
@@ -61,6 +64,9 @@ class Losses:
             assert user.error, f"the old attachment of {record.name} is not fenced"
             with pytest.raises(FencedError):
                 user.handle.read(0, 4096)
+        elif isinstance(user.error, FencedError) and is_exposed:
+            # They serve until a witness is heard, and refuse an epoch that is newer than they are.
+            world.note(f"a reverted majority without a witness has fenced {record.name}")
         else:
             assert not user.error, f"the I/O of {record.name} has failed: {user.error!r}"
         user.close(world)

@@ -144,6 +144,9 @@ class Story:
             stoppable = [each for each in running if Defect.DISK_HANGS not in each.defects]
             servers.switch_off(*stoppable)
             names.update(each.name for each in stoppable)
+        if any(each.is_stopped or each.past_defects for each in servers.members(METASERVER)):
+            stores = servers.members(CHUNKSERVER)
+            world.part(Losses).unwitnessed_count = sum(Defect.REVERTED in m.defects for m in stores)
         for name in world.random.sample(sorted(names), len(names)):
             time.sleep(world.random.choice((0, 0, 1, 4)))
             self.note(name)
