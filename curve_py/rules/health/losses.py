@@ -38,7 +38,7 @@ _RECOVER = run("copyset recover --accept-loss")
 
 
 def loss_findings(survey: Survey) -> Iterator[Finding]:
-    yield from (_majority_reverted(each) for each in survey.stores if each.endangered_count)
+    yield from (_majority_reverted(each, survey) for each in survey.stores if each.endangered_count)
     for store in survey.stores_up:
         yield from _lost_writes(store, survey.now_ms)
     lost = {each.pool_id: each for each in survey.status.losses.lost}
@@ -88,16 +88,19 @@ def _without_leader(pool: pb.Pool, count: int, survey: Survey) -> Finding:
     )
 
 
-def _majority_reverted(chunkserver: pb.Chunkserver) -> Finding:
+def _majority_reverted(chunkserver: pb.Chunkserver, survey: Survey) -> Finding:
     subject = store_id(chunkserver)
+    # Old disks that have run together hold marks of each other. A current disk lacks such a mark,
+    # and would count as reverted too if it met one of them.
+    held = [store_id(each) for each in survey.stores if each.endangered_count]
     return about(
         chunkserver,
         "majority_reverted",
         f"{_REVERTED}. It does not serve, because {chunkserver.endangered_count} of its copysets "
         "may have no other replica with all acknowledged writes",
         do(
-            step(Action.PUT_BACK_DISK, "the chunkserver", subject),
-            step(Action.START, "it", subject),
+            *(step(Action.PUT_BACK_DISK, "every chunkserver with this finding", s) for s in held),
+            *(step(Action.START, "them", each) for each in held),
         ),
         if_lost(
             [subject],
