@@ -72,6 +72,7 @@ class AdminServicer(ChunkserverAdminServicer):
         self, request: pb.FormCopysetsRequest, _: Any
     ) -> pb.FormCopysetsResponse:
         self._check(request.header, request.store_id)
+        self._check_admitted()
         for genesis in request.copysets:
             voters = list(genesis.voters)
             if self._store.native.store_id not in voters or len(set(voters)) != len(voters):
@@ -215,6 +216,7 @@ class AdminServicer(ChunkserverAdminServicer):
         self, request: pb.JoinCopysetsRequest, _: Any
     ) -> pb.JoinCopysetsResponse:
         self._check(request.header, request.store_id)
+        self._check_admitted()
         if 0 in request.copyset_ids:
             raise InvalidError("No copyset has the id 0.")
         done = await self._store.join_copysets(list(request.copyset_ids), request.again)
@@ -395,6 +397,11 @@ class AdminServicer(ChunkserverAdminServicer):
             raise ConflictError(
                 f"This is store {uuid_text(mine)}, not {uuid_text(store_id) or 'none'}."
             )
+
+    def _check_admitted(self) -> None:
+        """R21: a new replica would make promises that the store's current disk does not have."""
+        if self._store.native.awaits_admission():
+            raise UnavailableError("The store is in an earlier state, and takes no new replica.")
 
     def _outcome(self, done: CopysetsDone) -> pb.CopysetOutcome:
         outcome = pb.CopysetOutcome(

@@ -315,7 +315,7 @@ TEST_F(EarlierState, IsFoundByWhoeverLeads) {
     put_back(i, before[i]);
     start_again(i);
     EXPECT_FALSE(servers[i]->status(false).wal_damaged);
-    admit(i);
+    if (i == 1) admit(i);  // the first store was reverted before its peers had a newer mark
     run_until([] {}, [&] { return in_step() && damaged(i) == 0; });
   }
   stop_server(2);
