@@ -281,6 +281,10 @@ class Health:
             version,
             scrub_findings,
         )
+        if before is not None and replicas is not before.replicas:
+            for copyset_id in before.replicas.keys() - replicas.keys():  # as after a revert
+                if self._leaders.get(copyset_id, (0, b""))[1] == store_id:
+                    del self._leaders[copyset_id]
         for replica in report.replicas:
             if replica.role == pb.REPLICA_ROLE_LEADER:
                 self.note_leader(replica.copyset_id, replica.term, store_id)

@@ -65,3 +65,11 @@ def test_no_loss_is_accepted_while_a_silent_store_may_have_every_write():
     for letters, expected in {"rs": True, "rw": False, "rrs": False, "cws": False}.items():
         evidence = evidence_of(letters)
         assert evidence.may_be_whole(evidence.tables.copysets[COPYSET]) == expected, letters
+
+
+def test_a_store_that_has_lost_a_replica_no_longer_leads_it():
+    health, led = Health(lambda: 0.0), pb.ReplicaReport(copyset_id=COPYSET, **REPORTS["l"])
+    health.record(STORES[0], 1, 0, pb.StoreReport(replicas=[led]), 0, "")
+    assert health.leader_of(COPYSET)
+    health.record(STORES[0], 2, 0, pb.StoreReport(), 0, "")
+    assert not health.leader_of(COPYSET)
