@@ -218,6 +218,7 @@ def assemble(
         Silences(replicator, health).note,
         marks.commit,
         *recovery.all(),
+        write_offs.begin_lossless,
         write_offs.carry_on,
         pools.keep_growing,
         shares.supervise,

@@ -112,6 +112,10 @@ class Evidence:
             return self.is_endangered(copyset) or unable == self.members(copyset)
         return any(2 * len(unable & each) >= len(each) for each in self._electorates(copyset))
 
+    def can_go_on(self, copyset: Copyset) -> bool:
+        """A forced reconfiguration would lose nothing, as when one of two replicas is left."""
+        return copyset.copyset_id not in self.contradicted and self.has_all_writes(copyset)
+
     def may_be_whole(self, copyset: Copyset) -> bool:
         """A silent store may still bring every write back, so it is too early to accept a loss."""
         return bool(self.members(copyset, Standing.UNKNOWN)) and not (

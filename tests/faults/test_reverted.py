@@ -169,6 +169,22 @@ def test_two_that_went_on_before_any_witness_yield_to_the_intact_replica(machine
     assert machines.curve("volume", "check", "forked")["differences"] == []
 
 
+def test_a_pool_of_two_goes_on_by_itself_if_a_revert_takes_a_replica_away(machines, cluster):
+    name = machines.description.chunkservers[0].name
+    snapshot_with_witness(machines, cluster, [name])
+    cluster.create_pool("pair", copyset_count=4, replica_count=2)
+    cluster.volumes().create("paired", 512 * MIB, pool="pair", stripe_count=32)
+    offsets = range(0, 512 * MIB, 16 * MIB)
+    with cluster.volumes().open("paired") as volume:
+        for offset in offsets:
+            volume.write(offset, NEW)
+        machines.caught_up()
+        machines.revert(name)
+        machines.launch(name)
+        await_health(cluster)
+        assert {volume.read(offset, 4096) for offset in offsets} == {NEW}
+
+
 @pytest.mark.parametrize("keeps_third", [False, True])
 def test_a_returning_metaserver_leaves_the_choice_to_the_operator(machines, cluster, keeps_third):
     *reverted, third = (each.name for each in machines.description.metaservers)

@@ -62,7 +62,7 @@ def run(
             while left and time.monotonic() < deadline:
                 step("copysets", begun - len(left), begun)
                 time.sleep(_LOOK_SECONDS)
-                left = cluster.recover_copysets(wanted)
+                left = cluster.recover_copysets(named)
             if begun:
                 step("copysets", begun - len(left), begun)
         addresses = {c.store_id: c.data_address for c in cluster.chunkservers()}

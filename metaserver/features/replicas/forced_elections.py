@@ -88,7 +88,10 @@ class ForcedElections:
             if self._health.leader_of(copyset_id) is None:
                 self._leaderless_since[copyset_id] = since
             is_late = time.monotonic() > since + _ELECTION_SECONDS
-            return await self._elect(record, found, must_choose or is_late or bool(record.term))
+            voters = (found.get(store) for store in state.copysets[copyset_id].replicas)
+            lacks_a_vote = any(each and each.why and not each.term for each in voters)  # no replica
+            alone = must_choose or is_late or lacks_a_vote or bool(record.term)
+            return await self._elect(record, found, alone)
         except UnreachableError as error:
             return str(error)
 

@@ -62,7 +62,6 @@ class LossCalls(Calls):
         command = RemoveChunkserver(request_id_of(request.header), store_id, request.lost)
         removed = await self._meta.change(command)
         health.forget(store_id)
-        await self._go_on_without(store_id)
         return chunkserver_message(health, removed, count_assigned(self._state)[store_id])
 
     async def _discarded_by(self, store_ids: Set[bytes]) -> list[int]:
@@ -75,14 +74,6 @@ class LossCalls(Calls):
         copysets = evidence.tables.copysets
         health.check_heard({store for each in lossy for store in copysets[each].replicas})
         return lossy
-
-    async def _go_on_without(self, store_id: bytes) -> None:
-        """One of two replicas is no majority, but has every write. It needs no consent to go on."""
-        evidence = self._evidence
-        held = (each for each in self._state.copysets.values() if store_id in each.replicas)
-        stuck = [each.copyset_id for each in held if evidence.cannot_elect(each)]
-        commands = [WriteOffMembers(each, lossless=True) for each in self._lossless(stuck)]
-        await submit_all(self._replicator, commands)
 
     @rpc(CLUSTER_ADMINS)
     async def RecoverCopysets(
@@ -143,8 +134,7 @@ class LossCalls(Calls):
             for each in copyset_ids
             if state.log_version >= LOG_0_4
             and (each not in state.write_offs or state.write_offs[each].lossless)
-            and each not in evidence.contradicted
-            and evidence.has_all_writes(state.copysets[each])
+            and evidence.can_go_on(state.copysets[each])
         }
 
     def _lost_majority(self, evidence: Evidence, copyset_id: int) -> pb.LostMajority:

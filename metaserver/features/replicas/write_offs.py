@@ -11,22 +11,26 @@ import asyncio
 import logging
 
 from metaserver.domain.fencing import in_parts
+from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError, WriteOffStep
 from metaserver.domain.reach import fenced_copysets
 from metaserver.domain.state import MetaState
-from metaserver.features.replicas.commands import EndWriteOff
+from metaserver.domain.tables import Tables
+from metaserver.features.replicas.commands import EndWriteOff, WriteOffMembers
+from metaserver.features.replicas.consent import submit_all
 from metaserver.features.replicas.forced_elections import ForcedElections
 from metaserver.features.replicas.lost_layers import LostLayers
 from metaserver.features.volumes.records import Volume
 from metaserver.service.health import Health
 from metaserver.service.losses import Evidence
-from metaserver.service.passes import for_each
+from metaserver.service.passes import Pace, for_each, repeat
 from metaserver.service.replicator import Replicator
 
 _log = logging.getLogger(__name__)
 
 _VOLUMES_AT_ONCE = 32
 _TELL_SECONDS = 2.0
+_LOOK_SECONDS, _LOOK_SECONDS_PER_COPYSET = 1.5, 0.0005
 
 
 class WriteOffs:
@@ -66,6 +70,35 @@ class WriteOffs:
     def survivors(self, copyset_id: int) -> list[bytes]:
         members = self._state.members_of(self._state.copysets[copyset_id])
         return [store for store in members if not self._state.chunkservers[store].is_removed]
+
+    async def begin_lossless(self) -> None:
+        """Writes off the stuck copysets that lose nothing by it, and so need no consent (R21).
+
+        A copyset must be stuck in two passes, because one report may be older than its replica.
+        """
+        before: set[int] = set()
+
+        async def one_pass() -> Pace:
+            nonlocal before
+            found = await self._find_lossless() - self._state.write_offs.keys()
+            due, before = found & before, found
+            commands = [WriteOffMembers(each, reverted=True, lossless=True) for each in due]
+            await submit_all(self._replicator, commands, "The other replicas have every write.")
+            return Pace(_LOOK_SECONDS + _LOOK_SECONDS_PER_COPYSET * len(self._state.copysets))
+
+        await repeat(one_pass)
+
+    async def _find_lossless(self) -> set[int]:
+        state, heartbeats = self._state, self._health.live().heartbeats.values()
+        may_lack_replicas = any(each.is_removed for each in state.chunkservers.values()) or any(
+            each.report.reverted_at_ms for each in heartbeats
+        )
+        if state.log_version < LOG_0_4 or not may_lack_replicas:
+            return set()
+        evidence = Evidence.frozen(Tables.of(state), self._health)
+        return await asyncio.to_thread(
+            lambda: {each.copyset_id for each in evidence.stuck() if evidence.can_go_on(each)}
+        )
 
     async def carry_on(self) -> None:
         self._told.clear()

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Set
 
 from curve_py.proto import meta_pb2 as pb
+from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
 from metaserver.service.health import Health
@@ -14,21 +15,20 @@ from metaserver.service.losses import Evidence, Standing
 
 
 async def summarize_losses(state: MetaState, health: Health) -> pb.LossSummary:
-    lossless = {each.copyset_id for each in state.write_offs.values() if each.lossless}
-    return await asyncio.to_thread(_summary, Evidence.frozen(Tables.of(state), health), lossless)
+    consented = {each.copyset_id for each in state.write_offs.values() if not each.lossless}
+    evidence = Evidence.frozen(Tables.of(state), health)
+    return await asyncio.to_thread(_summary, evidence, consented, state.log_version >= LOG_0_4)
 
 
-def _summary(evidence: Evidence, lossless: Set[int]) -> pb.LossSummary:
-    """`lossless` are the write-offs without consent. Any thread."""
+def _summary(evidence: Evidence, consented: Set[int], is_automatic: bool) -> pb.LossSummary:
+    """With `is_automatic`, the leader itself recovers the copysets that lose nothing."""
     tables, summary = evidence.tables, pb.LossSummary()
     explained = set(evidence.contradicted).union(*evidence.reverted.values())
     counts: Counter[int] = Counter()
     culprits: dict[int, set[bytes]] = {}
     for copyset in evidence.stuck():
         copyset_id = copyset.copyset_id
-        is_under_way = copyset_id in tables.write_offs and (
-            copyset_id not in lossless or not evidence.is_endangered(copyset)
-        )
+        is_under_way = copyset_id in consented or (is_automatic and evidence.can_go_on(copyset))
         # The finding about a silent store comes first, because the recovery needs its answer.
         is_explained = copyset_id in explained or evidence.members(copyset, Standing.UNKNOWN)
         if not (is_under_way or is_explained):

@@ -20,6 +20,8 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.proto import meta_pb2 as pb
+from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
+from metaserver.domain.ports import UnreachableError
 
 
 async def test_a_store_of_another_cluster_is_not_registered(
@@ -281,3 +283,17 @@ async def test_a_lost_chunkserver_is_removed_by_a_leader_that_has_not_heard_it(
     cluster.group.elect(cluster.group.nodes[1])
     removed = await cluster.call("RemoveChunkserver", removal_of(store.store_id))
     assert removed.life == pb.CHUNKSERVER_LIFE_REMOVED
+
+
+async def test_a_store_that_awaits_admission_takes_no_replica(cluster, monkeypatch):
+    await cluster.ready()
+    store = cluster.stores[0]
+    listed = await cluster.call("ListChunkservers", pb.ListChunkserversRequest())
+    (address,) = (c.admin_address for c in listed.chunkservers if c.store_id == store.store_id)
+    monkeypatch.setattr(store, "admit", lambda: None, raising=False)
+    monkeypatch.setattr(store, "awaits_admission", lambda: True)
+    async with contextlib.AsyncExitStack() as stack:
+        gateway = GrpcChunkserverGateway(cluster.client.credential)
+        stack.push_async_callback(gateway.close)
+        with pytest.raises(UnreachableError, match="takes no new replica"):
+            await gateway.join_copysets(address, store.store_id, [9 << 32], again=False)
