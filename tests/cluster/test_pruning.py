@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import itertools
 
 import pytest
 from harness.cluster import RunningCluster
@@ -92,6 +91,15 @@ def test_health_warns_of_full_records_and_deletions_give_all_their_space_back(si
     def codes():
         return {each.code for each in cluster.health().findings if "checkpoint" in each.code}
 
+    def take(count):
+        for _ in range(count):
+            taken.extend(snapshots.create(f"{names[len(taken) % 20]}@more{len(taken)}"))
+
+    def fill():
+        with pytest.raises(NoSpaceError):
+            take(1000)
+        return codes()
+
     with site.connect() as cluster:
         volumes, snapshots = cluster.volumes(), cluster.snapshots()
         names, taken = [f"v{i}" for i in range(20)], []
@@ -100,12 +108,13 @@ def test_health_warns_of_full_records_and_deletions_give_all_their_space_back(si
         volumes.create("db", GIB)
         with volumes.open("db") as db:
             assert not codes()
-            for number in range(12):
+            # A cut in the log reserves more than it will take, so groups stay far from the limit.
+            for number in range(9):
                 taken += snapshots.create([f"{name}@{number}" for name in names])
-            eventually(codes, holds=lambda seen: seen == {"checkpoint_nearly_full"})
-            with pytest.raises(NoSpaceError):
-                taken.extend(snapshots.create(f"v0@more{n}")[0] for n in itertools.count())
-            eventually(codes, holds=lambda seen: seen == {"checkpoint_full"})
+            while not (seen := codes()):
+                take(10)
+            assert seen == {"checkpoint_nearly_full"}
+            eventually(fill, holds=lambda seen: seen == {"checkpoint_full"})
             db.write(0, DATA)
 
         for name in names:
