@@ -75,6 +75,7 @@ void Witness::check(const Mark& seen, const std::string& observer) {
 // has committed since the revert. No comparison of logs would show that.
 void Witness::distrust(CopysetId id, const Mark& seen) {
   raft::Group& raft = replica_.find(id)->raft();
+  if (log_is_corrupt_) return raft.distrust(replica_.loop_.now_ns());
   const auto at_start = last_at_start_.find(id);
   const bool has_gone_on = seen.run != replica_.self_.run && at_start != last_at_start_.end() &&
                            raft.commit() > at_start->second;
@@ -103,6 +104,7 @@ void Witness::after_ready() {
 
 // A corrupt log may have lost its end too. That is no news if every replica is damaged anyway.
 void Witness::found_corruption() {
+  log_is_corrupt_ = true;
   if (!all_damaged(replica_)) return;
   history_.begin_era(0, replica_.loop_.wall_ns());
   log_new_history();
@@ -263,7 +265,7 @@ bool Witness::missed_a_run(const Peer& peer, const Mark& seen) const {
 // The peer knows a past that this store lacks, this store has gone on without the peer, and the
 // other voters are a majority.
 bool Witness::is_rival(const StoreId& store, const Mark& seen) {
-  if (supervised_ || !lacks(seen) || all_damaged(replica_) ||
+  if (supervised_ || log_is_corrupt_ || !lacks(seen) || all_damaged(replica_) ||
       CURVE_MUTANT("r21_rival_ends_the_majority"))
     return false;
   const Peer& peer = peers_[store];

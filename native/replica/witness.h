@@ -99,6 +99,7 @@ class Witness {
   uint64_t promised_sequence_ = 0, promised_ns_ = 0;
   std::map<CopysetId, Index> last_at_start_;
   std::set<CopysetId> merely_behind_;
+  bool log_is_corrupt_ = false;  // that explains a lacking mark without a second history
   bool run_logged_ = false, found_revert_ = false, awaits_admission_ = false, waits_ = false;
   io::Timer tick_timer_, wait_timer_;
 };
