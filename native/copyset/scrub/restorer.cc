@@ -52,7 +52,7 @@ bool Restorer::change_is_coming(Copyset& copyset, const ChunkKey& chunk, uint16_
     const replica::Entry* entry = store_.replica.entry_at(*copyset.group, index);
     if (!entry) return true;
     if (entry->type != raft::EntryType::kData) continue;
-    if (is_deletion(command_type(entry->head))) return true;
+    if (const auto type = command_type(entry->head); type && is_deletion(*type)) return true;
     const auto range = decode_range(entry->head);
     if (range && range->changes(chunk) && range->mask_in(block) != 0) return true;
   }

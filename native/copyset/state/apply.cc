@@ -171,7 +171,7 @@ void raise_fences(Fences& fences, std::span<const std::byte> head) {
       const FenceCommand& fence = change->command;
       fences.raise(fence.volume, fence.floor, fence.ceiling, change->revoked);
     }
-  } else if (const auto change = is_deletion(type) ? decode_ids(head) : std::nullopt) {
+  } else if (const auto change = type && is_deletion(*type) ? decode_ids(head) : std::nullopt) {
     for (const VolumeId id : change->dead) fences.retire(id, change->command.version, true);
   }
 }

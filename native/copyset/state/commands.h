@@ -158,7 +158,7 @@ inline bool needs_pruning(CommandType type) { return type >= CommandType::kEnrol
 inline bool needs_layers(CommandType type) {
   return type >= CommandType::kLayerWrite && !needs_pruning(type);
 }
-inline bool is_deletion(std::optional<CommandType> type) {
+inline bool is_deletion(CommandType type) {
   return type == CommandType::kDeleteVolume || type == CommandType::kRetire ||
          type == CommandType::kSweep;
 }
