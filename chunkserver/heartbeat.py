@@ -211,6 +211,7 @@ class Heartbeats:
 
     async def _register(self, seconds: float, *, reverted: bool = False) -> None:
         self._registration.reverted = reverted
+        self._registration.went_on = reverted and self._store.native.went_on()
         self._registration.version = VERSION
         status = self._store.native.look()
         self._registration.features.CopyFrom(store_features(status.summary()))

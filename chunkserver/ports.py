@@ -230,6 +230,10 @@ class NativeStore(Protocol):
         """After `start`: whether the store was reverted, and is silent until `admit` (R21)."""
         ...
 
+    def went_on(self) -> bool:
+        """Whether it may have served clients before it found that it was reverted."""
+        ...
+
     def admit(self) -> None: ...
 
     def exchange_marks(self, seen: bytes) -> bytes:

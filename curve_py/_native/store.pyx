@@ -195,6 +195,7 @@ cdef extern from "native/copyset/store_node.h" namespace "curve::copyset" nogil:
         void set_access(const AccessRules& rules)
         Refusals refusals()
         cbool awaits_admission()
+        cbool went_on()
         void admit()
         Mark exchange_marks(const Mark&)
         void set_peer(const StoreId& store, const string& address)
@@ -591,6 +592,13 @@ cdef class StoreServer:
         with nogil:
             awaits = node.awaits_admission()
         return bool(awaits)
+
+    def went_on(self):
+        cdef StoreNode* node = self._open()
+        cdef cbool did
+        with nogil:
+            did = node.went_on()
+        return bool(did)
 
     def admit(self):
         self._open().admit()

@@ -388,7 +388,7 @@ class PoolCondition(_message.Message):
     def __init__(self, pool_id: _Optional[int] = ..., copysets_degraded: _Optional[int] = ..., copysets_at_risk: _Optional[int] = ..., copysets_without_leader: _Optional[int] = ...) -> None: ...
 
 class Chunkserver(_message.Message):
-    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings", "io_path", "features", "disk_class", "maintenance_until_ms", "reverted_at_ms", "contradicted_count", "endangered_count", "memory", "scrub_delay", "unfitness", "growth_obstacle", "shared_disk", "disk_fault", "copy_on_write_path")
+    __slots__ = ("store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "registered_at_ms", "state", "heartbeat_age_ms", "usage", "replica_count", "leader_count", "incarnation", "pid", "hostname", "life", "assigned_count", "failure", "version", "damaged_count", "scrub_findings", "io_path", "features", "disk_class", "maintenance_until_ms", "reverted_at_ms", "contradicted_count", "endangered_count", "memory", "scrub_delay", "unfitness", "growth_obstacle", "shared_disk", "disk_fault", "copy_on_write_path", "went_on")
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
     DATA_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ADMIN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
@@ -425,6 +425,7 @@ class Chunkserver(_message.Message):
     SHARED_DISK_FIELD_NUMBER: _ClassVar[int]
     DISK_FAULT_FIELD_NUMBER: _ClassVar[int]
     COPY_ON_WRITE_PATH_FIELD_NUMBER: _ClassVar[int]
+    WENT_ON_FIELD_NUMBER: _ClassVar[int]
     store_id: bytes
     data_address: str
     admin_address: str
@@ -461,7 +462,8 @@ class Chunkserver(_message.Message):
     shared_disk: str
     disk_fault: _common_pb2.DiskFault
     copy_on_write_path: str
-    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ..., reverted_at_ms: _Optional[int] = ..., contradicted_count: _Optional[int] = ..., endangered_count: _Optional[int] = ..., memory: _Optional[_Union[_common_pb2.StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[_common_pb2.ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[_common_pb2.Unfitness, _Mapping]] = ..., growth_obstacle: _Optional[str] = ..., shared_disk: _Optional[str] = ..., disk_fault: _Optional[_Union[_common_pb2.DiskFault, _Mapping]] = ..., copy_on_write_path: _Optional[str] = ...) -> None: ...
+    went_on: bool
+    def __init__(self, store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., registered_at_ms: _Optional[int] = ..., state: _Optional[_Union[ChunkserverState, str]] = ..., heartbeat_age_ms: _Optional[int] = ..., usage: _Optional[_Union[_common_pb2.StoreUsage, _Mapping]] = ..., replica_count: _Optional[int] = ..., leader_count: _Optional[int] = ..., incarnation: _Optional[int] = ..., pid: _Optional[int] = ..., hostname: _Optional[str] = ..., life: _Optional[_Union[ChunkserverLife, str]] = ..., assigned_count: _Optional[int] = ..., failure: _Optional[str] = ..., version: _Optional[str] = ..., damaged_count: _Optional[int] = ..., scrub_findings: _Optional[_Union[ScrubFindings, _Mapping]] = ..., io_path: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., maintenance_until_ms: _Optional[int] = ..., reverted_at_ms: _Optional[int] = ..., contradicted_count: _Optional[int] = ..., endangered_count: _Optional[int] = ..., memory: _Optional[_Union[_common_pb2.StoreMemory, _Mapping]] = ..., scrub_delay: _Optional[_Union[_common_pb2.ScrubDelay, _Mapping]] = ..., unfitness: _Optional[_Union[_common_pb2.Unfitness, _Mapping]] = ..., growth_obstacle: _Optional[str] = ..., shared_disk: _Optional[str] = ..., disk_fault: _Optional[_Union[_common_pb2.DiskFault, _Mapping]] = ..., copy_on_write_path: _Optional[str] = ..., went_on: _Optional[bool] = ...) -> None: ...
 
 class Servers(_message.Message):
     __slots__ = ("store_ids", "metaservers")
@@ -552,7 +554,7 @@ class RemoveChunkserverRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_id: _Optional[bytes] = ..., lost: _Optional[bool] = ..., accept_loss: _Optional[bool] = ...) -> None: ...
 
 class RegisterChunkserverRequest(_message.Message):
-    __slots__ = ("header", "cluster_id", "store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "version", "features", "disk_class", "copyset_ids", "reverted", "metadata_progress", "shared_disk")
+    __slots__ = ("header", "cluster_id", "store_id", "data_address", "admin_address", "http_address", "zone", "server", "capacity_bytes", "version", "features", "disk_class", "copyset_ids", "reverted", "metadata_progress", "shared_disk", "went_on")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     STORE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -569,6 +571,7 @@ class RegisterChunkserverRequest(_message.Message):
     REVERTED_FIELD_NUMBER: _ClassVar[int]
     METADATA_PROGRESS_FIELD_NUMBER: _ClassVar[int]
     SHARED_DISK_FIELD_NUMBER: _ClassVar[int]
+    WENT_ON_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     cluster_id: bytes
     store_id: bytes
@@ -585,7 +588,8 @@ class RegisterChunkserverRequest(_message.Message):
     reverted: bool
     metadata_progress: bytes
     shared_disk: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., version: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., reverted: _Optional[bool] = ..., metadata_progress: _Optional[bytes] = ..., shared_disk: _Optional[str] = ...) -> None: ...
+    went_on: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., cluster_id: _Optional[bytes] = ..., store_id: _Optional[bytes] = ..., data_address: _Optional[str] = ..., admin_address: _Optional[str] = ..., http_address: _Optional[str] = ..., zone: _Optional[str] = ..., server: _Optional[str] = ..., capacity_bytes: _Optional[int] = ..., version: _Optional[str] = ..., features: _Optional[_Union[_common_pb2.StoreFeatures, _Mapping]] = ..., disk_class: _Optional[str] = ..., copyset_ids: _Optional[_Iterable[int]] = ..., reverted: _Optional[bool] = ..., metadata_progress: _Optional[bytes] = ..., shared_disk: _Optional[str] = ..., went_on: _Optional[bool] = ...) -> None: ...
 
 class RegisterChunkserverResponse(_message.Message):
     __slots__ = ("chunkserver", "mark")

@@ -217,6 +217,8 @@ class Health:
         # Stores that have registered in an earlier state and sent no heartbeat since, each with the
         # copysets for whose sake it may not start (StoreMarks).
         self.reverted: dict[bytes, frozenset[int]] = {}
+        # Of those copysets, the ones whose users were fenced because the store had gone on.
+        self.went_on: dict[bytes, frozenset[int]] = {}
         self.stalls = Stalls(now)
         self.lagging: frozenset[tuple[bytes, int]] = frozenset()  # set by LagWatch
         self.sync_orders = SyncOrders()
@@ -238,6 +240,7 @@ class Health:
         self.deleted_in_reach.clear()
         self.disk_classes.clear()
         self.reverted.clear()
+        self.went_on.clear()
         self._since = self._now()
 
     def record(
@@ -268,6 +271,7 @@ class Health:
         if not was_heard:
             self._unanswered.pop(store_id, None)
         self.reverted.pop(store_id, None)
+        self.went_on.pop(store_id, None)
         self._disk_faults.pop(store_id, None)
         self._heartbeats[store_id] = Heartbeat(
             self._now(),
@@ -379,6 +383,7 @@ class Health:
         self._heartbeats.pop(store_id, None)
         self._disk_faults.pop(store_id, None)
         self.reverted.pop(store_id, None)
+        self.went_on.pop(store_id, None)
 
     def heartbeat(self, store_id: bytes) -> Heartbeat | None:
         return self._heartbeats.get(store_id)

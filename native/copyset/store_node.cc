@@ -129,6 +129,13 @@ bool StoreNode::awaits_admission() {
   return awaits;
 }
 
+bool StoreNode::went_on() {
+  bool did = false;
+  if (state_->stopped || !state_->thread->running()) return did;
+  state_->thread->call_and_wait([&] { did = state_->server->replica().witness().went_on(); });
+  return did;
+}
+
 void StoreNode::admit() {
   state_->thread->call([this] { state_->server->replica().witness().admit(); });
 }

@@ -64,8 +64,9 @@ class StoreNode {
   void set_access(const wire::AccessRules& rules);
   wire::Refusals refusals();  // blocks briefly
   // R19, as in replica::Witness. exchange_marks() checks what the metaservers remember, and returns
-  // the mark that may replace it. The first two calls are for the time after start().
+  // the mark that may replace it. The first three calls are for the time after start().
   bool awaits_admission();  // blocks briefly, like exchange_marks()
+  bool went_on();           // likewise
   void admit();
   replica::Mark exchange_marks(const replica::Mark& seen);
   void set_peer(const StoreId& store, const std::string& address);

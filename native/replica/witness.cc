@@ -77,14 +77,15 @@ void Witness::distrust(CopysetId id, const Mark& seen) {
   raft::Group& raft = replica_.find(id)->raft();
   if (log_is_corrupt_) return raft.distrust(replica_.loop_.now_ns());
   const auto at_start = last_at_start_.find(id);
-  const bool has_gone_on = seen.run != replica_.self_.run && at_start != last_at_start_.end() &&
-                           raft.commit() > at_start->second;
+  const bool has_gone_on = at_start != last_at_start_.end() && raft.commit() > at_start->second;
+  const bool has_resumed = seen.run == replica_.self_.run;  // from a snapshot with the memory
+  went_on_ |= has_gone_on || has_resumed;
   const bool may_have_forked =
       any_voter(id, [&](const Peer& peer) { return missed_a_run(peer, seen); });
   if ((!raft.damaged() && !may_have_forked) || CURVE_MUTANT("r19_forked_pages_are_trusted"))
     merely_behind_.insert(id);
   raft.distrust(replica_.loop_.now_ns());
-  if (supervised_ && has_gone_on && has_unheard_voter(id) &&
+  if (supervised_ && has_gone_on && !has_resumed && has_unheard_voter(id) &&
       !CURVE_MUTANT("r19_fork_goes_unnoticed"))
     raft.contradict("it went on from an earlier state while a voter was away",
                     replica_.loop_.now_ns());

@@ -36,6 +36,9 @@ class Witness {
   // operator can therefore still put its current disk back.
   bool awaits_admission() const { return awaits_admission_; }
   void admit();
+  // A replica committed entries in this run before the revert was found, so clients may have been
+  // served from the earlier state.
+  bool went_on() const { return went_on_; }
   // A working majority has another history than this store, which is silent for that reason.
   bool is_rejected() const;
   // The replica's only damage is the revert, so what it has applied is part of its group's history.
@@ -100,6 +103,7 @@ class Witness {
   std::map<CopysetId, Index> last_at_start_;
   std::set<CopysetId> merely_behind_;
   bool log_is_corrupt_ = false;  // that explains a lacking mark without a second history
+  bool went_on_ = false;
   bool run_logged_ = false, found_revert_ = false, awaits_admission_ = false, waits_ = false;
   io::Timer tick_timer_, wait_timer_;
 };

@@ -1,5 +1,6 @@
 """Servers that come back from an old copy of their disk (R19)."""
 
+import contextlib
 import re
 import shutil
 import subprocess
@@ -25,16 +26,19 @@ class Machines(RunningCluster):
         self.stop(*names)
         for name in names:
             disk = self.local.directory.data_dir(name)
+            shutil.rmtree(f"{disk}.old", ignore_errors=True)
             subprocess.run(["cp", "-a", "--sparse=always", disk, f"{disk}.old"], check=True)
         self.start()
         self.caught_up()
 
     def revert(self, *names):
+        """A second call puts the current disks back."""
         self.stop(*names)
         for name in names:
             disk = self.local.directory.data_dir(name)
-            shutil.rmtree(disk)
+            shutil.move(disk, f"{disk}.swapped")
             shutil.move(f"{disk}.old", disk)
+            shutil.move(f"{disk}.swapped", f"{disk}.old")
 
 
 @pytest.fixture(scope="module")
@@ -167,6 +171,36 @@ def test_two_that_went_on_before_any_witness_yield_to_the_intact_replica(machine
     assert read(cluster, "forked") == read(cluster, "forked@s") == NEW
     await_health(cluster)
     assert machines.curve("volume", "check", "forked")["differences"] == []
+
+
+@pytest.mark.parametrize("goes_on", [False, True])
+def test_the_current_disks_return_and_only_misled_clients_are_fenced(machines, cluster, goes_on):
+    names = [each.name for each in machines.description.chunkservers]
+    metaservers = [each.name for each in machines.description.metaservers]
+    name = cluster.volumes().create(f"misled{goes_on:d}", 64 * MIB).name
+    with cluster.volumes().open(name) as volume:
+        volume.write(0, OLD)
+        snapshot_with_witness(machines, cluster, names)
+        volume.write(0, NEW)
+        machines.revert(*names)
+        if goes_on:
+            machines.stop(*metaservers)
+        machines.launch(*names)
+        if goes_on:
+            await_election(machines, names[0])
+            machines.launch(*metaservers)
+
+        def held():
+            found = (each for each in cluster.health().findings if each.code == "majority_reverted")
+            return [each for each in found if ("were ended" in each.message) == goes_on]
+
+        eventually(held, "all three wait", holds=lambda found: len(found) == 3)
+        machines.revert(*names)
+        machines.launch(*names)
+        await_health(cluster)
+        with pytest.raises(FencedError) if goes_on else contextlib.nullcontext():
+            assert volume.read(0, 4096) == NEW
+    assert read(cluster, name) == NEW
 
 
 def test_a_pool_of_two_goes_on_by_itself_if_a_revert_takes_a_replica_away(machines, cluster):

@@ -34,6 +34,10 @@ from curve_py.rules.health.wording import (
 from curve_py.types import uuid_text
 
 _REVERTED = "came back in an earlier state, as from an old disk snapshot"
+_WENT_ON = (
+    ". It served from that state before the revert was noticed, so the attachments of its volumes "
+    "were ended. Its current disk lacks what they wrote meanwhile"
+)
 _RECOVER = run("copyset recover --accept-loss")
 
 
@@ -97,7 +101,8 @@ def _majority_reverted(chunkserver: pb.Chunkserver, survey: Survey) -> Finding:
         chunkserver,
         "majority_reverted",
         f"{_REVERTED}. It does not serve, because {chunkserver.endangered_count} of its copysets "
-        "may have no other replica with all acknowledged writes",
+        "may have no other replica with all acknowledged writes"
+        + (_WENT_ON if chunkserver.went_on else ""),
         do(
             *(step(Action.PUT_BACK_DISK, "every chunkserver with this finding", s) for s in held),
             *(step(Action.START, "them", each) for each in held),

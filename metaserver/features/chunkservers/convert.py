@@ -52,6 +52,7 @@ def chunkserver_message(
         maintenance_until_ms=chunkserver.maintenance_until_ms,
         shared_disk=chunkserver.shared_disk,
         endangered_count=len(health.reverted.get(chunkserver.store_id, ())),
+        went_on=chunkserver.store_id in health.went_on,
     )
     heartbeat = health.heartbeat(chunkserver.store_id)
     if heartbeat is not None:

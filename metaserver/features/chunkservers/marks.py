@@ -14,6 +14,7 @@ from curve_py.proto.meta_pb2 import HeartbeatRequest
 from metaserver.domain.cluster import has_guards
 from metaserver.features.chunkservers.commands.lives import NoteMarks
 from metaserver.features.chunkservers.records import StoreMark
+from metaserver.features.replicas.consent import fence_users
 from metaserver.service.health import Health
 from metaserver.service.losses import Evidence
 from metaserver.service.passes import every
@@ -69,7 +70,7 @@ class StoreMarks:
 
         await every(COMMIT_SECONDS, one_pass)
 
-    def admit_reverted(self, store_id: bytes) -> None:
+    async def admit_reverted(self, store_id: bytes, *, went_on: bool) -> None:
         """Raises ConflictError if the store must wait, or UnavailableError if that is unknown."""
         state = self._replicator.state
         self._health.reverted.setdefault(store_id, frozenset())
@@ -78,6 +79,8 @@ class StoreMarks:
         endangered = frozenset(each.copyset_id for each in copysets if evidence.is_endangered(each))
         self._health.reverted[store_id] = endangered
         if waiting := endangered - {i for i, each in state.write_offs.items() if not each.lossless}:
+            if went_on:
+                await self._fence_misled_users(store_id, waiting)
             raise ConflictError(
                 f"The store is in an earlier state, and {len(waiting)} of its copysets may have no "
                 "other replica with all acknowledged writes.",
@@ -87,3 +90,11 @@ class StoreMarks:
         self._health.reverted[store_id] = frozenset()
         peers = {peer for copyset in copysets for peer in copyset.replicas}
         self._health.check_heard(peers - self._health.reverted.keys())
+
+    async def _fence_misled_users(self, store_id: bytes, copyset_ids: frozenset[int]) -> None:
+        """They may have read old data, and written what the current disks lack. They must not carry
+        on with either history, and no command is involved if the current disks are put back.
+        """
+        if new := copyset_ids - self._health.went_on.get(store_id, frozenset()):
+            await fence_users(self._replicator, new, spares_waiting=True)
+            self._health.went_on[store_id] = copyset_ids

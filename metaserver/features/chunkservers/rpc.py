@@ -101,7 +101,7 @@ class ChunkserverCalls(Calls):
         chunkserver = await self._register(offered)
         await hear_disk_class(self._meta, request.store_id, request.disk_class)
         if request.reverted:
-            self._marks.admit_reverted(request.store_id)
+            await self._marks.admit_reverted(request.store_id, went_on=request.went_on)
         return pb.RegisterChunkserverResponse(
             chunkserver=chunkserver_message(self._meta.health, chunkserver, 0),
             mark=self._marks.mark_of(request.store_id),

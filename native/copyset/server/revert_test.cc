@@ -110,6 +110,7 @@ TEST_F(Revert, ThePeerThatKnowsIsHeardBeforeTheElection) {
   wait(kSecond);
   start(2);
   expect_rebuilt();
+  EXPECT_FALSE(witness(0).went_on());
 }
 
 TEST_F(Revert, TheMetaserversMarkCountsAcrossRestartsAndOnlyOnce) {
@@ -220,6 +221,7 @@ TEST_F(Revert, AMajorityGoesOnOnlyByOrder) {
   start_servers();
   wait(5 * kSecond);  // the metaservers come late
   for (int i : {0, 1, 2}) witness(i).check(marks[i], "test");
+  for (int i : {0, 1, 2}) EXPECT_TRUE(witness(i).went_on());
   for (int i : {0, 1, 2}) admit(i);
   wait(10 * kSecond);
   EXPECT_EQ(leaders(), 0u);

@@ -244,6 +244,9 @@ class FakeStore:
 
     def set_access(self, *rules: Any) -> None: ...
 
+    def went_on(self) -> bool:
+        return False
+
     def awaits_admission(self) -> bool:
         return False
 
