@@ -9,7 +9,7 @@ server"). Pure, any thread.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto import common_pb2
@@ -20,6 +20,7 @@ LAG_ENTRIES_MAX = 1024  # a follower under load is always behind by the writes i
 
 Server = bytes | str  # a chunkserver's store id, or a metaserver's gRPC address
 
+_NEEDS_OF_ALL = (pb.STOP_NEED_ALL, pb.STOP_NEED_NONE)
 _OUT = "is down"  # its group works without it already
 _SILENT = "is down or cut off"  # it may still serve its group
 _BEHIND = "is catching up"
@@ -43,9 +44,13 @@ def check_stop(
     need: pb.StopNeed,
     stopping: Set[Server],
     leaving: Set[Server] = frozenset(),
+    earlier: Evidence | None = None,
 ) -> None:
     """Raises ConflictError unless the cluster can spare `stopping`, which are in one failure
     domain. The servers in `leaving` look well, but may stop at any moment.
+
+    A copyset looks unwell for a heartbeat while its leader or its voters change, and in a busy
+    cluster some copyset always does. It also passes by the reports of the `earlier` look.
     """
     away = dict.fromkeys(leaving, "is being stopped")
     for store_id, store in evidence.stores.items():
@@ -57,11 +62,24 @@ def check_stop(
                     "When the work there is done, run: "
                     f"curve chunkserver maintenance off {store_id.hex()[:8]}",
                 )
+    passed: set[int] = set()
+    if earlier:
+        before = replace(evidence, reports=earlier.reports, voters=earlier.voters)
+        passed = {each for each, voters in before.voters if _is_judged(need, stopping, voters)}
+        passed -= {each for each, _ in _refusals(before, need, stopping, away)}
+    for copyset_id, refusal in _refusals(evidence, need, stopping, away):
+        if copyset_id not in passed:
+            raise refusal
+
+
+def _refusals(
+    evidence: Evidence, need: pb.StopNeed, stopping: Set[Server], away: Mapping[Server, str]
+) -> Iterator[tuple[int, ConflictError]]:
     for copyset_id, seen in _groups(evidence, need, stopping):
         others = {each: away.get(each, why) for each, why in seen.items() if each not in stopping}
         own = {why for each, why in seen.items() if each in stopping}
         if own != {_OUT} and not _suffices(need, len(seen), list(others.values()), own):
-            raise _refusal(evidence, need, copyset_id, len(seen), others)
+            yield copyset_id, _refusal(evidence, need, copyset_id, len(seen), others)
 
 
 def stragglers(evidence: Evidence) -> set[Server]:
@@ -92,18 +110,21 @@ def _groups(
     evidence: Evidence, need: pb.StopNeed, stopping: Set[Server]
 ) -> Iterator[tuple[int, dict[Server, str]]]:
     """The groups to judge, each with the trouble of each member. The metaservers are group 0."""
-    needs_all = need in (pb.STOP_NEED_ALL, pb.STOP_NEED_NONE)
-    if needs_all or not stopping.isdisjoint(evidence.nodes):
+    if need in _NEEDS_OF_ALL or not stopping.isdisjoint(evidence.nodes):
         yield 0, {address: _node_trouble(evidence, address) for address in evidence.nodes}
     up = {i for i, store in evidence.stores.items() if store.state == pb.CHUNKSERVER_STATE_UP}
     for copyset_id, voters in evidence.voters:
-        if (needs_all and not stopping) or not stopping.isdisjoint(voters):
+        if _is_judged(need, stopping, voters):
             reports = {i: evidence.reports.get(i, {}).get(copyset_id) for i in voters if i in up}
             leading = (
                 r for r in reports.values() if r and r.role == common_pb2.REPLICA_ROLE_LEADER
             )
             led = max(leading, key=lambda report: report.term, default=None)
             yield copyset_id, {i: _trouble(evidence, i, reports.get(i), led) for i in voters}
+
+
+def _is_judged(need: pb.StopNeed, stopping: Set[Server], voters: Sequence[bytes]) -> bool:
+    return not stopping.isdisjoint(voters) if stopping else need in _NEEDS_OF_ALL
 
 
 def _trouble(

@@ -9,6 +9,8 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence, Set
+from functools import partial
+from typing import TypeVar
 
 from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
@@ -35,6 +37,7 @@ _OPEN_SECONDS = 10.0  # by then the holder of an open answer has asked again
 _POLL_SECONDS = 0.1
 
 Nodes = Mapping[str, pb.NodeStatus | CurveError]
+T = TypeVar("T")
 
 
 class Maintenance:
@@ -48,24 +51,25 @@ class Maintenance:
 
     async def set(self, command: SetMaintenance) -> None:
         """Begins, extends or ends a person's maintenance."""
-        try:
-            await self._try(command)
-        except ConflictError:
-            # A report from the middle of a change of leader shows followers as inactive.
-            await asyncio.sleep(_LOOK_AGAIN_SECONDS)
-            await self._try(command)
+        await _with_second_look(partial(self._set, command))
 
-    async def _try(self, command: SetMaintenance) -> None:
+    async def _set(self, command: SetMaintenance, looks: list[Evidence]) -> None:
         async with self._granting:
             state = await self._meta.replicator.read_barrier()
             stopping = entering(state.chunkservers, command)
             if stopping and command.request_id not in state.remembered:
                 servers = pb.Servers(store_ids=stopping)
-                await self._judge(pb.RequestStopRequest(need=pb.STOP_NEED_IO, stopping=servers), {})
+                request = pb.RequestStopRequest(need=pb.STOP_NEED_IO, stopping=servers)
+                await self._judge(request, {}, looks)
             await self._meta.change(command)
 
     async def request_stop(self, request: pb.RequestStopRequest) -> int:
         """Returns the number of copysets that the stores have yet to hand over."""
+        if request.stays_open:  # its holder asks again and again, and must not be held up
+            return await self._request_stop(request, [])
+        return await _with_second_look(partial(self._request_stop, request))
+
+    async def _request_stop(self, request: pb.RequestStopRequest, looks: list[Evidence]) -> int:
         replicator, health = self._meta.replicator, self._meta.health
         await self._turn_for(request)
         if request.need == pb.STOP_NEED_IO:
@@ -79,7 +83,7 @@ class Maintenance:
             )
         stores = [need_chunkserver(replicator.state, i) for i in request.stopping.store_ids]
         async with self._granting:
-            await self._judge(request, nodes)
+            await self._judge(request, nodes, looks)
             if request.stays_open:
                 self._open_until = time.monotonic() + _OPEN_SECONDS
             elif request.holder:
@@ -113,7 +117,10 @@ class Maintenance:
             while health.heartbeat(store_id) is last and health.state_of(store_id) is StoreState.UP:  # noqa: ASYNC110
                 await asyncio.sleep(_POLL_SECONDS)
 
-    async def _judge(self, request: pb.RequestStopRequest, nodes: Nodes) -> None:
+    async def _judge(
+        self, request: pb.RequestStopRequest, nodes: Nodes, looks: list[Evidence]
+    ) -> None:
+        """Adds its evidence to `looks`, which are those of the same request."""
         turn = await self._turn_for(request)
         state, health = self._meta.replicator.state, self._meta.health
         health.check_heard(state.chunkservers)
@@ -126,11 +133,21 @@ class Maintenance:
             leaving |= {i for i, store in stores.items() if turn.covers(store.data_address)}
             leaving |= {*filter(turn.covers, nodes)}
         tables, heard = Tables.of(state), health.heard()
-        await asyncio.to_thread(
-            lambda: check_stop(
-                _evidence(tables, heard, stores, nodes), request.need, stopping, leaving
-            )
-        )
+        earlier = looks[-1] if looks else None
+        looks.append(await asyncio.to_thread(_evidence, tables, heard, stores, nodes))
+        await asyncio.to_thread(check_stop, looks[-1], request.need, stopping, leaving, earlier)
+
+
+async def _with_second_look(attempt: Callable[[list[Evidence]], Awaitable[T]]) -> T:
+    """A refusal of the rule may come from reports in the middle of a change of leader."""
+    looks: list[Evidence] = []
+    try:
+        return await attempt(looks)
+    except ConflictError:
+        if not looks:
+            raise
+    await asyncio.sleep(_LOOK_AGAIN_SECONDS)
+    return await attempt(looks)
 
 
 def _servers(message: pb.Servers) -> Set[Server]:

@@ -96,4 +96,4 @@ def submit(page, *values):
 def act(page, action, *values):
     button(page, action).click()
     submit(page, *values)
-    expect(page.locator("dialog")).to_have_count(0)
+    expect(page.locator("dialog")).to_have_text([])  # a failure shows the form's error

@@ -116,3 +116,16 @@ def test_a_metaserver_in_trouble_does_not_count_and_may_itself_stop(trouble):
 def test_a_single_metaserver_restarts_unless_a_chunkserver_is_in_maintenance():
     assert met(evidence("ok dead ok"), "0") == "MAJORITY ALL"
     assert met(evidence("ok resting ok"), "0") == "MAJORITY"
+
+
+def test_an_earlier_look_excuses_a_moving_leadership_but_no_server_that_is_away():
+    def look(first, second):
+        check_stop(evidence(second), pb.STOP_NEED_IO, {b"\0"}, earlier=evidence(first))
+
+    look("ok ok ok", "ok ok follower")
+    look("ok ok follower", "ok ok ok")
+    with pytest.raises(ConflictError, match="has no leader"):
+        look("ok ok follower", "ok ok follower")
+    for trouble in ("dead", "hung", "full", "resting"):
+        with pytest.raises(ConflictError):
+            look("ok ok ok", f"ok {trouble} ok")
