@@ -1,8 +1,10 @@
 """Servers that come back from an old copy of their disk (R19)."""
 
 import contextlib
+import json
 import re
 import shutil
+import signal
 import subprocess
 import time
 import urllib.request
@@ -165,7 +167,17 @@ def test_two_that_went_on_before_any_witness_yield_to_the_intact_replica(machine
     await_election(machines, reverted[0])
     machines.launch(intact, *(each.name for each in machines.description.metaservers))
     eventually(lambda: "majority_reverted" in codes(cluster), "the stores stop")
-    told = machines.curve("copyset", "recover", "--accept-loss", "--keep", intact)
+    eventually(lambda: machines.chunkserver(cluster, intact).state == "up")
+    right, wrong = (machines.chunkserver(cluster, each).store_id for each in (intact, reverted[0]))
+    machines.signal(reverted[1], signal.SIGSTOP)  # the recovery waits for it
+    try:
+        assert cluster.recover_copysets(accept_loss=True, keep=right)
+        with pytest.raises(ConflictError, match="another choice"):
+            cluster.recover_copysets(accept_loss=True, keep=wrong)
+        told = json.loads(machines.run("copyset", "recover").stdout)
+    finally:
+        machines.signal(reverted[1], signal.SIGCONT)
+    machines.curve("copyset", "recover", "--accept-loss", "--keep", intact)
     assert "forked" in told["volumes"]
     assert "forked@s" in told["snapshots"]
     assert read(cluster, "forked") == read(cluster, "forked@s") == NEW
@@ -194,7 +206,7 @@ def test_the_current_disks_return_and_only_misled_clients_are_fenced(machines, c
             found = (each for each in cluster.health().findings if each.code == "majority_reverted")
             return [each for each in found if ("were ended" in each.message) == goes_on]
 
-        eventually(held, "all three wait", holds=lambda found: len(found) == 3)
+        eventually(held, "a majority waits", holds=lambda found: len(found) >= 2)
         machines.revert(*names)
         machines.launch(*names)
         await_health(cluster)

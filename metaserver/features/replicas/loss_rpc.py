@@ -101,6 +101,14 @@ class LossCalls(Calls):
                 "The chunkserver to keep has reported no replica of these copysets.",
                 "Start it, or name another one. See: curve copyset recover",
             )
+        for begun in filter(None, map(state.write_offs.get, needed)):
+            holders = (*self._write_offs.survivors(begun.copyset_id), *begun.abandoned)
+            is_concerned = keep in holders or begun.copyset_id in kept
+            if is_concerned and not begun.lossless and keep != begun.keep:
+                raise ConflictError(
+                    "The recovery has already begun with another choice, which cannot be changed.",
+                    "Repeat the command without --keep to wait for its end.",
+                )
         commands = [
             WriteOffMembers(
                 each,
