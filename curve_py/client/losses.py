@@ -24,6 +24,7 @@ class Loss:
     snapshots: tuple[str, ...] = ()
     snapshot_count: int = 0
     trashed: tuple[str, ...] = ()  # volumes in the trash
+    shares: tuple[str, ...] = ()  # of `volumes`
 
     def lines(self, names_max: int | None = None) -> list[str]:
         """One sentence for each kind of object."""
@@ -31,6 +32,7 @@ class Loss:
             ("Volumes", self.volumes[:names_max], self.volume_count),
             ("Snapshots", self.snapshots[:names_max], self.snapshot_count),
             ("In the trash", self.trashed[:names_max], len(self.trashed)),
+            ("Shares, whose NFS clients need a restart", self.shares[:names_max], len(self.shares)),
         )
         return [
             f"{kind}: {', '.join(names)}{f' and {count - len(names)} more' * (count > len(names))}."
@@ -60,6 +62,7 @@ def loss_of(message: pb.Loss) -> Loss:
         tuple(message.snapshots),
         message.snapshot_count,
         tuple(message.trashed),
+        tuple(message.shares),
     )
 
 

@@ -918,20 +918,22 @@ class AssessLossRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., store_ids: _Optional[_Iterable[bytes]] = ..., copyset_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Loss(_message.Message):
-    __slots__ = ("copyset_count", "volumes", "volume_count", "snapshots", "snapshot_count", "trashed")
+    __slots__ = ("copyset_count", "volumes", "volume_count", "snapshots", "snapshot_count", "trashed", "shares")
     COPYSET_COUNT_FIELD_NUMBER: _ClassVar[int]
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     VOLUME_COUNT_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOTS_FIELD_NUMBER: _ClassVar[int]
     SNAPSHOT_COUNT_FIELD_NUMBER: _ClassVar[int]
     TRASHED_FIELD_NUMBER: _ClassVar[int]
+    SHARES_FIELD_NUMBER: _ClassVar[int]
     copyset_count: int
     volumes: _containers.RepeatedScalarFieldContainer[str]
     volume_count: int
     snapshots: _containers.RepeatedScalarFieldContainer[str]
     snapshot_count: int
     trashed: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, copyset_count: _Optional[int] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_count: _Optional[int] = ..., snapshots: _Optional[_Iterable[str]] = ..., snapshot_count: _Optional[int] = ..., trashed: _Optional[_Iterable[str]] = ...) -> None: ...
+    shares: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, copyset_count: _Optional[int] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_count: _Optional[int] = ..., snapshots: _Optional[_Iterable[str]] = ..., snapshot_count: _Optional[int] = ..., trashed: _Optional[_Iterable[str]] = ..., shares: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LossSummary(_message.Message):
     __slots__ = ("lost", "irreplaceable_store_ids")

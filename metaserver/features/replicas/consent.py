@@ -59,6 +59,7 @@ async def loss_message(state: MetaState, copyset_ids: Collection[int]) -> pb.Los
         snapshots=snapshots[:NAMES_MAX],
         snapshot_count=len(snapshots),
         trashed=sorted(each.name for each in reaching if each.trashed)[:NAMES_MAX],
+        shares=sorted(each.name for each in reaching if each.volume_id in state.shares)[:NAMES_MAX],
     )
 
 
