@@ -75,26 +75,33 @@ def read(cluster, name):
         return volume.read(0, 4096)
 
 
-def committed_run(cluster, address):
-    """Which start of a chunkserver the mark in the metaservers' log is from; empty without one."""
+def committed_marks(cluster):
     piece = cluster.client.call("ReadMetadata", transfer_pb2.ReadMetadataRequest())
     state = restore([zstandard.ZstdDecompressor().decompressobj().decompress(piece.data)])
-    (store,) = (each for each in state.chunkservers.values() if each.data_address == address)
-    held = state.marks.get(store.store_id)
-    return held.mark[8:16] if held else b""
+    return {each.mark for each in state.marks.values()}
+
+
+def snapshot_with_witness(machines, cluster, names):
+    """Returns once the metaservers have recorded that these stores are past their snapshots."""
+    machines.snapshot(*names)
+    before = committed_marks(cluster)  # they may be from any earlier run
+    cluster.volumes().create("probe", MIB)
+
+    def are_all_new():
+        write(cluster, "probe", NEW)
+        return len(committed_marks(cluster) - before) == len(machines.description.chunkservers)
+
+    eventually(are_all_new, "newer marks are committed", pause_seconds=0.5)
+    cluster.volumes().delete("probe")
 
 
 def test_a_reverted_store_has_no_vote_until_it_is_rebuilt(machines, cluster):
     reverted, ignorant, whole = (each.name for each in machines.description.chunkservers)
     cluster.volumes().create("one", 64 * MIB)
     write(cluster, "one", OLD)
-    address = machines.description.chunkservers[0].data_address
-    eventually(lambda: committed_run(cluster, address), "a mark is committed")
-    old_run = committed_run(cluster, address)
-    machines.snapshot(reverted)
+    snapshot_with_witness(machines, cluster, [reverted])
     machines.stop(ignorant)
     write(cluster, "one", NEW)
-    eventually(lambda: committed_run(cluster, address) != old_run, "a newer mark is committed")
     machines.stop()
     machines.revert(reverted)
     machines.launch(*(each.name for each in machines.description.metaservers))
@@ -130,16 +137,6 @@ def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
 
 def await_health(cluster):
     eventually(lambda: cluster.health().findings, "health is OK", holds=lambda found: not found)
-
-
-def snapshot_with_witness(machines, cluster, names):
-    """Returns once the metaservers have seen these stores come further than their snapshots."""
-    addresses = [
-        each.data_address for each in machines.description.chunkservers if each.name in names
-    ]
-    old = {each: eventually(lambda a=each: committed_run(cluster, a)) for each in addresses}
-    machines.snapshot(*names)
-    eventually(lambda: all(committed_run(cluster, a) != run for a, run in old.items()))
 
 
 def await_election(machines, name):
