@@ -157,7 +157,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         f"The volumes' sizes have reached {NEARLY_FULL_PERCENT} % of the pool's quota or of its "
         "limit of overcommitment.",
     ),
-    "corruption_found": (_WARN, "Scrub or a read has found corrupt data on a store."),
+    "corruption_found": (_WARN, "Scrub or a read has found corrupt or unreadable data on a store."),
     "replicas_differ": (_WARN, "Scrub has found replicas that differ despite valid checksums."),
     "scrub_overdue": (_WARN, "A store's scrub has not finished or not begun within its interval."),
     "failure_domain_shared": (

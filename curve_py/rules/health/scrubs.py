@@ -49,12 +49,12 @@ def _corruption(
         yield about(
             chunkserver,
             "corruption_not_repaired",
-            f"could not repair {counted(found.repairs_failed, 'corrupt sector')}",
+            f"could not repair {counted(found.repairs_failed, 'corrupt or unreadable sector')}",
             do(wait("until all chunkservers are up"), scrub),
             otherwise(investigate("restore the volumes that its log names from a backup")),
         )
-    counts = ((found.damaged_sectors, "corrupt sector"), (found.damaged_pages, "corrupt map page"))
-    if corrupt := [counted(count, noun) for count, noun in counts if count]:
+    counts = ((found.damaged_sectors, "sector"), (found.damaged_pages, "map page"))
+    if corrupt := [counted(n, f"corrupt or unreadable {noun}") for n, noun in counts if n]:
         yield about(
             chunkserver,
             "corruption_found",

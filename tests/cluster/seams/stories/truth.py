@@ -210,6 +210,11 @@ def _has_a_bad_disk(truth: Truth, finding: Finding) -> bool:
     return truth.has(finding, _BAD_DISK)
 
 
+@claim("corruption_found", "corruption_not_repaired")
+def _cannot_read(truth: Truth, finding: Finding) -> bool:
+    return truth.has(finding, {Defect.DISK_FAILS}) and "unreadable" in finding.message
+
+
 @claim("chunkserver_disk_fault", "metaserver_disk_fault")
 def _names_the_bad_disk(truth: Truth, finding: Finding) -> bool:
     path = str(truth.servers[finding.subject].data)
