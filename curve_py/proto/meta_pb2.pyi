@@ -936,7 +936,7 @@ class Loss(_message.Message):
     def __init__(self, copyset_count: _Optional[int] = ..., volumes: _Optional[_Iterable[str]] = ..., volume_count: _Optional[int] = ..., snapshots: _Optional[_Iterable[str]] = ..., snapshot_count: _Optional[int] = ..., trashed: _Optional[_Iterable[str]] = ..., shares: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LossSummary(_message.Message):
-    __slots__ = ("lost", "irreplaceable_store_ids")
+    __slots__ = ("lost", "irreplaceable_store_ids", "awaited_store_ids")
     class LostCopysets(_message.Message):
         __slots__ = ("pool_id", "copyset_count", "store_ids")
         POOL_ID_FIELD_NUMBER: _ClassVar[int]
@@ -948,9 +948,11 @@ class LossSummary(_message.Message):
         def __init__(self, pool_id: _Optional[int] = ..., copyset_count: _Optional[int] = ..., store_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
     LOST_FIELD_NUMBER: _ClassVar[int]
     IRREPLACEABLE_STORE_IDS_FIELD_NUMBER: _ClassVar[int]
+    AWAITED_STORE_IDS_FIELD_NUMBER: _ClassVar[int]
     lost: _containers.RepeatedCompositeFieldContainer[LossSummary.LostCopysets]
     irreplaceable_store_ids: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, lost: _Optional[_Iterable[_Union[LossSummary.LostCopysets, _Mapping]]] = ..., irreplaceable_store_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    awaited_store_ids: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, lost: _Optional[_Iterable[_Union[LossSummary.LostCopysets, _Mapping]]] = ..., irreplaceable_store_ids: _Optional[_Iterable[bytes]] = ..., awaited_store_ids: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class LostMajority(_message.Message):
     __slots__ = ("copyset_id", "lost_store_ids", "left_store_ids", "under_way", "waits_for")

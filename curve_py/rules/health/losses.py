@@ -14,6 +14,7 @@ from curve_py.rules.health.findings import (
 from curve_py.rules.health.remedies import (
     Action,
     Remedy,
+    RemedyStep,
     do,
     if_decided,
     if_lost,
@@ -44,7 +45,7 @@ _RECOVER = run("copyset recover --accept-loss")
 def loss_findings(survey: Survey) -> Iterator[Finding]:
     yield from (_majority_reverted(each, survey) for each in survey.stores if each.endangered_count)
     for store in survey.stores_up:
-        yield from _lost_writes(store, survey.now_ms)
+        yield from _lost_writes(store, survey)
     lost = {each.pool_id: each for each in survey.status.losses.lost}
     for pool, condition in survey.pool_conditions():
         if pool.id in lost:
@@ -92,6 +93,15 @@ def _without_leader(pool: pb.Pool, count: int, survey: Survey) -> Finding:
     )
 
 
+def _await_survivors(survey: Survey) -> RemedyStep | None:
+    """A recovery compares all remaining replicas, so it cannot end while one of them is silent."""
+    awaited = survey.status.losses.awaited_store_ids
+    names = ", ".join(short_id(each) for each in survey.stores if each.store_id in awaited)
+    if not names:
+        return None
+    return wait(f"with `curve copyset recover` until chunkserver {names} is up or removed")
+
+
 def _majority_reverted(chunkserver: pb.Chunkserver, survey: Survey) -> Finding:
     subject = store_id(chunkserver)
     # Old disks that have run together hold marks of each other. A current disk lacks such a mark,
@@ -109,23 +119,27 @@ def _majority_reverted(chunkserver: pb.Chunkserver, survey: Survey) -> Finding:
         ),
         if_lost(
             [subject],
-            run("copyset recover --accept-loss", note="it continues with the newest replica left"),
+            _await_survivors(survey)
+            or run(
+                "copyset recover --accept-loss", note="it continues with the newest replica left"
+            ),
             disks="that disk is",
         ),
     )
 
 
-def _lost_writes(chunkserver: pb.Chunkserver, now_ms: int) -> Iterator[Finding]:
+def _lost_writes(chunkserver: pb.Chunkserver, survey: Survey) -> Iterator[Finding]:
     if chunkserver.contradicted_count:
+        waiting = _await_survivors(survey)
         yield about(
             chunkserver,
             "replicas_contradicted",
             f"has stopped {counted(chunkserver.contradicted_count, 'replica')}, which may hold "
             "acknowledged writes that their peers lack. Their data is kept",
-            if_decided("the history with more writes is to be kept", _RECOVER),
+            if_decided("the history with more writes is to be kept", waiting or _RECOVER),
             if_decided(
                 "that of this chunkserver is to be kept",
-                run("copyset recover --accept-loss --keep", short_id(chunkserver)),
+                waiting or run("copyset recover --accept-loss --keep", short_id(chunkserver)),
             ),
         )
     damaged = chunkserver.damaged_count - chunkserver.contradicted_count
@@ -137,7 +151,7 @@ def _lost_writes(chunkserver: pb.Chunkserver, now_ms: int) -> Iterator[Finding]:
             do(wait("with the other chunkservers up, so that they can restore the data")),
             otherwise(investigate("check its disk", store_id(chunkserver))),
         )
-    is_recent = now_ms - chunkserver.reverted_at_ms < REVERT_NOTICE_HOURS * 3_600_000
+    is_recent = survey.now_ms - chunkserver.reverted_at_ms < REVERT_NOTICE_HOURS * 3_600_000
     if is_recent and damaged:
         yield about(
             chunkserver,

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Set
 
 from curve_py.proto import meta_pb2 as pb
+from metaserver.domain.health_view import StoreState
 from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.state import MetaState
 from metaserver.domain.tables import Tables
@@ -26,8 +27,11 @@ def _summary(evidence: Evidence, consented: Set[int], is_automatic: bool) -> pb.
     explained = set(evidence.contradicted).union(*evidence.reverted.values())
     counts: Counter[int] = Counter()
     culprits: dict[int, set[bytes]] = {}
+    unknown: set[bytes] = set()
     for copyset in evidence.stuck():
         copyset_id = copyset.copyset_id
+        if copyset_id in explained:
+            unknown |= evidence.members(copyset, Standing.UNKNOWN)
         is_under_way = copyset_id in consented or (is_automatic and evidence.can_go_on(copyset))
         # The finding about a silent store comes first, because the recovery needs its answer.
         is_explained = copyset_id in explained or evidence.members(copyset, Standing.UNKNOWN)
@@ -37,6 +41,8 @@ def _summary(evidence: Evidence, consented: Set[int], is_automatic: bool) -> pb.
             culprits.setdefault(copyset_id >> 32, set()).update(lacking)
     for pool_id, count in counts.items():
         summary.lost.add(pool_id=pool_id, copyset_count=count, store_ids=sorted(culprits[pool_id]))
+    awaited = (each for each in unknown if evidence.heard.state_of(each) is not StoreState.UP)
+    summary.awaited_store_ids.extend(sorted(awaited))
     irreplaceable = set[bytes]().union(*evidence.contradicted.values())
     for copyset in tables.copysets.values():
         if not (evidence.leader_of(copyset) or evidence.has_all_writes(copyset)):

@@ -9,6 +9,7 @@ from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.records import Chunkserver, ChunkserverLife
 from metaserver.features.pools.records import Copyset
 from metaserver.features.replicas.records import Move, MoveReason, MoveStep
+from metaserver.features.status.loss_summary import _summary
 from metaserver.service.health import Health
 from metaserver.service.losses import Evidence
 
@@ -65,6 +66,11 @@ def test_no_loss_is_accepted_while_a_silent_store_may_have_every_write():
     for letters, expected in {"rs": True, "rw": False, "rrs": False, "cws": False}.items():
         evidence = evidence_of(letters)
         assert evidence.may_be_whole(evidence.tables.copysets[COPYSET]) == expected, letters
+
+
+def test_the_choice_of_a_history_waits_for_a_silent_replica():
+    for letters, awaited in {"cws": [STORES[2]], "cww": [], "cwr": [], "wws": []}.items():
+        assert _summary(evidence_of(letters), set(), True).awaited_store_ids == awaited, letters
 
 
 def test_a_store_that_has_lost_a_replica_no_longer_leads_it():
