@@ -99,7 +99,7 @@ def _await_survivors(survey: Survey) -> RemedyStep | None:
     names = ", ".join(short_id(each) for each in survey.stores if each.store_id in awaited)
     if not names:
         return None
-    return wait(f"with `curve copyset recover` until chunkserver {names} is up or removed")
+    return wait(f"until chunkserver {names} is up or removed, because a recovery needs its answer")
 
 
 def _majority_reverted(chunkserver: pb.Chunkserver, survey: Survey) -> Finding:
