@@ -68,12 +68,13 @@ def giving_up(store: pb.Chunkserver, survey: Survey) -> Remedy:
 
 def _lost_copysets(pool: pb.Pool, lost: pb.LossSummary.LostCopysets, survey: Survey) -> Finding:
     new_store = [] if survey.stores else [step(Action.ADD_CHUNKSERVER)]
+    recovery = _await_survivors(survey) or _RECOVER
     return finding(
         "copysets_lost",
         pool.name,
         f"{copysets_of(lost.copyset_count, pool)} cannot go on, because too many of their replicas "
         "are removed or incomplete. `curve copyset recover` names the volumes in danger.",
-        if_lost(map(uuid_text, lost.store_ids), *new_store, _RECOVER, disks="those replicas are"),
+        if_lost(map(uuid_text, lost.store_ids), *new_store, recovery, disks="those replicas are"),
     )
 
 

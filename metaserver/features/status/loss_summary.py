@@ -30,7 +30,7 @@ def _summary(evidence: Evidence, consented: Set[int], is_automatic: bool) -> pb.
     unknown: set[bytes] = set()
     for copyset in evidence.stuck():
         copyset_id = copyset.copyset_id
-        if copyset_id in explained:
+        if not evidence.may_be_whole(copyset):
             unknown |= evidence.members(copyset, Standing.UNKNOWN)
         is_under_way = copyset_id in consented or (is_automatic and evidence.can_go_on(copyset))
         # The finding about a silent store comes first, because the recovery needs its answer.

@@ -68,8 +68,9 @@ def test_no_loss_is_accepted_while_a_silent_store_may_have_every_write():
         assert evidence.may_be_whole(evidence.tables.copysets[COPYSET]) == expected, letters
 
 
-def test_the_choice_of_a_history_waits_for_a_silent_replica():
-    for letters, awaited in {"cws": [STORES[2]], "cww": [], "cwr": [], "wws": []}.items():
+def test_a_recovery_waits_for_a_silent_replica():
+    waiting = dict.fromkeys(("cws", "rrs", "dds"), STORES[2:3])
+    for letters, awaited in {**waiting, "cww": [], "rrw": [], "wws": [], "rs": []}.items():
         assert _summary(evidence_of(letters), set(), True).awaited_store_ids == awaited, letters
 
 
