@@ -240,15 +240,20 @@ def test_a_chunkserver_is_not_called_safe_to_stop_after_another_has_failed(clust
 def test_a_store_that_was_down_drops_a_deleted_pool_and_no_other(cluster, client, curve):
     """R1. Its only replica is there, so nothing but the drop can free the space."""
     fill(client, "bystander")
-    (store_id,) = client.create_pool("doomed", replica_count=1, copyset_count=1).store_ids
+    client.create_pool("doomed", replica_count=1, copyset_count=1)
+    fill(client, "large", "doomed", DATA * 24)
+
+    def holders():  # balancing may move the replica first
+        found = [each.store_id for each in client.chunkservers() if each.used_bytes >= 96 * MIB]
+        return is_settled(client) and len(found) == 1 and found
+
+    (store_id,) = eventually(holders)
 
     def seen():
         return next(each for each in client.chunkservers() if each.store_id == store_id)
 
     described = ClusterDirectory(cluster.directory).load().chunkservers
     name = next(each.name for each in described if each.data_address == seen().data_address)
-    fill(client, "large", "doomed", DATA * 24)
-    eventually(lambda: seen().used_bytes >= 96 * MIB)
     cluster.kill(name)
     curve("volume delete large")
     assert curve("pool delete doomed") == "Pool 'doomed' is deleted.\n"
