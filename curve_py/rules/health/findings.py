@@ -164,7 +164,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         _WARN,
         "Replicas share a server or a zone, although their pool was created to keep them apart.",
     ),
-    "replicas_missing": (_WARN, "A pool's replica count was raised, and is not reached yet."),
+    "replicas_missing": (_WARN, "Copysets have fewer replicas than their pool is set to."),
     "replicas_misplaced": (_WARN, "Replicas are on disks of another class than their pool's."),
     "share_nearly_full": (
         _WARN,

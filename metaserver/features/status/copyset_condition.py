@@ -10,6 +10,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass
 
 from metaserver.domain.tables import Tables
+from metaserver.features.pools.records import Copyset
 from metaserver.features.replicas.assess import assess
 from metaserver.service.health import Heard
 
@@ -46,6 +47,11 @@ def classify(wanted: int, healthy: int, has_leader: bool, count: int = 1) -> Cop
     return CopysetCounts(count, count * degraded, count * at_risk, count * (not has_leader))
 
 
+def _wanted(tables: Tables, copyset: Copyset) -> int:
+    """A copyset lists too few replicas after a recovery has kept one, or while its pool grows."""
+    return max(len(copyset.replicas), tables.pools[copyset.copyset_id >> 32].replica_count)
+
+
 def count_planned(tables: Tables, heard: Heard) -> Counter[int]:
     """By pool: the copysets that are led, and lack only replicas that are in maintenance."""
     resting = {i for i, store in tables.chunkservers.items() if store.maintenance_until_ms}
@@ -67,7 +73,7 @@ def degraded_copysets(tables: Tables, heard: Heard) -> dict[int, CopysetCounts]:
     found = {}
     for copyset_id, copyset in tables.copysets.items():
         seen = view.copyset(copyset_id)
-        counts = classify(len(copyset.replicas), len(seen.healthy), seen.leader is not None)
+        counts = classify(_wanted(tables, copyset), len(seen.healthy), seen.leader is not None)
         if counts.degraded:
             found[copyset_id] = counts
     return found
@@ -84,7 +90,7 @@ def count_by_pool(tables: Tables, heard: Heard) -> dict[int, CopysetCounts]:
     for copyset_id, copyset in tables.copysets.items():
         seen = view.copyset(copyset_id)
         has_leader = seen.leader is not None
-        kinds[copyset_id >> 32, len(copyset.replicas), len(seen.healthy), has_leader] += 1
+        kinds[copyset_id >> 32, _wanted(tables, copyset), len(seen.healthy), has_leader] += 1
     counts: defaultdict[int, CopysetCounts] = defaultdict(CopysetCounts)
     for (pool_id, wanted, healthy, has_leader), count in kinds.items():
         counts[pool_id] += classify(wanted, healthy, has_leader, count)

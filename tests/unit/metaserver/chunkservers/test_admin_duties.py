@@ -11,6 +11,7 @@ from metaserver.features.chunkservers.maintenance import voters_of
 from metaserver.features.pools.commands import DeletePool
 from metaserver.features.replicas.assess import find_leftovers
 from metaserver.features.replicas.records import Move, MoveReason, MoveStep
+from metaserver.features.status.copyset_condition import count_by_pool, degraded_copysets
 
 pytestmark = pytest.mark.usefixtures("hurry")
 LATER_MS = 1 << 50
@@ -70,6 +71,14 @@ async def test_a_stop_is_judged_before_and_after_a_change_of_voters(setup):
         move = Move(1, first, a, target, MoveReason.COUNT, "", 0, 0, step)
         found = voters_of(replace(tables, moves={first: move}))
         assert [list(voters) for each, voters in found if each == first] == expected
+
+
+async def test_a_copyset_that_has_kept_one_replica_is_at_risk(setup):
+    tables, heard, first = Tables.of(setup.state), setup.healths[0].heard(), 1 << 32
+    kept = replace(tables.copysets[first], replicas=(heard.leader_of(first)[1],))
+    tables = replace(tables, copysets={**tables.copysets, first: kept})
+    assert list(degraded_copysets(tables, heard)) == [first]
+    assert count_by_pool(tables, heard)[1].at_risk == 1
 
 
 async def test_a_pool_that_is_only_unknown_keeps_its_replicas(setup):
