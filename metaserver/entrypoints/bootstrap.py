@@ -63,6 +63,7 @@ from metaserver.features.mirrors.steps import MirrorStepCalls
 from metaserver.features.pools.duties import Forming, Pools
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.rpc import PoolCalls
+from metaserver.features.replicas.consent import fence_users
 from metaserver.features.replicas.duties import Recovery
 from metaserver.features.replicas.loss_rpc import LossCalls
 from metaserver.features.replicas.lost_layers import LostLayers
@@ -172,7 +173,7 @@ def assemble(
         on_news=replicator.watches.notify_news,
         listened_seconds=listened_seconds,
     )
-    marks = StoreMarks(replicator, health)
+    marks = StoreMarks(replicator, health, partial(fence_users, replicator, spares_waiting=True))
     gateway = GrpcSurveyGateway(credential, lambda: replicator.state, marks.mark_of)
     features, failover_seconds = (
         Features(replicator, health, gateway),

@@ -8,13 +8,14 @@ Invariant: a mark is replaced only after the store has checked it. Thread: the a
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable, Set
+
 from curve_py.errors import ConflictError
 from curve_py.proto import common_pb2
 from curve_py.proto.meta_pb2 import HeartbeatRequest
 from metaserver.domain.cluster import has_guards
 from metaserver.features.chunkservers.commands.lives import NoteMarks
 from metaserver.features.chunkservers.records import StoreMark
-from metaserver.features.replicas.consent import fence_users
 from metaserver.service.health import Health
 from metaserver.service.losses import Evidence
 from metaserver.service.passes import every
@@ -28,7 +29,14 @@ _MARK_BYTES_MAX = 64
 class StoreMarks:
     """One per process; the replicator runs `commit` while it leads."""
 
-    def __init__(self, replicator: Replicator, health: Health) -> None:
+    def __init__(
+        self,
+        replicator: Replicator,
+        health: Health,
+        fence_users: Callable[[Set[int]], Awaitable[None]],
+    ) -> None:
+        """`fence_users` ends the attachments of the volumes in the given copysets."""
+        self._fence_users = fence_users
         self._replicator = replicator
         self._health = health
         self._uncommitted: dict[bytes, bytes] = {}
@@ -96,5 +104,5 @@ class StoreMarks:
         on with either history, and no command is involved if the current disks are put back.
         """
         if new := copyset_ids - self._health.went_on.get(store_id, frozenset()):
-            await fence_users(self._replicator, new, spares_waiting=True)
+            await self._fence_users(new)
             self._health.went_on[store_id] = copyset_ids
