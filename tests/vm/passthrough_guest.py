@@ -31,6 +31,7 @@ from vm.agent_guest import HOME, STEP_SECONDS, run, say, step
 
 from curve_py.client import Cluster
 from curve_py.errors import CurveError
+from curve_py.service.disk_watch import PROBE_OFFSET_BYTES
 
 KIB, MIB = 1 << 10, 1 << 20
 VOLUME_BYTES = 32 * MIB
@@ -107,9 +108,14 @@ class Namespace:
         return re.findall(rf"disk={disk},.*nvme_cmd_{opcode}(.*)", trace)
 
     def block_requests(self, trace: str) -> set[str]:
-        """Returns the kinds that the block layer saw, such as "R", "WS" or "DS"."""
+        """Returns the kinds that the block layer saw, such as "R", "WS" or "DS".
+
+        It leaves out the probes of an idle disk, and their flushes, which carry no data.
+        """
         number = (self.sysfs / "dev").read_text().strip().replace(":", ",")
-        return set(re.findall(rf"block_bio_queue: {number} (\w+)", trace))
+        found = re.findall(rf"block_bio_queue: {number} (\w+) (\d+ \+ \d+)", trace)
+        probes = (f"{PROBE_OFFSET_BYTES // 512} + 8", "0 + 0")
+        return {kind for kind, sectors in found if sectors not in probes}
 
 
 def chunkserver(name: str, port: int, data: Path, wal: Path, *flags: str) -> Program:
