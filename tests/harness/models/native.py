@@ -244,6 +244,8 @@ class FakeStore:
 
     def set_access(self, *rules: Any) -> None: ...
 
+    def admit(self) -> None: ...
+
     def went_on(self) -> bool:
         return False
 

@@ -290,7 +290,6 @@ async def test_a_store_that_awaits_admission_takes_no_replica(cluster, monkeypat
     store = cluster.stores[0]
     listed = await cluster.call("ListChunkservers", pb.ListChunkserversRequest())
     (address,) = (c.admin_address for c in listed.chunkservers if c.store_id == store.store_id)
-    monkeypatch.setattr(store, "admit", lambda: None, raising=False)
     monkeypatch.setattr(store, "awaits_admission", lambda: True)
     async with contextlib.AsyncExitStack() as stack:
         gateway = GrpcChunkserverGateway(cluster.client.credential)
