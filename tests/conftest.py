@@ -37,6 +37,12 @@ def pytest_configure(config):
         subprocess.run(["mount", "--make-rslave", "/"], check=True)
 
 
+def pytest_sessionstart():
+    from harness.programs import forking
+
+    forking.enable()
+
+
 @pytest.fixture(autouse=True)
 def _remove_tmp_path_last(request):
     """Other fixtures may still have processes and mounts in that directory."""

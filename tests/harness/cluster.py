@@ -15,7 +15,6 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -30,6 +29,7 @@ from curve_py.local.processes import clean_environment, console_script
 from curve_py.proto import meta_pb2 as pb
 from curve_py.sizes import parse_size
 from harness import wait
+from harness.programs.command_line import run_curve
 from harness.wait import eventually
 
 
@@ -60,14 +60,9 @@ class RunningCluster:
     ) -> subprocess.CompletedProcess[str]:
         """`prefix` is a command to run it with."""
         options = ["--json"] if json else []
-        return subprocess.run(
-            [*prefix, sys.executable, "-m", "curve_py.cli.main", *arguments, *options],
-            env={**os.environ, "CURVE_DIR": str(self.directory)},
-            cwd="/",
-            capture_output=True,
-            text=True,
-            timeout=self.command_seconds,
-            check=False,
+        variables = {"CURVE_DIR": self.directory}
+        return run_curve(
+            *arguments, *options, variables=variables, prefix=prefix, seconds=self.command_seconds
         )
 
     def up(self, *arguments: str) -> dict[str, Any]:
@@ -207,7 +202,8 @@ class RunningCluster:
         found = []
         for stat in Path("/proc").glob("[0-9]*/stat"):
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                if int(stat.read_bytes().rpartition(b")")[2].split()[1]) in parents:
+                is_child = int(stat.read_bytes().rpartition(b")")[2].split()[1]) in parents
+                if is_child and b"worker" in stat.with_name("cmdline").read_bytes():
                     os.kill(int(stat.parent.name), number)
                     found.append(int(stat.parent.name))
         return found

@@ -18,6 +18,7 @@ from curve_py.client import AttachMode
 from harness.cluster import RunningCluster
 from harness.loads.history import NEVER, Operation, check
 from harness.paths import module_command
+from harness.programs.command_line import run_curve
 from harness.wait import eventually
 
 MIB = 1024**2
@@ -137,13 +138,7 @@ def script(name: str) -> str:
 
 
 def curve(servers: RunningCluster, *arguments: str) -> str:
-    done = subprocess.run(
-        [script("curve"), *arguments, "--dir", str(servers.directory), "--json"],
-        capture_output=True,
-        text=True,
-        timeout=BOUND_SECONDS,
-        check=False,
-    )
+    done = run_curve(*arguments, "--dir", servers.directory, "--json", seconds=BOUND_SECONDS)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 

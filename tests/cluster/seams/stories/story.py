@@ -28,6 +28,7 @@ from cluster.seams.verbs import metadata, snapshots, volumes
 from cluster.seams.world import World
 from harness import wait
 from harness.faults import MIB
+from harness.programs import forking
 from harness.wait import eventually
 
 from curve_py.client import HealthReport
@@ -235,6 +236,7 @@ class Story:
 def main() -> None:
     """Exits without cleaning up, which could hang. The namespaces take everything with them."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    forking.enable()
     story = Story(sys.argv[1], Path(sys.argv[2]))
     wait.clusters.clear()  # a failure keeps the whole logs, so its message need not quote them
     try:
