@@ -18,7 +18,6 @@ import contextlib
 import logging
 import os
 import socket
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -29,6 +28,7 @@ from chunkserver.report import store_features, store_report
 from chunkserver.scrub_deadline import ScrubDeadline
 from chunkserver.scrub_findings import ScrubFindings
 from chunkserver.store import Store
+from curve_py import clock
 from curve_py.errors import (
     CurveError,
     CurveTimeoutError,
@@ -110,7 +110,7 @@ class Heartbeats:
 
     def hurry(self) -> None:
         """Elections are about to happen: reports go at a short interval for a moment."""
-        self._hurry_until = time.monotonic() + _HURRY_SECONDS
+        self._hurry_until = clock.monotonic() + _HURRY_SECONDS
         self._woken.set()
 
     def readiness(self, of_store: Health) -> Health:
@@ -186,8 +186,8 @@ class Heartbeats:
                 continue
             except ExistsError as error:
                 self._complain("the store is not registered yet", error)
-                refused_at = refused_at or time.monotonic()
-                if time.monotonic() > refused_at + _TWICE_SECONDS:
+                refused_at = refused_at or clock.monotonic()
+                if clock.monotonic() > refused_at + _TWICE_SECONDS:
                     return error
             except CurveError as error:
                 refused_at = 0.0
@@ -196,7 +196,7 @@ class Heartbeats:
 
     async def _pause(self) -> None:
         seconds = self._interval_seconds
-        if time.monotonic() < self._hurry_until:
+        if clock.monotonic() < self._hurry_until:
             seconds = min(seconds, _HURRIED_INTERVAL_SECONDS)
         self._woken.clear()
         with contextlib.suppress(TimeoutError):
@@ -232,7 +232,7 @@ class Heartbeats:
     async def beat(self) -> None:
         """One heartbeat. Raises CurveError."""
         await self._seek_admission()
-        if time.monotonic() >= self._whole_at:
+        if clock.monotonic() >= self._whole_at:
             self._held = None
         status = self._store.native.look()
         may_leave_out, self._may_leave_out = self._may_leave_out, False
@@ -310,7 +310,7 @@ class Heartbeats:
         if self._witness:  # a leader that holds the report has also seen a registration
             self._witness.hear(answer.metadata_progress)
         if since is None:
-            self._whole_at = time.monotonic() + _WHOLE_SECONDS
+            self._whole_at = clock.monotonic() + _WHOLE_SECONDS
         self._held = held
         return True
 

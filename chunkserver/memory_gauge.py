@@ -7,11 +7,11 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from curve_py import clock
 from curve_py.proto import common_pb2 as pb
 from curve_py.service.memory_limits import memory_limits, used_memory_bytes
 from curve_py.store_memory import memory_needed_bytes
@@ -27,9 +27,9 @@ class MemoryGauge:
 
     def sample(self, summary: Mapping[str, Any]) -> pb.StoreMemory:
         """`summary` is a NativeStatus summary (report.py). The result must not be changed."""
-        if time.monotonic() >= self._expires_at:
+        if clock.monotonic() >= self._expires_at:
             self._sample = self._measure(summary)
-            self._expires_at = time.monotonic() + _SAMPLE_SECONDS
+            self._expires_at = clock.monotonic() + _SAMPLE_SECONDS
         return self._sample
 
     def _measure(self, summary: Mapping[str, Any]) -> pb.StoreMemory:

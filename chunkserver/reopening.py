@@ -10,7 +10,6 @@ import contextlib
 import os
 import socket
 import threading
-import time
 
 from chunkserver.devices import readable_path
 from chunkserver.lost import is_absent
@@ -18,6 +17,7 @@ from chunkserver.native import extension
 from chunkserver.ports import NativeStore
 from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import open_store
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto.meta_pb2 import ReportDiskFaultRequest
@@ -74,4 +74,4 @@ class ChunkserverFiles:
                 )
                 with contextlib.suppress(CurveError):
                     client.call("ReportDiskFault", request, _CALL_SECONDS)
-                time.sleep(self._settings.heartbeat_interval_ms / 1000)
+                clock.sleep(self._settings.heartbeat_interval_ms / 1000)

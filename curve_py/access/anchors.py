@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import functools
 import ssl
-import time
 
+from curve_py import clock
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
 
@@ -20,7 +20,7 @@ _MARGIN_SECONDS = 600  # connections change over before the end
 def anchors(held: Keyring | Key) -> str:
     """Empty: the calls use no TLS."""
     trusted = held.trusted
-    if isinstance(held, Key) or time.time() + _MARGIN_SECONDS < first_expiry(trusted):
+    if isinstance(held, Key) or clock.now() + _MARGIN_SECONDS < first_expiry(trusted):
         return trusted
     return prolonged(trusted)
 

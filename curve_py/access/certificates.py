@@ -24,6 +24,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from curve_py import clock
 from curve_py.access.keyring import Authority
 from curve_py.access.server_name import SERVER_NAME
 from curve_py.errors import InvalidError
@@ -55,7 +56,7 @@ _SIGNS_CERTIFICATES = x509.KeyUsage(
 def create_authority() -> Authority:
     key = ec.generate_private_key(ec.SECP256R1())
     name = _name(f"Curve CA {secrets.token_hex(4)}")
-    draft = _authority_draft(name, key, datetime.now(UTC) + AUTHORITY_LIFETIME)
+    draft = _authority_draft(name, key, _now() + AUTHORITY_LIFETIME)
     draft = draft.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), False)
     return Authority(_pem([draft.issuer_name(name).sign(key, hashes.SHA256())]), _key_pem(key))
 
@@ -88,7 +89,7 @@ def prolong(trusted: str) -> str:
             certificate.public_key(),
             certificate.serial_number,
             certificate.not_valid_before_utc.replace(tzinfo=None),
-            (datetime.now(UTC) + AUTHORITY_LIFETIME).replace(tzinfo=None),
+            (_now() + AUTHORITY_LIFETIME).replace(tzinfo=None),
             list(certificate.extensions),
         )
         standing_in.append(draft.sign(key, hashes.SHA256()))
@@ -139,7 +140,7 @@ def server_context(authority: Authority, hosts: Iterable[str] = ()) -> ssl.SSLCo
     key = ec.generate_private_key(ec.SECP256R1())
     names = list(dict.fromkeys(filter(None, map(_general_name, [SERVER_NAME, *hosts]))))
     draft = (
-        _draft(_name(SERVER_NAME), key, datetime.now(UTC) + SERVER_LIFETIME)
+        _draft(_name(SERVER_NAME), key, _now() + SERVER_LIFETIME)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), True)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), False)
         .add_extension(x509.SubjectAlternativeName(names), False)
@@ -207,7 +208,7 @@ def _check_may_issue(certificate: x509.Certificate) -> None:
             "Give one with basicConstraints CA:TRUE and keyUsage keyCertSign.",
         )
     first, last = certificate.not_valid_before_utc, certificate.not_valid_after_utc
-    if not first <= datetime.now(UTC) < last:
+    if not first <= _now() < last:
         raise InvalidError(
             f"The CA's certificate is valid only from {first:%F %R} to {last:%F %R} UTC.",
             "Renew it, or set this machine's clock.",
@@ -238,7 +239,7 @@ def _draft(subject: x509.Name, key: PrivateKey, until: datetime) -> x509.Certifi
         .subject_name(subject)
         .public_key(key.public_key())
         .serial_number(x509.random_serial_number())
-        .not_valid_before(datetime.now(UTC) - _BACKDATING)
+        .not_valid_before(_now() - _BACKDATING)
         .not_valid_after(until)
     )
 
@@ -303,3 +304,7 @@ def _key_pem(key: PrivateKey) -> str:
     return key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     ).decode()
+
+
+def _now() -> datetime:
+    return datetime.fromtimestamp(clock.now(), UTC)

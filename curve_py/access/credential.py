@@ -15,12 +15,12 @@ import hashlib
 import logging
 import os
 import threading
-import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from urllib.parse import quote
 
+from curve_py import clock
 from curve_py.access.encoding import encode
 from curve_py.access.files import read_file, write_file
 from curve_py.access.key import Key
@@ -44,7 +44,7 @@ class Credential:
         self._holder = quote(holder, safe="")[:_HOLDER_CHARACTERS_MAX]
         self._given = held
         self._held = self._newest()
-        self._due = time.monotonic() + RELOAD_SECONDS
+        self._due = clock.monotonic() + RELOAD_SECONDS
         self._complaint = ""
         self._lock = threading.RLock()
         self._followers: list[Callable[[], None]] = []
@@ -69,7 +69,7 @@ class Credential:
 
     def held(self) -> Keyring | Key:
         """Returns the same object until the credential changes."""
-        if self.path is not None and time.monotonic() >= self._due:
+        if self.path is not None and clock.monotonic() >= self._due:
             self.reload()
         return self._held
 
@@ -88,7 +88,7 @@ class Credential:
 
     def reload(self) -> None:
         """A file that cannot be read leaves the credential as it is."""
-        self._due = time.monotonic() + RELOAD_SECONDS
+        self._due = clock.monotonic() + RELOAD_SECONDS
         if self.path is None:
             return
         try:

@@ -13,10 +13,10 @@ import ipaddress
 import logging
 import socket
 import ssl
-import time
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Authority
 
@@ -73,9 +73,9 @@ class OwnCertificates:
         """Returns None while the cluster has no authority."""
         if not (authorities := self._credential.keyring().authorities):
             return None
-        is_due = abs(time.time() - self._issued_at) >= RENEWAL_SECONDS  # a clock can be set back
+        is_due = abs(clock.now() - self._issued_at) >= RENEWAL_SECONDS  # a clock can be set back
         if is_due or authorities[0] != self._authority or len(self._contexts) > _CONTEXTS_MAX:
-            self._authority, self._issued_at, self._contexts = authorities[0], time.time(), {}
+            self._authority, self._issued_at, self._contexts = authorities[0], clock.now(), {}
         hosts = (*self._hosts, unmapped(called)) if self._hosts else ()
         if hosts not in self._contexts:
             from curve_py.access.certificates import server_context  # slow to load

@@ -14,11 +14,11 @@ import heapq
 import hmac
 import re
 import secrets
-import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 from urllib.parse import quote, unquote
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key
 from curve_py.errors import CurveError, UnauthenticatedError, UnavailableError
@@ -62,10 +62,6 @@ class WrongServerError(UnavailableError):
     """The request names another server, an earlier run of this one, or none yet."""
 
     server_id = ""
-
-
-def _now_ms() -> int:
-    return time.time_ns() // 1_000_000
 
 
 def _message(
@@ -112,7 +108,7 @@ def sign(
 
     Without `server_id` it is a signature of version 1, which is valid only with the secret.
     """
-    time_ms, nonce = _now_ms(), secrets.token_bytes(16)
+    time_ms, nonce = clock.now_ms(), secrets.token_bytes(16)
     fields = {KEY_VERSION: _UNNAMED_VERSION, KEY_TIME: str(time_ms), KEY_NONCE: nonce.hex()}
     if server_id is not None:
         fields |= {KEY_VERSION: AUTH_VERSION, KEY_SERVER: server_id}
@@ -138,20 +134,18 @@ class Verifier:
         secret: bytes | Credential,
         gatekeeper: Gatekeeper | None = None,
         *,
-        now_ms: Callable[[], int] = _now_ms,
         nonces_max: int = NONCES_MAX,
     ) -> None:
         self.server_id = secrets.token_hex(16)
         self._credential = Credential.of(secret)
         self._gatekeeper = gatekeeper
-        self._now_ms = now_ms
         self._nonces_max = nonces_max
         self._nonces: set[bytes] = set()
         self._ahead: set[bytes] = set()  # of a time to come, when the clock was set back
         self._by_time: list[tuple[int, bytes]] = []  # a heap
         # What was signed before these is not accepted: an earlier run has forgotten its nonces, and
         # so has a memory that was full.
-        self._started_ms = self._latest_ms = now_ms()
+        self._started_ms = self._latest_ms = clock.now_ms()
         self._full_ms = 0
 
     def accepted(self, key: str) -> Sequence[bytes]:
@@ -176,7 +170,7 @@ class Verifier:
         server_id = self._named_server(values, key)
         # Before anything is remembered: strangers must not be able to fill the memory.
         verified_by = self._match(key, _message(method, body, time_ms, nonce, server_id, key), mac)
-        now_ms = self._now_ms()
+        now_ms = clock.now_ms()
         if abs(now_ms - time_ms) > WINDOW_MS:
             raise UnauthenticatedError(
                 f"The request was signed {abs(now_ms - time_ms) // 1000} s off this server's time.",

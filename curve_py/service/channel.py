@@ -12,7 +12,6 @@ import asyncio
 import contextlib
 import ipaddress
 import threading
-import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import dataclass, field
@@ -22,6 +21,7 @@ from typing import Any
 import grpc
 import grpc.aio
 
+from curve_py import clock
 from curve_py.access.anchors import anchors
 from curve_py.access.credential import Credential
 from curve_py.access.server_name import SERVER_NAME
@@ -85,7 +85,7 @@ class _Call:
         self._channel = channel
         self._method = method
         self._body = method.serialize(request)
-        self._deadline = None if timeout is None else time.monotonic() + timeout
+        self._deadline = None if timeout is None else clock.monotonic() + timeout
         self._metadata = (*(options.pop("metadata", None) or ()), actor_metadata())
         self._options = options
         self._held = channel.credential.held()
@@ -133,7 +133,7 @@ class _Call:
 
     def _send(self, multicallable: Any) -> Any:
         signature = self._channel.signer.sign(self._held, self._method.name, self._body)
-        timeout = None if self._deadline is None else max(0, self._deadline - time.monotonic())
+        timeout = None if self._deadline is None else max(0, self._deadline - clock.monotonic())
         target = multicallable(self._method.name, None, self._method.deserialize)
         return target(
             self._body, timeout=timeout, metadata=(*self._metadata, *signature), **self._options

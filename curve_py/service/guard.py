@@ -8,13 +8,13 @@ admitted. Thread: the asyncio loop.
 from __future__ import annotations
 
 import logging
-import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 import grpc
 import grpc.aio
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.errors import (
     CurveError,
@@ -127,13 +127,13 @@ class GuardInterceptor(grpc.aio.ServerInterceptor):
 
     def _guard(self, method: str, handler: Any) -> Any:
         async def run(body: bytes, context: Any) -> Any:
-            began = time.monotonic()
+            began = clock.monotonic()
             try:
                 request, _ = self._admit(method, handler, body, context)
                 response = await handler.unary_unary(request, context)
             except Exception as error:
-                await self._fail(method, error, time.monotonic() - began, context)
-            self._note(method, "ok", time.monotonic() - began)
+                await self._fail(method, error, clock.monotonic() - began, context)
+            self._note(method, "ok", clock.monotonic() - began)
             return response
 
         return run

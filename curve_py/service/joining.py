@@ -13,7 +13,6 @@ import hmac
 import json
 import re
 import secrets
-import time
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any
@@ -22,6 +21,7 @@ import jwt
 import pyrage
 from pyrage.x25519 import Identity, Recipient
 
+from curve_py import clock
 from curve_py.access.encoding import TEXT_BYTES_MAX, decode, encode
 from curve_py.access.keyring import Keyring
 from curve_py.addresses import parse_addresses
@@ -170,7 +170,7 @@ def verify_request(keyring: Keyring, request: bytes) -> VerifiedRequest:
             node = _claim_of(claims["node"]) if claims.get("node") else None
         except (jwt.InvalidTokenError, pyrage.RecipientError, KeyError, TypeError, ValueError):
             continue
-        if token.expires_at_seconds <= time.time():
+        if token.expires_at_seconds <= clock.now():
             raise UnauthenticatedError("The join token has expired.", NEW_TOKEN)
         return VerifiedRequest(token, recipient, node)
     raise UnauthenticatedError(

@@ -13,11 +13,11 @@ import hashlib
 import json
 import logging
 import os
-import time
 import uuid
 from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py import clock
 from curve_py.addresses import parse_addresses
 from curve_py.errors import InvalidError
 from curve_py.files import state_folder, write_durably
@@ -42,13 +42,13 @@ class KnownMetaservers:
 
     def take_turn(self) -> bool:
         """True once in REFRESH_SECONDS: the caller is to ask a metaserver for the list."""
-        if (now := time.monotonic()) < self._due:
+        if (now := clock.monotonic()) < self._due:
             return False
         self._due = now + REFRESH_SECONDS
         return True
 
     def seconds_to_turn(self) -> float:
-        return max(0.0, self._due - time.monotonic())
+        return max(0.0, self._due - clock.monotonic())
 
     def learn(self, version: int, addresses: Sequence[str]) -> bool:
         """Returns whether the list has changed, and so should be saved."""

@@ -14,9 +14,9 @@ import os
 import resource
 import signal
 import sys
-import time
 from collections.abc import Awaitable, Callable
 
+from curve_py import clock
 from curve_py.errors import CurveError
 from curve_py.host_errors import explain, host_error
 
@@ -66,10 +66,10 @@ async def _run(service: Service) -> None:
     def on_signal(number: int) -> None:
         nonlocal began
         if stop.is_set():
-            if time.monotonic() > began + _SAME_ORDER_SECONDS:
+            if clock.monotonic() > began + _SAME_ORDER_SECONDS:
                 os._exit(128 + number)
             return
-        began = time.monotonic()
+        began = clock.monotonic()
         _log.info("stopping", extra={"signal": signal.Signals(number).name})
         stop.set()
 

@@ -11,12 +11,12 @@ import asyncio
 import contextlib
 import os
 import threading
-import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import Any
 
 import grpc
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.errors import (
     BusyError,
@@ -163,7 +163,7 @@ class _Attempts:
 
     def __init__(self, route: _Route, method: str, timeout: float) -> None:
         self._route = route
-        self._deadline = time.monotonic() + timeout
+        self._deadline = clock.monotonic() + timeout
         self._timeout = timeout
         self._is_long = method in _LONG_METHODS
         self._try_seconds = _SLOW_TRY_SECONDS if method in _SLOW_METHODS else _TRY_SECONDS
@@ -176,10 +176,12 @@ class _Attempts:
         self._refusals: dict[str, CurveError] = {}  # by who refused
 
     def try_seconds(self) -> float:
-        self._began = time.monotonic()
+        self._began = clock.monotonic()
         if self._is_long:
             return _LONG_TRY_SECONDS
-        return max(self._try_seconds_min, min(self._try_seconds, self._deadline - time.monotonic()))
+        return max(
+            self._try_seconds_min, min(self._try_seconds, self._deadline - clock.monotonic())
+        )
 
     def pause_after(self, address: str, error: CurveError) -> float:
         """Seconds to wait before the next try. Raises when there is no next."""
@@ -198,7 +200,7 @@ class _Attempts:
             raise self._refusals[self._route.current]  # the leader's
         if isinstance(error, CurveTimeoutError) and error.remedy:
             self._unfinished = error  # the leader itself said why
-        now = time.monotonic()
+        now = clock.monotonic()
         if self._is_long and now - self._began > self._timeout:
             self._deadline = now + self._timeout  # it was served until now
         left = self._deadline - now
@@ -276,7 +278,7 @@ class MetaClient:
                     self._learn_from(address)
                 return answer
             # Not above: what it raises would show gRPC's traceback, too.
-            time.sleep(attempts.pause_after(address, failure))
+            clock.sleep(attempts.pause_after(address, failure))
 
     def ask(self, address: str, method: str, request: Any, timeout: float = 2.0) -> Any:
         """One try with one server, e.g. GetNodeStatus. Raises CurveError."""

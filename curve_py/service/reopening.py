@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Generic, Protocol, TypeVar
 
+from curve_py import clock
 from curve_py.config import StoreServerSettings
 from curve_py.disk_faults import describe_fault
 from curve_py.errors import CurveError
@@ -63,7 +63,7 @@ class Reopener(Generic[Opened]):
         self._store: Opened | None = None
         self._watch: DiskWatch | None = None
         self._attempts = 0
-        self._opened_at = time.monotonic()
+        self._opened_at = clock.monotonic()
 
     async def run(
         self, store: Opened, serve: Callable[[Opened, asyncio.Event], Awaitable[None]]
@@ -109,7 +109,7 @@ class Reopener(Generic[Opened]):
         """Returns when the store is open again, or when the process is to stop. No thread may use
         the old store after `stop_store`.
         """
-        if time.monotonic() > self._opened_at + _FORGET_SECONDS:
+        if clock.monotonic() > self._opened_at + _FORGET_SECONDS:
             self._attempts = 0
         if self.fault is not None:
             _log.error("the store is closed", extra={"reason": describe_fault(self.fault)})
@@ -132,7 +132,7 @@ class Reopener(Generic[Opened]):
             while not self._stop.is_set():
                 if not (path := await asyncio.to_thread(self._files.missing)):
                     self._store = await asyncio.to_thread(self._files.open)
-                    self._opened_at = time.monotonic()
+                    self._opened_at = clock.monotonic()
                     _log.info("the store is reopened", extra={"attempt": self._attempts + 1})
                     break
                 self._amend(DiskFault(kind=DiskFault.KIND_MISSING, path=path))

@@ -6,11 +6,11 @@ learns the id with its first call, and again after the server's restart. Any thr
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 import grpc
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
@@ -28,7 +28,7 @@ class Signer:
         self._old_until = 0.0
 
     def sign(self, held: Keyring | Key, method: str, body: bytes) -> tuple[tuple[str, str], ...]:
-        is_old = _may_meet_old_servers(held) and time.monotonic() < self._old_until
+        is_old = _may_meet_old_servers(held) and clock.monotonic() < self._old_until
         signing = held.secret if isinstance(held, Keyring) else held
         return sign(signing, method, body, None if is_old else self._server_id)
 
@@ -40,7 +40,7 @@ class Signer:
                 self._server_id = value
                 return True
         if error.details() == _OLD_SERVER_SAYS and _may_meet_old_servers(held):
-            self._old_until = time.monotonic() + _OLD_SERVER_SECONDS
+            self._old_until = clock.monotonic() + _OLD_SERVER_SECONDS
             return True
         if error.code() is grpc.StatusCode.UNAUTHENTICATED or is_certificate_failure(error):
             self._credential.reload()  # the cluster may have changed since the file was read

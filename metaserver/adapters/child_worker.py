@@ -11,9 +11,9 @@ import contextlib
 import json
 import logging
 import sys
-import time
 from collections.abc import Sequence
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.access.encoding import encode
 
@@ -33,9 +33,9 @@ class ChildWorker:
     async def start(self) -> None:
         """Does nothing while the worker runs."""
         is_running = self._process is not None and self._process.returncode is None
-        if is_running or time.monotonic() < self._next_start:
+        if is_running or clock.monotonic() < self._next_start:
             return
-        self._next_start = time.monotonic() + _RESTART_SECONDS
+        self._next_start = clock.monotonic() + _RESTART_SECONDS
         try:
             self._process = await asyncio.create_subprocess_exec(
                 sys.executable, "-P", "-m", "curve_py.worker.child", stdin=asyncio.subprocess.PIPE

@@ -13,13 +13,13 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import asdict, replace
 
+from curve_py import clock
 from curve_py.errors import CurveError
 from curve_py.service.callers import caller
 from curve_py.types import EventKind
 from metaserver.domain.event_texts import Text
 from metaserver.features.events.records import Event
 from metaserver.service.event_origin import event_of
-from metaserver.service.metaserver import now_ms
 from metaserver.service.replicator import Replicator
 
 WINDOW_SECONDS = 60.0
@@ -64,7 +64,7 @@ class Refusals:
     def end_window(self) -> None:
         for sort, count in (+self._repeats).items():
             detail = f"{count} more of: {sort.detail}"
-            self._queue.put_nowait(replace(sort, at_ms=now_ms(), detail=detail))
+            self._queue.put_nowait(replace(sort, at_ms=clock.now_ms(), detail=detail))
         self._repeats.clear()
         self._sorts.clear()
 

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import time
-
+from curve_py import clock
 from curve_py.service.callers import Caller, caller
 from curve_py.types import EventKind
 from metaserver.domain.command import Command, declarations
@@ -32,7 +31,7 @@ def event_of(text: Text, asker: Caller | None = None) -> Event:
         part[:TEXT_CHARACTERS_MAX].encode(errors="replace").decode() for part in text
     )
     return Event(
-        at_ms=time.time_ns() // 1_000_000,
+        at_ms=clock.now_ms(),
         kind=EventKind.CHANGE if asker else EventKind.DECISION,
         action=action,
         subject=subject,

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import math
 import random
-import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
 
+from curve_py import clock
 from curve_py.errors import BusyError, NoSpaceError, UnavailableError
 from curve_py.proto import common_pb2 as pb
 from curve_py.proto.meta_pb2 import ScrubFindings
@@ -190,7 +190,7 @@ class Health:
 
     def __init__(
         self,
-        now: Callable[[], float] = time.monotonic,
+        now: Callable[[], float] = clock.monotonic,
         gone_after_seconds: float = GONE_AFTER_SECONDS,
         on_news: Callable[[], None] = lambda: None,
         listened_seconds: Callable[[], float] = lambda: math.inf,

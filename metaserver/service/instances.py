@@ -11,11 +11,11 @@ Invariant: silence counts only while this leader was listening. Thread: the asyn
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from curve_py import clock
 from curve_py.proto import common_pb2 as pb
 from curve_py.proto.meta_pb2 import ServiceCopy
 from curve_py.service.instance import INSTANCE_FILE, Service, boot_id
@@ -77,7 +77,7 @@ class Instances:
         self,
         gateway_seconds: float,
         node_count: Callable[[], int],
-        clock: Callable[[], float] = time.monotonic,
+        now: Callable[[], float] = clock.monotonic,
     ) -> None:
         # The silence after which a service with heartbeats of its own has lost its name.
         self._heartbeat_seconds: dict[str, float] = {
@@ -86,7 +86,7 @@ class Instances:
             Service.GATEWAY: gateway_seconds,
         }
         self._node_count = node_count
-        self._clock = clock
+        self._clock = now
         self._boot_id = boot_id()
         self._names: dict[Name, _Claims] = {}
         self._ticked_at = self._listening_since = self._swept_at = -math.inf

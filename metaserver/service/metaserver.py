@@ -7,10 +7,10 @@ Knows no gRPC. Thread: the asyncio loop.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable
 from functools import partial
 
+from curve_py import clock
 from curve_py.errors import (
     CurveError,
     CurveTimeoutError,
@@ -52,10 +52,6 @@ _KIND_OF_REASON = {
 }
 
 
-def now_ms() -> int:
-    return time.time_ns() // 1_000_000
-
-
 def error_of(refusal: Refusal) -> CurveError:
     return error_of_kind(_KIND_OF_REASON[refusal.reason], refusal.message, refusal.remedy)
 
@@ -89,7 +85,7 @@ class Metaserver:
         if state.cluster is None:
             cluster_id = self._cluster_id or new_uuid()
             await self.change(
-                InitCluster(cluster_id, self._cluster_name, now_ms(), FOUNDING_REQUEST_ID)
+                InitCluster(cluster_id, self._cluster_name, clock.now_ms(), FOUNDING_REQUEST_ID)
             )
 
     def require_cluster(self, cluster_id: bytes) -> Cluster:
@@ -120,9 +116,9 @@ class Metaserver:
     async def settle(
         self, submit: Callable[[], Awaitable[Outcome | Refusal | Postponed]]
     ) -> Outcome:
-        deadline = time.monotonic() + _POSTPONED_SECONDS
+        deadline = clock.monotonic() + _POSTPONED_SECONDS
         while isinstance(result := await submit(), Postponed):
-            seconds = deadline - time.monotonic()
+            seconds = deadline - clock.monotonic()
             is_free = partial(self._is_free, result.volume_id)
             if not (result.volume_id and await until(self.replicator, is_free, seconds)):
                 raise CurveTimeoutError(result.message, STUCK_REMEDY)

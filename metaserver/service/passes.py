@@ -10,13 +10,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import time
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AbstractContextManager
 from functools import partial
 from typing import NamedTuple, TypeVar
 
+from curve_py import clock
 from curve_py.errors import CurveError
 from metaserver.service.replicator import Replicator
 from metaserver.service.watches import Watches
@@ -79,9 +79,9 @@ async def every(seconds: float, work: Callable[[], Awaitable[None]]) -> None:
 
 async def until(replicator: Replicator, condition: Callable[[], bool], seconds: float) -> bool:
     """Whether the condition came to hold in time. Raises CurveError if the leadership ends."""
-    deadline = time.monotonic() + seconds
+    deadline = clock.monotonic() + seconds
     while not condition():
-        if time.monotonic() >= deadline:
+        if clock.monotonic() >= deadline:
             return False
         await asyncio.sleep(_LOOK_SECONDS)
         replicator.require_leader()

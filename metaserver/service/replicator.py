@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import asdict
 from typing import cast
 
+from curve_py import clock
 from curve_py.disk_faults import describe_fault
 from curve_py.errors import (
     BusyError,
@@ -373,7 +374,7 @@ class Replicator:
         To the one that lags least, then the others in turn; not again at once, so that of
         metaservers that are all full each refuses, and none hands over for ever.
         """
-        now = asyncio.get_running_loop().time()
+        now = clock.monotonic()
         if now < self._handing_over_until:
             return True
         view = self._node.status()

@@ -7,10 +7,11 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Generic, TypeVar
+
+from curve_py import clock
 
 FORGET_SECONDS = 600.0
 STALL_SECONDS = 1.5  # a pass that takes this long means that the leader was not listening
@@ -33,11 +34,9 @@ Beat = TypeVar("Beat", bound=Heartbeat)
 
 
 class ServerHeartbeats(Generic[Beat]):
-    def __init__(
-        self, failover_seconds: float, clock: Callable[[], float] = time.monotonic
-    ) -> None:
+    def __init__(self, failover_seconds: float, now: Callable[[], float] = clock.monotonic) -> None:
         self.failover_seconds = failover_seconds
-        self._clock = clock
+        self._clock = now
         self.reset()
 
     def reset(self) -> None:

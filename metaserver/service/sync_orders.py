@@ -9,9 +9,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import secrets
-import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+
+from curve_py import clock
 
 SYNC_SECONDS = 3.0  # less than one try of a client's call
 _POLL_SECONDS = 30.0
@@ -59,11 +60,11 @@ class SyncOrders:
         node = self._nodes.get(node_id) or _Node()
         if node.taken and node.taken.number == finished:
             node.taken.is_finished.set()
-        deadline = time.monotonic() + _POLL_SECONDS
-        while time.monotonic() < deadline:
+        deadline = clock.monotonic() + _POLL_SECONDS
+        while clock.monotonic() < deadline:
             check_leader()
             self._nodes.pop(node_id, None)
-            self._nodes[node_id], node.asked_at = node, time.monotonic()
+            self._nodes[node_id], node.asked_at = node, clock.monotonic()
             self._forget_absent()
             if node.next.is_due.is_set():
                 node.taken, node.next = node.next, _Batch()
@@ -76,6 +77,6 @@ class SyncOrders:
     def _forget_absent(self) -> None:
         while self._nodes:
             node_id, node = next(iter(self._nodes.items()))
-            if time.monotonic() < node.asked_at + _ABSENT_SECONDS:
+            if clock.monotonic() < node.asked_at + _ABSENT_SECONDS:
                 return
             del self._nodes[node_id]

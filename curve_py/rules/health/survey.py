@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from curve_py import clock
 from curve_py.errors import CurveError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
@@ -30,7 +30,7 @@ class Survey:
     gateways: GatewayList | None = None  # likewise
     security: SecurityStatus | None = None  # if the metaservers know it
     gaps: Mapping[str, str] = field(default_factory=dict)  # the details that failed, and why
-    now_ms: int = field(default_factory=lambda: time.time_ns() // 1_000_000)
+    now_ms: int = field(default_factory=clock.now_ms)
 
     @property
     def stores(self) -> list[pb.Chunkserver]:

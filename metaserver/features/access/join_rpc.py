@@ -6,11 +6,11 @@ one is published to it.
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.durations import format_duration
 from curve_py.errors import ExistsError, ForbiddenError, InvalidError, UnavailableError
@@ -40,7 +40,7 @@ class JoinCalls(Calls):
             raise ForbiddenError("A join token is sent only over TLS.", "Use an admin's key.")
         joining.check_validity(request.valid_seconds)
         await self._replicator.read_barrier()
-        expiry = int(time.time()) + request.valid_seconds
+        expiry = int(clock.now()) + request.valid_seconds
         token = joining.JoinToken.issue(
             self._credential.keyring().secret, (), expiry, request.node_only
         )

@@ -10,6 +10,7 @@ import heapq
 from dataclasses import fields, replace
 from typing import Any
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.access.keyring import Adoption
 from curve_py.errors import ConflictError, CurveTimeoutError, InvalidError
@@ -30,7 +31,6 @@ from metaserver.features.backups.rpc import orders_message
 from metaserver.features.events.records import Event
 from metaserver.service.acting_key import acting_owner
 from metaserver.service.event_origin import event_of
-from metaserver.service.metaserver import now_ms
 
 _PAGE_MAX = 1000
 
@@ -50,7 +50,9 @@ class KeyCalls(Calls):
         if not self._state.events.is_recording:
             await self._replicator.record(event_of(Text("events.start"), caller.get()))
         role, public_keys = Role(request.role), (request.public_key,)
-        key = KeyRecord(request.name, role, public_keys, now_ms(), request.pool, request.subject)
+        key = KeyRecord(
+            request.name, role, public_keys, clock.now_ms(), request.pool, request.subject
+        )
         await self._meta.change(CreateKey(request_id, key, request.enrol))
         return _message(need_key(self._state, request.name))
 
@@ -71,7 +73,7 @@ class KeyCalls(Calls):
         if heir and heir.key and heir.key == request.name:
             raise InvalidError("A key cannot adopt its own backups.", "Revoke it with another key.")
         done = await self._meta.change(
-            RevokeKey(request_id, now_ms(), request.name, request.forget, heir)
+            RevokeKey(request_id, clock.now_ms(), request.name, request.forget, heir)
         )
         try:
             for volume_id in done.fenced_volume_ids:

@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import hashlib
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 
+from curve_py import clock
 from curve_py.access import steps
 from curve_py.access.credential import RELOAD_SECONDS, TRUST_SECONDS, Credential, rank
 from curve_py.access.keyring import Keyring, Step
@@ -163,8 +163,8 @@ class Security:
                 None,
             )
             return _RETRY_SECONDS
-        self._everywhere_since = self._everywhere_since or time.monotonic()
-        if (left := self._everywhere_since + _settle_seconds(keyring) - time.monotonic()) > 0:
+        self._everywhere_since = self._everywhere_since or clock.monotonic()
+        if (left := self._everywhere_since + _settle_seconds(keyring) - clock.monotonic()) > 0:
             self._progress = Progress(keyring)
             return left
         if plain_callers and steps.shuts_out_bare_secrets(keyring) and not keyring.forced:

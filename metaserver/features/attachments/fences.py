@@ -6,8 +6,7 @@ loop.
 
 from __future__ import annotations
 
-import time
-
+from curve_py import clock
 from curve_py.errors import NoSpaceError
 from metaserver.domain.ports import ChunkserverGateway
 from metaserver.domain.reach import fenced_copysets
@@ -46,14 +45,14 @@ class Fences:
         if not state.pools[volume.pool_id].is_ready:
             return False
         seq = volume.fence_seq
-        kept_until = time.monotonic() + _ROUND_SECONDS
+        kept_until = clock.monotonic() + _ROUND_SECONDS
 
         def still_wanted() -> bool:
             """Fences only rise: what all have applied counts, whatever was added meanwhile. Where
             some take long, the others get the newest.
             """
             now = self._replicator.state.volumes.get(volume_id)
-            return now is not None and (now.fence_seq == seq or time.monotonic() < kept_until)
+            return now is not None and (now.fence_seq == seq or clock.monotonic() < kept_until)
 
         copysets = fenced_copysets(state, volume)
         try:

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.access.keyring import Adoption, Keyring
 from curve_py.errors import FencedError, InvalidError, NotFoundError, UnsupportedError
@@ -60,7 +61,6 @@ from metaserver.features.attachments.records import Attachment, AttachMode, Node
 from metaserver.features.transfers.records import TransferKind
 from metaserver.features.volumes.records import VolumeContent
 from metaserver.service.acting_key import acting_key, own_request_id
-from metaserver.service.metaserver import now_ms
 
 _HOLDER_CHARACTERS_MAX = 256
 
@@ -166,7 +166,7 @@ class AttachmentCalls(Calls):
             check_role(key, "StepMirror")
         command = AttachVolume(
             request_id=request_id_of(request.header),
-            at_ms=now_ms(),
+            at_ms=clock.now_ms(),
             name=request.name,
             volume_id=request.volume_id,
             mode=mode_of(request.mode),
@@ -218,7 +218,9 @@ class AttachmentCalls(Calls):
     @rpc(to(Role.NODE, when=as_own_node))
     async def RegisterNode(self, request: pb.RegisterNodeRequest, _: Any) -> pb.Node:
         request_id, node_id = request_id_of(request.header), request.node_id
-        command = RegisterNode(request_id, now_ms(), node_id, request.zone, request.volumes_max)
+        command = RegisterNode(
+            request_id, clock.now_ms(), node_id, request.zone, request.volumes_max
+        )
         state = await self._replicator.read_barrier()
         node = state.nodes.get(command.node_id)
         if node is None or (node.zone, node.volumes_max) != (command.zone, command.volumes_max):
@@ -246,7 +248,7 @@ class AttachmentCalls(Calls):
         check_reference("", request.volume_id)
         command = PublishVolume(
             request_id=request_id_of(request.header),
-            at_ms=now_ms(),
+            at_ms=clock.now_ms(),
             volume_id=request.volume_id,
             node_id=request.node_id,
             mode=mode_of(request.mode),

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import contextlib
 import secrets
-import time
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
+from curve_py import clock
 from curve_py.errors import ConflictError
 from curve_py.incarnation import Incarnation
 from metaserver.domain.cluster import has_guards
@@ -24,7 +24,6 @@ from metaserver.features.backups.commands.notes import (
 )
 from metaserver.features.transfers.records import DamagedBackup
 from metaserver.service.acting_key import is_visible
-from metaserver.service.metaserver import now_ms
 from metaserver.service.replicator import Replicator
 
 _DAY_MS = 86_400_000
@@ -58,7 +57,7 @@ class BackupNotes:
 
     def shown(self) -> list[DamagedBackup]:
         """The damaged backups about which `curve health` warns."""
-        state, since_ms = self._replicator.state, now_ms() - _SHOWN_MS
+        state, since_ms = self._replicator.state, clock.now_ms() - _SHOWN_MS
         recent = (each for each in self.damaged().values() if each.reported_at_ms > since_ms)
         return [
             e for e in recent if e.volume_id in state.volumes and is_visible(state, e.volume_id)
@@ -99,7 +98,7 @@ class BackupNotes:
     @contextlib.contextmanager
     def starting_restore(self, url: str, backup: str, volume_name: str) -> Iterator[None]:
         """Raises ConflictError if a deletion came first."""
-        if self._deleting.get((url, backup), 0.0) > time.monotonic():
+        if self._deleting.get((url, backup), 0.0) > clock.monotonic():
             raise ConflictError(
                 f"Backup '{backup}' is being deleted.", "Choose another one: curve backup list"
             )
@@ -112,7 +111,7 @@ class BackupNotes:
     def begin_deleting(self, url: str, backups: set[str]) -> list[Restore]:
         """Returns the restores that need one of the backups. The others can no longer get one."""
         needed = [each for each in self.restores() if each.backup in backups and not each.ended]
-        now = time.monotonic()
+        now = clock.monotonic()
         for backup in backups - {each.backup for each in needed}:
             self._deleting[url, backup] = now + _DELETING_SECONDS
         self._deleting = dict([e for e in self._deleting.items() if e[1] > now][-_DELETING_MAX:])

@@ -15,6 +15,7 @@ from typing import Any
 
 import zstandard
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.errors import BusyError, ConflictError, InvalidError
 from curve_py.proto import keys_pb2
@@ -42,7 +43,6 @@ from metaserver.features.transfers.rpc import TransferCalls
 from metaserver.features.volumes.records import Volume
 from metaserver.service.acting_key import acting_key, is_visible, own_pool
 from metaserver.service.audit import record_change
-from metaserver.service.metaserver import now_ms
 
 _PIECE_BYTES = 1024**2
 _CAPTURE_SECONDS = 120.0
@@ -73,7 +73,7 @@ class BackupCalls(Calls):
         await self._meta.features.require_loading()
         return await self._transfers.change(
             CreateBackup(
-                request_id, now_ms(), request.name, request.snapshot_id, remote, request.full
+                request_id, clock.now_ms(), request.name, request.snapshot_id, remote, request.full
             )
         )
 
@@ -106,7 +106,7 @@ class BackupCalls(Calls):
             known = state.metadata_schedule
             schedule = completed(state, known, schedule, no_encryption=request.no_encryption)
         if schedule or (await self._replicator.read_barrier()).metadata_schedule:
-            await self._meta.change(ScheduleMetadata(request_id, now_ms(), schedule))
+            await self._meta.change(ScheduleMetadata(request_id, clock.now_ms(), schedule))
         state = self._state
         return metadata_schedule_message(state) or pb.MetadataSchedule()
 
@@ -164,7 +164,7 @@ class BackupCalls(Calls):
         notes.spare(request.url, request.spared)
         needed = notes.begin_deleting(request.url, set(request.deleting))
         damaged = [
-            DamagedBackup(e.backup, e.name, request.url, volume.volume_id, now_ms(), e.marked)
+            DamagedBackup(e.backup, e.name, request.url, volume.volume_id, clock.now_ms(), e.marked)
             for e in sorted(request.damaged, key=lambda each: each.backup)[-DAMAGED_MAX:]
             if (volume := _volume_of(state, e)) and is_visible(state, volume.volume_id)
         ]

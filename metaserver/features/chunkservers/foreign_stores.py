@@ -8,9 +8,9 @@ therefore gets no order. Thread: the asyncio loop.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 
+from curve_py import clock
 from curve_py.errors import ConflictError
 from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.records import Chunkserver
@@ -38,13 +38,13 @@ class ForeignStores:
     def check(self, state: MetaState, store: Chunkserver, copyset_ids: Sequence[int]) -> None:
         """Raises ConflictError if a store that has these replicas may not register."""
         if copyset_ids and not self._belongs(state, store.store_id, copyset_ids):
-            self._refused_at[store.data_address] = time.monotonic()
+            self._refused_at[store.data_address] = clock.monotonic()
             raise foreign_error(store.data_address)
         self._refused_at.pop(store.data_address, None)
 
     def addresses(self) -> list[str]:
         """Of the stores that keep trying to register."""
-        since = time.monotonic() - _FORGET_SECONDS
+        since = clock.monotonic() - _FORGET_SECONDS
         self._refused_at = {each: at for each, at in self._refused_at.items() if at > since}
         return sorted(self._refused_at)
 

@@ -7,11 +7,11 @@ thread on copies. The scheduler moves the leadership away. Thread: the asyncio l
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence, Set
 from functools import partial
 from typing import TypeVar
 
+from curve_py import clock
 from curve_py.errors import ConflictError, CurveError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.stopping import Evidence, Server, check_stop
@@ -28,7 +28,7 @@ from metaserver.features.chunkservers.convert import chunkserver_message
 from metaserver.features.chunkservers.turns import Turn, begin_turn, end_turn, present_turn
 from metaserver.features.replicas.records import MoveStep
 from metaserver.service.health import Health, Heard
-from metaserver.service.metaserver import Metaserver, now_ms
+from metaserver.service.metaserver import Metaserver
 from metaserver.service.passes import Pace, on_change, repeat
 from metaserver.service.replicator import Replicator
 
@@ -73,7 +73,7 @@ class Maintenance:
         replicator, health = self._meta.replicator, self._meta.health
         await self._turn_for(request)
         if request.need == pb.STOP_NEED_IO:
-            await asyncio.sleep(self._open_until - time.monotonic())
+            await asyncio.sleep(self._open_until - clock.monotonic())
         if not request.stays_open:
             await self._hear_all_again()
         nodes = await self._ask_nodes()
@@ -85,7 +85,7 @@ class Maintenance:
         async with self._granting:
             await self._judge(request, nodes, looks)
             if request.stays_open:
-                self._open_until = time.monotonic() + _OPEN_SECONDS
+                self._open_until = clock.monotonic() + _OPEN_SECONDS
             elif request.holder:
                 addresses = {*request.stopping.metaservers, *(s.data_address for s in stores)}
                 up = (s.store_id for s in stores if health.state_of(s.store_id) is StoreState.UP)
@@ -179,7 +179,7 @@ async def follow_maintenance(replicator: Replicator, health: Health) -> None:
         stores = [c for c in replicator.state.chunkservers.values() if c.maintenance_until_ms]
         health.in_maintenance = frozenset(store.store_id for store in stores)
         for store in stores:
-            if store.maintenance_until_ms <= (at_ms := now_ms()):
+            if store.maintenance_until_ms <= (at_ms := clock.now_ms()):
                 await replicator.submit(ExpireMaintenance(store.store_id, at_ms))
         return on_change(unfinished=bool(stores))
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 
+from curve_py import clock
 from metaserver.domain.cluster import VERSIONS_AHEAD, RaiseVersions
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import ChunkserverGateway, UnreachableError
@@ -78,7 +78,7 @@ class Peers:
     def _was_just_told(self, store_id: bytes) -> bool:
         version, at = self._peers_told.get(store_id, (-1, 0.0))
         is_newest = version == self._replicator.state.counters.topology_version
-        return is_newest and time.monotonic() < at + _PEERS_AGAIN_SECONDS
+        return is_newest and clock.monotonic() < at + _PEERS_AGAIN_SECONDS
 
     def _peers_version(self, chunkserver: Chunkserver) -> int:
         heartbeat = self._health.heartbeat(chunkserver.store_id)
@@ -106,7 +106,7 @@ class Peers:
             self.complain(chunkserver.store_id, "peers are not set yet", error)
             return False
         self._complaints.pop(chunkserver.store_id, None)
-        self._peers_told[chunkserver.store_id] = version, time.monotonic()
+        self._peers_told[chunkserver.store_id] = version, clock.monotonic()
         return True
 
     def complain(self, store_id: bytes, what: str, error: UnreachableError) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
+from curve_py import clock
 from curve_py.errors import ConflictError, ExistsError, FencedError, InvalidError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
@@ -38,7 +39,6 @@ from metaserver.features.chunkservers.marks import StoreMarks
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.features.events.records import TEXT_CHARACTERS_MAX
 from metaserver.service.health import ReportOrder
-from metaserver.service.metaserver import now_ms
 
 _CROWDED_ABOVE = 256  # chunkservers; each heartbeat costs the leader most of a millisecond
 
@@ -140,7 +140,7 @@ class ChunkserverCalls(Calls):
                 zone=chunkserver.zone,
                 server=chunkserver.server,
                 capacity_bytes=chunkserver.capacity_bytes,
-                at_ms=now_ms(),
+                at_ms=clock.now_ms(),
                 shared_disk=chunkserver.shared_disk,
             )
         )
@@ -241,7 +241,7 @@ class ChunkserverCalls(Calls):
             )
         store_ids = tuple(dict.fromkeys(request.store_ids))
         seconds = request.seconds or limits.MAINTENANCE_SECONDS_DEFAULT
-        until_ms = 0 if request.off else now_ms() + 1000 * seconds
+        until_ms = 0 if request.off else clock.now_ms() + 1000 * seconds
         await self._maintenance.set(SetMaintenance(request_id, store_ids, until_ms))
         by_id = {c.store_id: c for c in chunkserver_messages(self._state, self._meta.health)}
         return pb.ListChunkserversResponse(chunkservers=[by_id[i] for i in store_ids])

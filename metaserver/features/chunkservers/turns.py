@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Set
 from dataclasses import dataclass, replace
 
+from curve_py import clock
 from curve_py.service.callers import caller
 from metaserver.domain.event_texts import Text
 from metaserver.domain.limits import TURN_SECONDS
@@ -18,7 +19,6 @@ from metaserver.domain.state import MetaState
 from metaserver.features.chunkservers.commands.maintenance import SetMaintenance
 from metaserver.features.events.records import TURN_BEGIN, TURN_END
 from metaserver.service.event_origin import event_of
-from metaserver.service.metaserver import now_ms
 from metaserver.service.replicator import Replicator
 
 _TURN_MS = 1000 * TURN_SECONDS
@@ -37,7 +37,7 @@ class Turn:
 
 def present_turn(state: MetaState) -> Turn:
     event = state.events.last_turn
-    if event is None or event.action == TURN_END or abs(now_ms() - event.at_ms) >= _TURN_MS:
+    if event is None or event.action == TURN_END or abs(clock.now_ms() - event.at_ms) >= _TURN_MS:
         return Turn()
     until_ms = event.at_ms + _TURN_MS
     resting = {i for i, each in state.chunkservers.items() if each.maintenance_until_ms == until_ms}
@@ -51,7 +51,7 @@ async def begin_turn(
     if replicator.is_reverted or not replicator.state.events.is_recording:
         return  # the log takes no change, or must stay readable for release 0.1.0
     turn = present_turn(replicator.state)
-    if turn.addresses != addresses or turn.until_ms - now_ms() < _TURN_MS / 2:
+    if turn.addresses != addresses or turn.until_ms - clock.now_ms() < _TURN_MS / 2:
         await _set_maintenance(replicator, turn.resting, 0, holder)
         event = event_of(Text(TURN_BEGIN, holder), caller.get())
         await replicator.record(replace(event, detail=" ".join(sorted(addresses))))

@@ -14,6 +14,7 @@ import weakref
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
+from curve_py import clock
 from curve_py.errors import ConflictError, CurveTimeoutError, NoSpaceError, NotFoundError
 from metaserver.domain.layer_ports import LayerItem, LayerStep
 from metaserver.domain.reach import reached_copysets
@@ -37,7 +38,7 @@ from metaserver.features.snapshots.commands.snapshots import (
 from metaserver.features.snapshots.layer_orders import TRIES, LayerOrders, by_copyset
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.records import Volume
-from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of, now_ms
+from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of
 from metaserver.service.passes import PASS_SECONDS, Pace, for_each, on_change, repeat, wait_for
 
 _log = logging.getLogger(__name__)
@@ -75,7 +76,7 @@ class Clones:
 
     async def clone(self, command: CloneVolume, seconds: float) -> Volume:
         """Returns the clone once it can be attached. Raises CurveError."""
-        deadline = asyncio.get_running_loop().time() + seconds
+        deadline = clock.monotonic() + seconds
         await self._meta.features.require_layers()
         source = self._state.find_volume(command.source_name, command.source_id)
         if source is None or command.pool_name == self._state.pools[source.pool_id].name:
@@ -97,18 +98,18 @@ class Clones:
             if not isinstance(result, Postponed):
                 return result
             base = BeginSnapshots(0, 0, (NewSnapshot("", source_id, ""),), hidden=True)
-            seconds = deadline - asyncio.get_running_loop().time()
+            seconds = deadline - clock.monotonic()
             (base_id,) = await self._snapshots.take(b"", base, seconds)
-            return await self._meta.change(replace(command, at_ms=now_ms(), base_id=base_id))
+            return await self._meta.change(replace(command, at_ms=clock.now_ms(), base_id=base_id))
 
     async def roll_back(self, command: RollbackVolume, seconds: float) -> Volume:
         """Returns the volume once it can be attached. Raises CurveError."""
-        deadline = asyncio.get_running_loop().time() + seconds
+        deadline = clock.monotonic() + seconds
         return await self._branched(await self._meta.change(command), deadline)
 
     async def load(self, command: LoadVolume, seconds: float) -> Volume:
         """Returns the volume once it can be attached. Raises CurveError."""
-        deadline = asyncio.get_running_loop().time() + seconds
+        deadline = clock.monotonic() + seconds
         await self._meta.features.require_loading()
         return await self._branched(await self._meta.change(command), deadline)
 

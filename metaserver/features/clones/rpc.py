@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any
 
+from curve_py import clock
 from curve_py.errors import InvalidError
 from curve_py.features import GUARDS
 from curve_py.proto import meta_pb2
@@ -32,7 +33,7 @@ from metaserver.features.transfers.room import check_fits
 from metaserver.features.volumes.records import facts_of
 from metaserver.features.volumes.rpc import create_volume_command, usable_sector_bytes
 from metaserver.service.acting_key import own_pool
-from metaserver.service.metaserver import DEFAULT_POOL, now_ms
+from metaserver.service.metaserver import DEFAULT_POOL
 
 
 @dataclass
@@ -46,7 +47,7 @@ class CloneCalls(Calls):
         check_reference(request.source_name, request.source_id)
         command = CloneVolume(
             request_id=request_id_of(request.header),
-            at_ms=now_ms(),
+            at_ms=clock.now_ms(),
             source_name=request.source_name,
             source_id=request.source_id,
             name=request.name,

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 
+from curve_py import clock
 from curve_py.errors import BusyError, ConflictError
 from metaserver.domain.ports import RaftNode
 from metaserver.domain.results import Done, RefusedError
@@ -107,7 +107,7 @@ class Membership:
         after: Sequence[Member],
         left: Sequence[Member] = (),
     ) -> None:
-        roster = rules.next_roster(known, before, after, time.time_ns() // 1_000_000, left)
+        roster = rules.next_roster(known, before, after, clock.now_ms(), left)
         staying = rules.staying_ids(after)
         leaving = [member.grpc_address for member in before if member.node_id not in staying]
         command = SetRoster(roster, known.version if known else 0)

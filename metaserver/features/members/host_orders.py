@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import secrets
-import time
 from dataclasses import dataclass, field
 from typing import Any
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.errors import CurveTimeoutError, InvalidError, UnavailableError
 from curve_py.proto import host_pb2 as pb
@@ -54,8 +54,8 @@ class HostCalls(Calls):
         host = self._hosts.setdefault(request.node_id, _Host())
         host.address = request.address
         _take_report(host, request)
-        deadline = time.monotonic() + _POLL_SECONDS
-        while (now := time.monotonic()) < deadline:
+        deadline = clock.monotonic() + _POLL_SECONDS
+        while (now := clock.monotonic()) < deadline:
             self._replicator.require_leader()
             host.asked_at = now
             with contextlib.suppress(TimeoutError):
@@ -86,7 +86,7 @@ class HostCalls(Calls):
         return pb.HostList(addresses={name: h.address for name, h in self._present().items()})
 
     def _present(self) -> dict[str, _Host]:
-        since = time.monotonic() - _ABSENT_SECONDS
+        since = clock.monotonic() - _ABSENT_SECONDS
         return {name: host for name, host in self._hosts.items() if host.asked_at > since}
 
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
+from curve_py import clock
 from curve_py.service.known_metaservers import NOTICE_SECONDS
 from metaserver.domain.ports import RaftNode
 from metaserver.features.members.commands import has_left_place
@@ -52,7 +52,7 @@ class MemberList:
     def notice_seconds(self) -> float:
         """How much longer clients may need until they know a majority of those that stay."""
         added_ms = sorted(member.added_at_ms for member in self.members if not member.leaving)
-        age_seconds = abs(time.time() - added_ms[len(added_ms) // 2] / 1000)
+        age_seconds = abs(clock.now() - added_ms[len(added_ms) // 2] / 1000)
         return max(0.0, NOTICE_SECONDS - age_seconds)
 
     async def follow(

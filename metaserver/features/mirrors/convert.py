@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
+from curve_py import clock
 from curve_py.errors import InvalidError
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.types import MIRROR_ROUND_PATTERN, REGION_CHUNKS
@@ -24,7 +25,6 @@ from metaserver.features.shares.commands.shares import (
 from metaserver.features.shares.records import Share, ShareDirectory
 from metaserver.features.volumes.commands.lifecycle import CreateVolume
 from metaserver.features.volumes.records import Volume, VolumeContent, facts_of
-from metaserver.service.metaserver import now_ms
 
 _DIRECTORIES_AT_ONCE = 100
 
@@ -56,7 +56,7 @@ def mirror_message(
         is_busy=mirror.current is not None,
         size_bytes=progress.size_bytes if mirror.current else 0,
         done_bytes=progress.done_bytes if mirror.current else 0,
-        now_ms=now_ms(),
+        now_ms=clock.now_ms(),
         settled_at_ms=found.after_ms if found.settled and found.version == mirror.version else 0,
     )
 
@@ -77,7 +77,7 @@ def _member_message(state: MetaState, volume: Volume) -> pb.MirrorMember:
 
 def work_message(state: MetaState, mirror: Mirror, *, is_of_copy: bool) -> pb.MirrorWork:
     assert state.cluster is not None
-    now = now_ms()
+    now = clock.now_ms()
     return pb.MirrorWork(
         name=mirror.name,
         mirror_id=mirror.mirror_id,
@@ -181,7 +181,7 @@ def preparations(
     contents = {each.value: each for each in VolumeContent}
     wanted = CreateVolume(
         request_id=b"",
-        at_ms=now_ms(),
+        at_ms=clock.now_ms(),
         name=message.name,
         pool_name="",
         size_bytes=message.size_bytes,

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from curve_py import clock
 from curve_py.errors import ConflictError, InvalidError, UnavailableError
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
@@ -29,7 +30,7 @@ from metaserver.features.mirrors.records import Mirror, MirrorRole
 from metaserver.features.mirrors.steps import MirrorCallsBase
 from metaserver.features.shares.duties import Shares
 from metaserver.service.acting_key import acting_key, own_pool
-from metaserver.service.metaserver import DEFAULT_POOL, now_ms
+from metaserver.service.metaserver import DEFAULT_POOL
 from metaserver.service.passes import until
 
 _LOOK_SECONDS = 10.0
@@ -90,7 +91,7 @@ class MirrorCalls(MirrorCallsBase):
         has_pool = volumes or request.name in self._state.mirrors
         command = roles.CreateMirror(
             request_id=request_id,
-            at_ms=now_ms(),
+            at_ms=clock.now_ms(),
             name=request.name,
             remote=self._remote_of(request.target),
             site=secrets.token_hex(8),
@@ -106,7 +107,7 @@ class MirrorCalls(MirrorCallsBase):
     @rpc(PROVISIONERS, MIRROR)
     async def SyncMirror(self, request: pb.MirrorRequest, _: Any) -> pb.Mirror:
         request_id, mirror = request_id_of(request.header), await self._mirror(request.name)
-        await self._change(mirror.name, roles.SyncMirror(request_id, now_ms(), mirror.name))
+        await self._change(mirror.name, roles.SyncMirror(request_id, clock.now_ms(), mirror.name))
         return self._message(mirror.name)
 
     @rpc(PROVISIONERS, MIRROR)
@@ -117,7 +118,7 @@ class MirrorCalls(MirrorCallsBase):
             message = f"Mirror '{mirror.name}' cannot send a final round. {verdict.problem}"
             raise ConflictError(message, verdict.remedy)
         await self._check_unmounted(mirror)
-        await self._change(mirror.name, roles.DemoteMirror(request_id, now_ms(), mirror.name))
+        await self._change(mirror.name, roles.DemoteMirror(request_id, clock.now_ms(), mirror.name))
         return self._message(mirror.name)
 
     async def _check_unmounted(self, mirror: Mirror) -> None:
@@ -135,7 +136,7 @@ class MirrorCalls(MirrorCallsBase):
             if not self._is_ready(mirror, found, peer_round):
                 return self._message(name)
         await self._change(
-            name, roles.PromoteMirror(request_id, now_ms(), name, request.force, peer_round)
+            name, roles.PromoteMirror(request_id, clock.now_ms(), name, request.force, peer_round)
         )
         await self._await_branches(mirrors.member_ids(self._state, name), context)
         return self._message(name)
@@ -194,7 +195,7 @@ class MirrorCalls(MirrorCallsBase):
         if found is None:
             raise UnavailableError(f"Mirror '{name}' is busy with a round.", "Try again.")
         await self._check_unmounted(mirror)
-        await self._meta.change(roles.BeginResync(request_id, now_ms(), name))
+        await self._meta.change(roles.BeginResync(request_id, clock.now_ms(), name))
         mirror = need_mirror(self._state, name)
         moment = time.strftime("%Y%m%d-%H%M%S", time.gmtime(mirror.since_ms // 1000))
         kept_as = f"diverged-{moment}-{mirror.since_ms % 1000:03}"
@@ -203,7 +204,9 @@ class MirrorCalls(MirrorCallsBase):
             volumes = [self._state.volumes[i] for i in is_kept if not is_kept[i]]
             await self._snapshot(mirror, volumes, kept_as, seconds_left(context) / 2)
         line = tuple(found.peer_rounds)
-        await self._change(name, roles.FinishResync(now_ms(), name, mirror.token, line, kept_as))
+        await self._change(
+            name, roles.FinishResync(clock.now_ms(), name, mirror.token, line, kept_as)
+        )
         message = self._message(name)
         message.kept_as = kept_as if mirror.role is MirrorRole.RESYNCING else ""
         return message
@@ -214,14 +217,14 @@ class MirrorCalls(MirrorCallsBase):
         is_new = request_id not in state.remembered
         is_of_copy = is_new and self._sightings.is_of_copy(need_mirror(state, request.name))
         volumes, force = _named(request.volumes), request.force or is_of_copy
-        command = roles.DisableMirror(request_id, now_ms(), request.name, volumes, force)
+        command = roles.DisableMirror(request_id, clock.now_ms(), request.name, volumes, force)
         await self._change(request.name, command)
         return Empty()
 
     @rpc(PROVISIONERS, MIRROR)
     async def DrillMirror(self, request: pb.DrillMirrorRequest, context: Any) -> pb.MirrorClones:
         request_id, mirror = request_id_of(request.header), await self._mirror(request.name)
-        command = DrillMirror(request_id, now_ms(), mirror.name, request.suffix)
+        command = DrillMirror(request_id, clock.now_ms(), mirror.name, request.suffix)
         cloned = await self._meta.change(command)
         await self._await_branches(cloned.volume_ids, context)
         clones = filter(None, map(self._state.volumes.get, cloned.volume_ids))

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Callable
 from typing import NamedTuple
 
+from curve_py import clock
 from curve_py.errors import ErrorKind
 from curve_py.proto.mirror_pb2 import MirrorSighting
 from curve_py.rules.health.findings import MIRROR_GRACE_SECONDS, MIRROR_LAG_INTERVALS
@@ -17,7 +18,6 @@ from metaserver.domain.transfers import is_paused
 from metaserver.features.mirrors.records import Mirror, MirrorRole
 from metaserver.features.transfers.records import Progress
 from metaserver.features.transfers.workers import Workers
-from metaserver.service.metaserver import now_ms
 from metaserver.service.passes import until, wait_for
 from metaserver.service.replicator import Replicator
 
@@ -54,7 +54,7 @@ class Sightings:
 
     def wake(self, mirror: Mirror) -> None:
         """Has the worker look at the mirror and its repository at once."""
-        self._woken_at_ms[mirror.site] = now_ms()
+        self._woken_at_ms[mirror.site] = clock.now_ms()
         if news := self._news.pop(mirror.site, None):
             news.set()
 
@@ -66,12 +66,12 @@ class Sightings:
                 for site in table.keys() - sites:
                     del table[site]
         self._found[mirror.site] = found
-        if not found.after_ms <= self._woken_at_ms.get(mirror.site, 0) <= now_ms():
+        if not found.after_ms <= self._woken_at_ms.get(mirror.site, 0) <= clock.now_ms():
             await wait_for(self._news.setdefault(mirror.site, asyncio.Event()), seconds)
 
     async def fresh(self, mirror: Mirror, seconds: float) -> MirrorSighting | None:
         """A sighting that the worker begins after this call, or None if none comes in time."""
-        asked_at_ms = now_ms()
+        asked_at_ms = clock.now_ms()
         self.wake(mirror)
         has_come = await until(
             self._replicator, lambda: self.of(mirror).after_ms > asked_at_ms, seconds
@@ -86,7 +86,7 @@ class Sightings:
         is_at_rest = mirror.head is not None and mirror.head.final and mirror.current is None
         if mirror.role is MirrorRole.ENDING or (is_at_rest and self._has_no_primary(mirror)):
             return 0
-        return max(0, now_ms() - (mirror.synced_at_ms or mirror.created_at_ms))
+        return max(0, clock.now_ms() - (mirror.synced_at_ms or mirror.created_at_ms))
 
     def _has_no_primary(self, mirror: Mirror) -> bool:
         found = self.of(mirror)
@@ -99,7 +99,7 @@ class Sightings:
         limit_ms = 1000 * (
             MIRROR_LAG_INTERVALS * mirror.schedule.every_seconds + MIRROR_GRACE_SECONDS
         )
-        is_late = min(self.lag_ms(mirror), now_ms() - mirror.since_ms) > limit_ms
+        is_late = min(self.lag_ms(mirror), clock.now_ms() - mirror.since_ms) > limit_ms
         state = found.state or ("lagging" if is_late else "ok")
         if progress.error and not found.state:
             return Verdict(state, progress.error, progress.remedy, progress.error_kind)

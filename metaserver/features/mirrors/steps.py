@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import dataclass, replace
 from typing import Any
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.errors import InvalidError
 from curve_py.proto import mirror_pb2 as pb
@@ -22,7 +23,6 @@ from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.records import Volume
-from metaserver.service.metaserver import now_ms
 
 _WAIT_SECONDS_MAX = 60.0
 _CUT_SECONDS_MAX = 20.0
@@ -76,7 +76,7 @@ class MirrorStepCalls(MirrorCallsBase):
                 trim = request.trim
                 await change(rounds.TrimRounds(name, mirror.token, trim.oldest, trim.applied))
             case "end":
-                await change(rounds.EndMirror(now_ms(), name, mirror.token))
+                await change(rounds.EndMirror(clock.now_ms(), name, mirror.token))
                 return pb.MirrorWork()
             case _:
                 raise InvalidError("The request names no step.")
@@ -94,7 +94,7 @@ class MirrorStepCalls(MirrorCallsBase):
     async def _cut(self, mirror: Mirror, round_id: str, seconds: float) -> None:
         keys = rounds.keys_to_cut(self._state, mirror, convert.checked_round_id(round_id))
         if not keys:
-            command = rounds.CutEmptyRound(now_ms(), mirror.name, mirror.token, round_id)
+            command = rounds.CutEmptyRound(clock.now_ms(), mirror.name, mirror.token, round_id)
             await self._meta.change(command)
             return
         members = mirrors.members(self._state, mirror.name)
@@ -109,7 +109,9 @@ class MirrorStepCalls(MirrorCallsBase):
         if line:
             line[-1] = replace(line[-1], parts=tuple(map(RoundPart, keys)))
         mirror = await self._meta.change(
-            rounds.BeginRound(now_ms(), mirror.name, mirror.token, tuple(line), begin.every_seconds)
+            rounds.BeginRound(
+                clock.now_ms(), mirror.name, mirror.token, tuple(line), begin.every_seconds
+            )
         )
         known = mirrors.members(self._state, mirror.name)
         for described in begin.volumes:

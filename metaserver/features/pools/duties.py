@@ -9,13 +9,13 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
-import time
 from collections import Counter
 from collections.abc import Callable, Coroutine
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from curve_py import clock
 from curve_py.errors import ConflictError, CurveError, InvalidError, NoPlacementError, NotFoundError
 from curve_py.types import COPYSETS_MAX
 from metaserver.domain.health_view import StoreState
@@ -30,7 +30,7 @@ from metaserver.features.pools.commands import CLASS_REMEDY, ConfirmFormed, Crea
 from metaserver.features.pools.growth import advised_count, growth_of, implied_growth, neighbours
 from metaserver.features.pools.protection import check_replica_count
 from metaserver.features.pools.records import FailureDomain, Growth, Pool, PoolSettings
-from metaserver.service.metaserver import Metaserver, now_ms
+from metaserver.service.metaserver import Metaserver
 from metaserver.service.passes import Pace, every, on_change, repeat, soon
 from metaserver.service.replicator import Replicator
 
@@ -165,13 +165,13 @@ class Pools:
         """Grows each automatic pool once its advised count has been the same for a while, so that
         disks that are added together all get new copysets.
         """
-        began_ms = now_ms()
+        began_ms = clock.now_ms()
         seen: dict[int, tuple[int, float]] = {}  # by pool: the advised count, and since when
         complaints: dict[int, str] = {}
 
         async def one_pass() -> None:
             nonlocal seen
-            now = time.monotonic()
+            now = clock.monotonic()
             seen = {
                 pool_id: seen[pool_id] if seen.get(pool_id, (0, now))[0] == count else (count, now)
                 for pool_id, count in self._too_small(began_ms).items()

@@ -6,6 +6,7 @@ from collections import Counter
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
+from curve_py import clock
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2 as pb
 from metaserver.api.convert import request_id_of, seconds_left
@@ -32,7 +33,7 @@ from metaserver.features.pools.protection import (
 )
 from metaserver.features.pools.records import FailureDomain, Growth, Pool, PoolSettings
 from metaserver.service.acting_key import own_pool
-from metaserver.service.metaserver import DEFAULT_POOL, error_of, now_ms
+from metaserver.service.metaserver import DEFAULT_POOL, error_of
 from metaserver.service.passes import until
 
 _FORMING_SECONDS = 2.0  # that GrowPool waits for the new copysets
@@ -75,7 +76,7 @@ class PoolCalls(Calls):
     async def CreatePool(self, request: pb.CreatePoolRequest, _: Any) -> pb.Pool:
         unplaced = CreatePool(
             request_id=request_id_of(request.header),
-            at_ms=now_ms(),
+            at_ms=clock.now_ms(),
             name=request.name or DEFAULT_POOL,
             replica_count=request.replica_count or 3,
             failure_domain=FailureDomain.CHUNKSERVER,
@@ -155,7 +156,7 @@ class PoolCalls(Calls):
         request_id = request_id_of(request.header)
         if not request.name:
             raise InvalidError("The request names no pool.", "See: curve pool list")
-        command = DeletePool(request_id, now_ms(), request.name)
+        command = DeletePool(request_id, clock.now_ms(), request.name)
         deleted = await self._meta.change(command)
         return pb.DeletePoolResponse(pool_id=deleted.pool_id)
 

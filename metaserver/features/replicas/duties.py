@@ -16,10 +16,10 @@ import contextlib
 import logging
 import secrets
 import sys
-import time
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field, replace
 
+from curve_py import clock
 from metaserver.domain.health_view import HealthView, StoreState
 from metaserver.domain.ports import (
     ChangeOutcome,
@@ -129,7 +129,7 @@ class Recovery:
         """Decides, commits what was decided, and keeps why."""
 
         async def one_pass() -> Pace:
-            began = time.monotonic()
+            began = clock.monotonic()
             heard = self._health.heard()
             if heard.since != self._listening_since:  # it leads anew
                 self._listening_since = heard.since
@@ -139,11 +139,11 @@ class Recovery:
             if self._stands_still(tables, heard):
                 return Pace(_PASS_SECONDS)
             self._last = None  # until this one has ended, and not in an error
-            now_ms = time.time_ns() // 1_000_000
+            now_ms = clock.now_ms()
             made, view, self._leftovers, astray = await asyncio.to_thread(
                 self._look, tables, heard, secrets.randbits(63), now_ms
             )
-            took = time.monotonic() - began
+            took = clock.monotonic() - began
             for decision in made.decisions:
                 await self._replicator.submit(command_of(decision), decision.why)
             self.journal.note(now_ms, made, tables.chunkservers, self._state.moves, view)
@@ -340,7 +340,7 @@ class Recovery:
                 move.move_id,
                 self._heir(move),
                 size_bytes,
-                time.time_ns() // 1_000_000,
+                clock.now_ms(),
                 out=move.leaving if move.copyset_id in self._reconsidered else b"",
             )
         )

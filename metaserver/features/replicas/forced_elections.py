@@ -12,9 +12,9 @@ order is idempotent. Thread: the asyncio loop.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Mapping, Set
 
+from curve_py import clock
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.ports import ChunkserverGateway, Survivor, UnreachableError, WriteOffStep
@@ -60,7 +60,7 @@ class ForcedElections:
         """Returns the copyset's leader. Without one, it takes a step and says what it waits for."""
         state, copyset_id = self._state, record.copyset_id
         members = state.members_of(state.copysets[copyset_id])
-        since = self._leaderless_since.pop(copyset_id, time.monotonic())
+        since = self._leaderless_since.pop(copyset_id, clock.monotonic())
         found: dict[bytes, Survivor] = {}
         silent = ""
         for store in dict.fromkeys((*members, *record.abandoned, *contradicted)):
@@ -87,7 +87,7 @@ class ForcedElections:
                 return await self._lead_alone(record, members[0], found)
             if self._health.leader_of(copyset_id) is None:
                 self._leaderless_since[copyset_id] = since
-            is_late = time.monotonic() > since + _ELECTION_SECONDS
+            is_late = clock.monotonic() > since + _ELECTION_SECONDS
             voters = (found.get(store) for store in state.copysets[copyset_id].replicas)
             lacks_a_vote = any(each and each.why and not each.term for each in voters)  # no replica
             alone = must_choose or is_late or lacks_a_vote or bool(record.term)
@@ -127,7 +127,7 @@ class ForcedElections:
             return "nothing is left of it, and no chunkserver can take it: add one"
         # The clock also passes the terms that only the lost replicas and their clients have seen.
         seen = max([record.term, *(each.term for each in found.values())])
-        term = max(seen + 2 * FORCED_TERMS, time.time_ns() // 1000)
+        term = max(seen + 2 * FORCED_TERMS, int(clock.now() * 1_000_000))
         others = tuple(sorted(found.keys() - {chosen}))
         await self._replicator.submit(KeepReplica(record.copyset_id, chosen, others, term))
         return _ELECTING

@@ -6,11 +6,11 @@ of the time left. Kept by the leader only. Must not decide anything. Thread: the
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from curve_py import clock
 from curve_py.types import copyset_text
 from metaserver.domain.health_view import HealthView
 from metaserver.features.chunkservers.records import Chunkserver
@@ -51,7 +51,7 @@ class _Sample:
 class Journal:
     """One per process; `reset` when this node begins to lead."""
 
-    def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, now: Callable[[], float] = clock.monotonic) -> None:
         self._now = now
         self.reset()
 

@@ -12,12 +12,12 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 import zstandard
 
+from curve_py import clock
 from curve_py.errors import ConflictError, CurveError, InvalidError
 from curve_py.service.callers import caller
 from metaserver.domain.codec import CodecError
@@ -37,7 +37,7 @@ from metaserver.features.restore.reconciling.reconcile import reconcile
 from metaserver.features.restore.records import Difference, Restoration
 from metaserver.features.restore.surveyor import Surveyor
 from metaserver.service.event_origin import event_of
-from metaserver.service.metaserver import error_of, now_ms
+from metaserver.service.metaserver import error_of
 from metaserver.service.replicator import Replicator
 
 _log = logging.getLogger(__name__)
@@ -75,7 +75,7 @@ class MetadataRestore:
             if not self._replicator.awaits_restore:
                 return await self._earlier(digest), True
             _log.info("a restore begins", extra={"dry_run": order.dry_run})
-            numbers = Numbers(now_ms())
+            numbers = Numbers(clock.now_ms())
             state, differences = await self._reconciled(order, numbers)
             # Only a cluster that uses keys is called over TLS. Its backup may be older than that.
             asker = caller.get()
@@ -108,7 +108,7 @@ class MetadataRestore:
     async def _reconciled(
         self, order: RestoreOrder, numbers: Numbers
     ) -> tuple[MetaState, list[Difference]]:
-        deadline = time.monotonic() + order.wait_seconds
+        deadline = clock.monotonic() + order.wait_seconds
         fenced: list[Difference] | None = None
         while True:
             self._replicator.require_restoring()
@@ -136,8 +136,8 @@ class MetadataRestore:
                 remedy = "Check the chunkservers and their version, and run the command again."
                 obstacle = ConflictError(str(error), remedy)
             if fenced is not None:
-                deadline = min(deadline, time.monotonic() + _FENCED_SECONDS)
-            if time.monotonic() > deadline:
+                deadline = min(deadline, clock.monotonic() + _FENCED_SECONDS)
+            if clock.monotonic() > deadline:
                 raise obstacle
             await asyncio.sleep(_RETRY_SECONDS)
 

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
+from curve_py import clock
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.state import MetaState
 from metaserver.domain.survey import Contents, SeenStore, Survey, SurveyGateway, leaders_of
@@ -36,7 +36,7 @@ class Surveyor:
         self._first_at = self._last_at = -_FORGET_SECONDS
 
     def hear(self, cluster_id: bytes, store: Chunkserver) -> None:
-        now = time.monotonic()
+        now = clock.monotonic()
         if now > self._last_at + _FORGET_SECONDS:
             self._first_at = now
         self._last_at = now
@@ -44,7 +44,7 @@ class Surveyor:
 
     async def survey(self, backup: MetaState) -> Survey:
         """Raises UnreachableError if a leader changes meanwhile."""
-        if (seconds := self._first_at + _GATHER_SECONDS - time.monotonic()) > 0:
+        if (seconds := self._first_at + _GATHER_SECONDS - clock.monotonic()) > 0:
             await asyncio.sleep(seconds)
         stores: dict[bytes, SeenStore] = {}
         contents: dict[int, Contents] = {}
@@ -73,7 +73,7 @@ class Surveyor:
             store
             for at, cluster_id, store in self._heard.values()
             if cluster_id == backup.cluster.cluster_id
-            and time.monotonic() < at + _FORGET_SECONDS
+            and clock.monotonic() < at + _FORGET_SECONDS
             and not backup.chunkservers.get(store.store_id, store).is_removed
         ]
 

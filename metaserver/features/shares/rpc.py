@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.proto import share_pb2 as pb
@@ -40,7 +41,6 @@ from metaserver.features.shares.duties import Shares
 from metaserver.features.shares.records import Share, ShareDirectory
 from metaserver.features.volumes.rpc import create_volume_command
 from metaserver.service.acting_key import is_visible, narrow
-from metaserver.service.metaserver import now_ms
 
 _PAGE_BYTES = 1024**2  # a page of ListShares ends with the share that takes it above this size
 _DirectoryChange = CreateShareDirectory | ResizeShareDirectory
@@ -229,7 +229,7 @@ class ShareCalls(Calls):
     async def TakeShare(self, request: pb.TakeShareRequest, context: Any) -> pb.TakeShareResponse:
         request_id = request_id_of(request.header)
         await self._need_share(request.volume_id)
-        command = TakeShare(request_id, now_ms(), request.volume_id, request.node_id)
+        command = TakeShare(request_id, clock.now_ms(), request.volume_id, request.node_id)
         return await self._shares.take(command, seconds_left(context))
 
     @rpc(to(Role.NODE, when=as_own_node))

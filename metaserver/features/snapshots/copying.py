@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
-import time
 from collections.abc import Coroutine
 from typing import Any
 
+from curve_py import clock
 from curve_py.errors import CurveError, NoSpaceError, NotFoundError, NotLeaderError
 from metaserver.domain.layer_ports import ImageCopier
 from metaserver.domain.state import MetaState
@@ -26,7 +26,7 @@ from metaserver.features.snapshots.commands.snapshots import (
 )
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.records import Volume
-from metaserver.service.metaserver import Metaserver, now_ms
+from metaserver.service.metaserver import Metaserver
 from metaserver.service.passes import PASS_SECONDS, Pace, on_change, repeat
 
 _log = logging.getLogger(__name__)
@@ -58,13 +58,13 @@ class ImageCopies:
         async def one_pass() -> Pace:
             nonlocal paused_until
             await self._discard_unfinished()
-            now = time.monotonic()
+            now = clock.monotonic()
             paused_until = {i: until for i, until in paused_until.items() if until > now}
             crowded = (s for s in self._crowded() if s.volume_id not in paused_until)
             if (snapshot := next(crowded, None)) is None:
                 return on_change(pause_seconds=PASS_SECONDS)
             if not await self._try_copy(snapshot):
-                paused_until[snapshot.volume_id] = time.monotonic() + _RETRY_SECONDS
+                paused_until[snapshot.volume_id] = clock.monotonic() + _RETRY_SECONDS
             return Pace()
 
         await repeat(one_pass, self._replicator.watches.everything())
@@ -101,7 +101,7 @@ class ImageCopies:
         candidates = [secrets.choice(policy.COPY_PLACEMENTS) for _ in range(_CANDIDATE_COUNT)]
         placement_id = policy.best_placement(self._state, snapshot, candidates)
         self._check_space(policy.placed(self._state, snapshot, placement_id))
-        command = BeginImageCopy(now_ms(), snapshot.volume_id, placement_id)
+        command = BeginImageCopy(clock.now_ms(), snapshot.volume_id, placement_id)
         copy = await self._meta.change(command)
         await self._watch(self._copier.copy(snapshot.name, copy.name), copy)
         wanted = BeginSnapshots(0, 0, (NewSnapshot("", copy.volume_id, ""),), hidden=True)

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
@@ -37,7 +38,6 @@ from metaserver.features.snapshots.records import COPY_HOLDER
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.records import Volume, facts_of
 from metaserver.service.acting_key import is_visible, own_pool
-from metaserver.service.metaserver import now_ms
 from metaserver.service.passes import in_slices
 from metaserver.service.replicator import Replicator
 
@@ -122,7 +122,7 @@ class SnapshotCalls(Calls):
         check_reference(request.name, request.volume_id)
         command = UpdateSchedules(
             request_id=request_id_of(request.header),
-            at_ms=now_ms(),
+            at_ms=clock.now_ms(),
             name=request.name,
             volume_id=request.volume_id,
             put=await self._schedules_of(request.set),

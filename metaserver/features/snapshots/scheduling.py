@@ -12,13 +12,13 @@ import contextlib
 import logging
 import time
 
+from curve_py import clock
 from curve_py.errors import CurveError, NotLeaderError
 from metaserver.domain.schedules import is_due
 from metaserver.features.snapshots.commands.schedules import NoteScheduleFailure
 from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.snapshots.taking import VolumeSnapshots
-from metaserver.service.metaserver import now_ms
 from metaserver.service.passes import Pace, on_change, repeat
 from metaserver.service.replicator import Replicator
 
@@ -49,7 +49,7 @@ class Schedules:
             started.remove((volume_id, schedule.name))
 
         async def one_pass() -> Pace:
-            state, now = self._replicator.state, now_ms()
+            state, now = self._replicator.state, clock.now_ms()
             for volume_id in state.snapshots.scheduled:
                 for schedule in state.volumes[volume_id].schedules:
                     if is_due(schedule, now) and (volume_id, schedule.name) not in started:
@@ -63,9 +63,9 @@ class Schedules:
     async def _take(self, volume_id: int, name: str) -> bool:
         volume = self._replicator.state.find_volume("", volume_id)
         schedule = volume.schedule(name) if volume else None
-        if schedule is None or not is_due(schedule, now_ms()):
+        if schedule is None or not is_due(schedule, clock.now_ms()):
             return True
-        short_name = f"{name}-{time.strftime('%Y%m%d-%H%M%S', time.gmtime(now_ms() // 1000))}"
+        short_name = f"{name}-{time.strftime('%Y%m%d-%H%M%S', time.gmtime(clock.now_ms() // 1000))}"
         wanted = BeginSnapshots(0, 0, (NewSnapshot("", volume_id, short_name),), schedule=name)
         try:
             await self._snapshots.take(b"", wanted, _RUN_SECONDS)

@@ -14,10 +14,10 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
-import time
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from curve_py import clock
 from curve_py.errors import CurveError, CurveTimeoutError
 from metaserver.domain.layer_ports import Hold, LayerItem, LayerStep
 from metaserver.domain.reach import reached_copysets
@@ -31,7 +31,7 @@ from metaserver.features.snapshots.commands.snapshots import (
 from metaserver.features.snapshots.layer_orders import Items, LayerOrders, by_copyset
 from metaserver.features.snapshots.records import SnapshotsTaken
 from metaserver.features.volumes.records import Volume, facts_of
-from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of, now_ms
+from metaserver.service.metaserver import STUCK_REMEDY, Metaserver, error_of
 from metaserver.service.passes import Pace, on_change, repeat
 from metaserver.service.sync_orders import SYNC_SECONDS
 
@@ -106,7 +106,7 @@ class VolumeSnapshots:
         attempt = 1 + secrets.randbits(52)
         self._attempts.add(attempt)
         try:
-            begun = await self._meta.change(replace(wanted, attempt=attempt, at_ms=now_ms()))
+            begun = await self._meta.change(replace(wanted, attempt=attempt, at_ms=clock.now_ms()))
             volumes = self._replicator.state.volumes
             items = self._cuts_of(volumes[i] for i in begun.snapshot_ids if i in volumes)
             if grown := items.keys() - leaders.keys():  # a volume was resized since `_prepare`
@@ -136,14 +136,14 @@ class VolumeSnapshots:
         if len(items) == 1:  # one log entry is one point in time
             answers = await self._orders.send_until_answered(LayerStep.CUT, items)
             return answers.applied >= items.keys()
-        began = time.monotonic()
+        began = clock.monotonic()
         for step in (LayerStep.HOLD, LayerStep.CUT):
             answers = await self._orders.send_once(leaders, step, items, hold)
             if missing := items.keys() - answers.applied:
                 about = {"step": step, "copysets": len(missing), "hold_ms": hold.duration_ms}
                 _log.info("an attempt to take a snapshot failed", extra=about)
                 return False
-        pause_ms = round(1000 * (time.monotonic() - began), 1)
+        pause_ms = round(1000 * (clock.monotonic() - began), 1)
         _log.debug("snapshot cut", extra={"copysets": len(items), "pause_ms": pause_ms})
         return True
 

@@ -8,19 +8,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from itertools import islice
 from typing import TypeVar
 
+from curve_py import clock
 from curve_py.proto import activity_pb2 as pb
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.ports import UnreachableError
 from metaserver.features.chunkservers.records import Chunkserver
 from metaserver.service.acting_key import is_visible
 from metaserver.service.health import Health
-from metaserver.service.metaserver import now_ms
 from metaserver.service.replicator import Replicator
 
 Key = TypeVar("Key")
@@ -54,7 +53,7 @@ class ActivityMeter:
     async def get(self, volume_ids: Collection[int], limit: int) -> pb.Activity:
         self._replicator.require_leader()
         async with self._reading:
-            if time.monotonic() >= self._fresh_until:
+            if clock.monotonic() >= self._fresh_until:
                 await self._read()
         last, state = self._last, self._replicator.state
         named = (
@@ -75,7 +74,7 @@ class ActivityMeter:
             counters = await self._take_all()
         self._last = await asyncio.to_thread(summarize, counters)
         pause = max(_INTERVAL_SECONDS, _SECONDS_PER_STORE * len(counters))
-        self._fresh_until = time.monotonic() + min(pause, _INTERVAL_SECONDS_MAX)
+        self._fresh_until = clock.monotonic() + min(pause, _INTERVAL_SECONDS_MAX)
 
     async def _take_all(self) -> dict[bytes, pb.IoCounters]:
         counters: dict[bytes, pb.IoCounters] = {}
@@ -105,7 +104,7 @@ def summarize(counters: Mapping[bytes, pb.IoCounters]) -> pb.Activity:
                 for name in _FIELDS:
                     sums[name] += getattr(counted, name) / seconds
     return pb.Activity(
-        at_ms=now_ms(),
+        at_ms=clock.now_ms(),
         total=_rates(total),
         volumes=[pb.VolumeActivity(volume_id=i, rates=r) for i, r in _busiest_first(volumes)],
         stores=[pb.StoreActivity(store_id=i, rates=r) for i, r in _busiest_first(stores)],

@@ -9,7 +9,6 @@ Thread: the asyncio loop; the pass over the copysets runs in a worker thread, on
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict
@@ -17,6 +16,7 @@ from dataclasses import asdict
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from curve_py import clock
 from curve_py.memory_budget import tightest_budgets
 from curve_py.proto.meta_pb2 import ScrubFindings
 from curve_py.service.metric_spec import MetricSpec, declare
@@ -142,7 +142,7 @@ class ClusterMetrics(Collector):
     async def refresh(self) -> None:
         """The port has no authentication, so scrapes in quick succession share one pass."""
         async with self._refreshing:
-            leadership, began = self._leadership, time.monotonic()
+            leadership, began = self._leadership, clock.monotonic()
             if leadership is None or began < self._fresh_until:
                 return
             state = self._replicator.state
@@ -154,7 +154,7 @@ class ClusterMetrics(Collector):
             waits = (each.stall.waited_ms for _, each in self._health.stalls.current())
             metrics.append(_STALL.single(max(waits, default=0) / 1000))
             if self._leadership is leadership:
-                now = time.monotonic()
+                now = clock.monotonic()
                 self._metrics = metrics
                 self._fresh_until = now + shortest_rest(now - began, waiting=False)
 

@@ -7,13 +7,13 @@ absence on a leader raises an alert of its own. Thread: the asyncio loop.
 from __future__ import annotations
 
 import logging
-import time
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Iterator
 
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from curve_py import clock
 from curve_py.errors import NotLeaderError
 from curve_py.rules.health.findings import HealthReport, Severity
 from curve_py.service.metric_spec import MetricSpec
@@ -60,7 +60,7 @@ class HealthMetrics(Collector):
     async def _one_pass(self) -> Pace:
         try:
             self._metrics = measure(await self._evaluate())
-            self._evaluated_at = time.monotonic()
+            self._evaluated_at = clock.monotonic()
         except NotLeaderError:
             raise
         except Exception:  # a restart of the duty would repeat this work much sooner
@@ -68,7 +68,7 @@ class HealthMetrics(Collector):
         return Pace(EVALUATION_SECONDS)
 
     def collect(self) -> Iterator[Metric]:
-        if self._replicator.is_serving and time.monotonic() - self._evaluated_at < STALE_SECONDS:
+        if self._replicator.is_serving and clock.monotonic() - self._evaluated_at < STALE_SECONDS:
             yield from self._metrics
 
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any, TypeVar
 
+from curve_py import clock
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2
 from curve_py.proto.activity_pb2 import Activity, GetActivityRequest
@@ -48,7 +49,6 @@ from metaserver.features.transfers.convert import transfer_message
 from metaserver.features.transfers.records import DamagedBackup, Transfer, TransferKind
 from metaserver.features.transfers.workers import Workers
 from metaserver.service.acting_key import is_task_visible, is_visible, narrow, own_pool
-from metaserver.service.metaserver import now_ms
 
 _ROLES = {
     "follower": pb.NODE_ROLE_FOLLOWER,
@@ -252,7 +252,7 @@ def snapshot_summary(state: MetaState) -> snapshot_pb2.SnapshotSummary:
 def _long_migrations(state: MetaState) -> Iterator[str]:
     for volume in map(state.volumes.__getitem__, sorted(state.migrating)):
         began_at_ms = volume.exclusive_attachments[-1].attached_at_ms
-        is_long = now_ms() - began_at_ms > 1000 * LONG_MIGRATION_SECONDS
+        is_long = clock.now_ms() - began_at_ms > 1000 * LONG_MIGRATION_SECONDS
         if is_long and is_visible(state, volume.volume_id):
             yield volume.name
 
@@ -275,7 +275,7 @@ def _transfer_summary(
     troubled = (t for t in unpaused if workers.view(t)[0] in ("failed", "waiting"))
     own = (t for t in troubled if is_task_visible(state, t.transfer_id))
     shown = _of_each_kind(own, lambda t: (t.kind, workers.view(t)[0]))
-    late = (each for each in overdue(state, now_ms()) if _is_own(state, each[0]))
+    late = (each for each in overdue(state, clock.now_ms()) if _is_own(state, each[0]))
     return transfer_pb2.TransferSummary(
         troubled=[transfer_message(workers, each) for each in shown],
         orphaned=orders_message(state, orphaned, _TROUBLES_MAX),

@@ -9,13 +9,13 @@ from itertools import product
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from curve_py import clock
 from curve_py.service.metric_spec import MetricSpec
 from metaserver.features.backups.commands.backups import overdue
 from metaserver.features.backups.notes import BackupNotes
 from metaserver.features.status.cluster_metrics import ClusterMetrics
 from metaserver.features.transfers.records import TransferKind
 from metaserver.features.transfers.workers import Workers
-from metaserver.service.metaserver import now_ms
 from metaserver.service.replicator import Replicator
 
 _STATES = ("queued", "running", "waiting", "failed")
@@ -54,4 +54,4 @@ class TransferMetrics(Collector):
         counts = Counter((t.kind, self._workers.view(t)[0]) for t in state.transfers.open.values())
         yield _TRANSFERS.family((list(key), counts[key]) for key in product(_KINDS, _STATES))
         yield _DAMAGED.family([([], len(self._notes.shown()))])
-        yield _OVERDUE.family([([], sum(1 for _ in overdue(state, now_ms())))])
+        yield _OVERDUE.family([([], sum(1 for _ in overdue(state, clock.now_ms())))])

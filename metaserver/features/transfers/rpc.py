@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.proto import transfer_pb2 as pb
@@ -31,7 +32,6 @@ from metaserver.features.transfers.convert import (
 from metaserver.features.transfers.records import Transfer, TransferChanged
 from metaserver.features.transfers.workers import Miss, Worker, Workers
 from metaserver.service.acting_key import acting_key, is_task_visible, narrow, own_pool
-from metaserver.service.metaserver import now_ms
 
 _MISSES_MAX = 1024
 
@@ -71,7 +71,7 @@ class TransferCalls(Calls):
     async def CancelTransfer(self, request: pb.ChangeTransferRequest, _: Any) -> pb.Transfer:
         request_id = request_id_of(request.header)
         await self._known_transfer(request.transfer_id)
-        command = CancelTransfer(request_id, now_ms(), request.transfer_id)
+        command = CancelTransfer(request_id, clock.now_ms(), request.transfer_id)
         return await self.change(command)
 
     @rpc(to(*PROVISIONERS, when=task_of_volume), TASK)

@@ -8,13 +8,13 @@ same content, or a mirror's token shuts one out. Thread: the asyncio loop.
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import NamedTuple
 
+from curve_py import clock
 from curve_py.errors import CurveError, ErrorKind
 from curve_py.placement import volume_ranges
 from curve_py.sources.pin import Pin
@@ -25,7 +25,6 @@ from metaserver.features.transfers.commands import CancelTransfer, ReportTransfe
 from metaserver.features.transfers.records import Progress, Transfer, TransferKind
 from metaserver.features.transfers.room import room_bytes
 from metaserver.service.health import Health
-from metaserver.service.metaserver import now_ms
 from metaserver.service.passes import Pace, on_change, repeat, wait_for
 from metaserver.service.replicator import Replicator
 
@@ -59,7 +58,7 @@ class Worker:
     backups_max: int
     local_transfer_id: int  # not 0: it is a client that loads a source of its own
     reads_all_images: bool = True
-    heard_at: float = field(default_factory=time.monotonic)
+    heard_at: float = field(default_factory=clock.monotonic)
 
 
 @dataclass(slots=True)
@@ -76,8 +75,8 @@ class _Run:
     number: int
     progress: Progress
     worker: str = ""
-    free_since: float = field(default_factory=time.monotonic)  # it may be assigned from then on
-    saved_at: float = field(default_factory=time.monotonic)
+    free_since: float = field(default_factory=clock.monotonic)  # it may be assigned from then on
+    saved_at: float = field(default_factory=clock.monotonic)
     wanted: dict[int, None] = field(default_factory=dict)
 
 
@@ -164,7 +163,7 @@ class Workers:
     def rooms(self, transfer_ids: Iterable[int]) -> dict[int, int]:
         """For those that are loads or standbys, their equal shares of the room in their pools."""
         state, ids = self._state, set(transfer_ids)
-        if time.monotonic() >= self._rooms_due:
+        if clock.monotonic() >= self._rooms_due:
             loads: dict[int, list[int]] = {}
             for load in (each for each in state.transfers.loads.values() if each.is_active):
                 loads.setdefault(state.volumes[load.base_id].pool_id, []).append(load.transfer_id)
@@ -172,7 +171,7 @@ class Workers:
             for mirror in standbys:
                 for volume in islice(mirrors.members(state, mirror.name).values(), 1):
                     loads.setdefault(volume.pool_id, []).append(mirror.transfer_id)
-            self._rooms_due, self._rooms = time.monotonic() + _ROOM_SECONDS, {}
+            self._rooms_due, self._rooms = clock.monotonic() + _ROOM_SECONDS, {}
             for pool_id, own in loads.items():
                 if (room := room_bytes(state, self._health, state.pools[pool_id])) is not None:
                     self._rooms |= dict.fromkeys(own, room // len(own))
@@ -184,7 +183,7 @@ class Workers:
             transfer.progress, error=error.message, error_kind=error.kind.value, remedy=error.remedy
         )
         await self._replicator.submit(
-            ReportTransfer(now_ms(), transfer.transfer_id, transfer.run, progress, ended=True)
+            ReportTransfer(clock.now_ms(), transfer.transfer_id, transfer.run, progress, ended=True)
         )
 
     async def _take(self, worker: Worker, report: Report) -> bool:
@@ -197,9 +196,9 @@ class Workers:
             return False
         run.worker, run.progress = worker.name, report.progress
         has_advanced = report.progress.loaded_bytes > transfer.progress.loaded_bytes
-        if report.ended or (has_advanced and time.monotonic() > run.saved_at + _SAVE_SECONDS):
-            run.saved_at = time.monotonic()
-            await self._replicator.submit(ReportTransfer(now_ms(), *report))
+        if report.ended or (has_advanced and clock.monotonic() > run.saved_at + _SAVE_SECONDS):
+            run.saved_at = clock.monotonic()
+            await self._replicator.submit(ReportTransfer(clock.now_ms(), *report))
         return not report.ended
 
     def _add_work(self, worker: Worker, reported: set[int], orders: Orders) -> None:
@@ -247,13 +246,13 @@ class Workers:
     def _is_free(self, transfer: Transfer, run: _Run) -> bool:
         """A base must not be written before all its copysets have created it (R17)."""
         is_branching = self._state.is_busy(transfer.base_id)
-        return not run.worker and time.monotonic() >= run.free_since and not is_branching
+        return not run.worker and clock.monotonic() >= run.free_since and not is_branching
 
     def _forget(self, worker: Worker) -> None:
         self._workers.pop(worker.name, None)
         for run in self._runs.values():
             if run.worker == worker.name:
-                run.worker, run.free_since = "", time.monotonic()
+                run.worker, run.free_since = "", clock.monotonic()
 
     # --- Chunkservers ---------------------------------------------------------------------------
 
@@ -303,7 +302,7 @@ class Workers:
 
     async def _find_workers(self) -> None:
         for worker in list(self._workers.values()):
-            if time.monotonic() > worker.heard_at + SILENT_SECONDS:
+            if clock.monotonic() > worker.heard_at + SILENT_SECONDS:
                 self._forget(worker)
         active = list(self._active())
         self._runs = {transfer.transfer_id: run for transfer, run in active}
@@ -319,7 +318,7 @@ class Workers:
                     "Repeat that `curve volume import`, or delete the volume.",
                 )
                 await self._replicator.submit(
-                    ReportTransfer(now_ms(), transfer.transfer_id, run.number, progress, True)
+                    ReportTransfer(clock.now_ms(), transfer.transfer_id, run.number, progress, True)
                 )
 
     async def _end_unread_loads(self, unread: dict[int, set[int]]) -> None:
@@ -334,12 +333,12 @@ class Workers:
                 if not unread.setdefault(base_id, pending) & pending:
                     del unread[base_id]
                     await self._replicator.submit(
-                        CancelTransfer(b"", now_ms(), load.transfer_id, readers_fenced=True)
+                        CancelTransfer(b"", clock.now_ms(), load.transfer_id, readers_fenced=True)
                     )
 
 
 def _is_unserved(run: _Run) -> bool:
-    return not run.worker and time.monotonic() > run.free_since + _UNSERVED_SECONDS
+    return not run.worker and clock.monotonic() > run.free_since + _UNSERVED_SECONDS
 
 
 def _with_error(progress: Progress, message: str, remedy: str) -> Progress:

@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 from itertools import islice
 
+from curve_py import clock
 from metaserver.features.trash.commands import ExpireVolume
-from metaserver.service.metaserver import now_ms
 from metaserver.service.passes import Pace, repeat
 from metaserver.service.replicator import Replicator
 
@@ -20,7 +20,7 @@ _PURGES_AT_ONCE = 32
 
 async def empty_trash(replicator: Replicator) -> None:
     async def one_pass() -> Pace:
-        at_ms = now_ms()
+        at_ms = clock.now_ms()
         due = (i for i, each in replicator.state.trash.items() if each.expires_at_ms <= at_ms)
         commands = [ExpireVolume(volume_id, at_ms) for volume_id in islice(due, _PURGES_AT_ONCE)]
         await asyncio.gather(*map(replicator.submit, commands))

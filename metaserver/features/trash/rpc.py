@@ -5,6 +5,7 @@ from __future__ import annotations
 import heapq
 from typing import Any
 
+from curve_py import clock
 from curve_py.errors import NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from metaserver.api.convert import check_reference, request_id_of
@@ -12,7 +13,6 @@ from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc
 from metaserver.domain.touches import TRASHED, Touches
 from metaserver.features.trash.commands import PurgeVolume, RestoreVolume
 from metaserver.service.acting_key import narrow, own_pool
-from metaserver.service.metaserver import now_ms
 
 _PAGE_MAX = 200
 
@@ -48,7 +48,9 @@ class TrashCalls(Calls):
         request_id = request_id_of(request.header)
         check_reference(request.name, request.volume_id)
         return await self._change_volume(
-            RestoreVolume(request_id, request.name, request.volume_id, request.new_name, now_ms())
+            RestoreVolume(
+                request_id, request.name, request.volume_id, request.new_name, clock.now_ms()
+            )
         )
 
     @rpc(PROVISIONERS, TRASHED)

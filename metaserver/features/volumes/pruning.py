@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import asyncio
 import math
-import time
 from collections import defaultdict
 from itertools import takewhile
 
+from curve_py import clock
 from metaserver.domain.cluster import has_pruning
 from metaserver.domain.ports import ChunkserverGateway, CopysetOutcome, IdListing
 from metaserver.domain.reach import home_copyset_id
@@ -74,8 +74,8 @@ class Pruning:
             nonlocal all_due_at
             state = self._replicator.state
             if has_pruning(state):
-                if time.monotonic() >= all_due_at:
-                    all_due_at = time.monotonic() + _ALL_AGAIN_SECONDS
+                if clock.monotonic() >= all_due_at:
+                    all_due_at = clock.monotonic() + _ALL_AGAIN_SECONDS
                     self._due.update(state.copysets)
                 self._due.update(state.write_offs)  # they may have lost their horizons
                 if self._due:

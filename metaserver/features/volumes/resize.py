@@ -12,6 +12,7 @@ import asyncio
 from dataclasses import replace
 from functools import partial
 
+from curve_py import clock
 from curve_py.errors import CurveTimeoutError
 from metaserver.domain.limits import check_size
 from metaserver.domain.reach import newly_reached, resize_needs_fence
@@ -30,7 +31,7 @@ async def resize(meta: Metaserver, command: ResizeVolume, seconds: float) -> Vol
 async def _submit(
     meta: Metaserver, command: ResizeVolume, seconds: float
 ) -> Volume | Refusal | Postponed:
-    deadline = asyncio.get_running_loop().time() + seconds
+    deadline = clock.monotonic() + seconds
     while True:
         meta.replicator.require_leader()
         state, attempt = meta.replicator.state, command

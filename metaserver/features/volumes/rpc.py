@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import share_pb2
@@ -32,7 +33,7 @@ from metaserver.features.volumes.commands.sector_size import SetSectorSize
 from metaserver.features.volumes.records import Volume, VolumeContent
 from metaserver.features.volumes.resize import resize
 from metaserver.service.acting_key import acting_key, own_pool
-from metaserver.service.metaserver import DEFAULT_POOL, Metaserver, now_ms
+from metaserver.service.metaserver import DEFAULT_POOL, Metaserver
 from metaserver.service.passes import in_slices
 
 _LIST_DEFAULT = 1000
@@ -45,7 +46,7 @@ def create_volume_command(
 ) -> CreateVolume:
     return CreateVolume(
         request_id=request_id,
-        at_ms=now_ms(),
+        at_ms=clock.now_ms(),
         name=request.name,
         pool_name=request.pool_name or own_pool() or DEFAULT_POOL,
         size_bytes=request.size_bytes,
@@ -171,7 +172,7 @@ class VolumeCalls(Calls):
                 name=request.name,
                 volume_id=request.volume_id,
                 force=request.force,
-                trash_at_ms=now_ms() if has_trash and not request.skip_trash else 0,
+                trash_at_ms=clock.now_ms() if has_trash and not request.skip_trash else 0,
             )
         )
         return pb.DeleteVolumeResponse(

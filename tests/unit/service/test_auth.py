@@ -45,16 +45,16 @@ class Clock:
 @pytest.fixture
 def clock(monkeypatch: pytest.MonkeyPatch) -> Clock:
     clock = Clock()
-    monkeypatch.setattr(auth, "_now_ms", clock)
+    monkeypatch.setattr("curve_py.clock.now_ms", clock)
     return clock
 
 
-def verifier(clock: Clock, **options: Any) -> auth.Verifier:
-    return auth.Verifier(SECRET, now_ms=clock, **options)
+def verifier(**options: Any) -> auth.Verifier:
+    return auth.Verifier(SECRET, **options)
 
 
 def test_a_signed_request_is_let_in_once(clock: Clock) -> None:
-    guard = verifier(clock)
+    guard = verifier()
     metadata = auth.sign(SECRET, METHOD, b"body")
     guard.verify(METHOD, metadata, b"body")
     with pytest.raises(UnauthenticatedError, match="replay"):
@@ -63,7 +63,7 @@ def test_a_signed_request_is_let_in_once(clock: Clock) -> None:
 
 @pytest.mark.parametrize("part", ["body", "method", "secret", "time", "nonce", "mac"])
 def test_whatever_is_changed_is_noticed(clock: Clock, part: str) -> None:
-    guard = verifier(clock)
+    guard = verifier()
     metadata = dict(auth.sign(b"t" * 32 if part == "secret" else SECRET, METHOD, b"body"))
     if part == "time":
         metadata[auth.KEY_TIME] = str(clock.now + 1)
@@ -93,12 +93,12 @@ def test_whatever_is_changed_is_noticed(clock: Clock, part: str) -> None:
 def test_malformed_signatures_are_refused(clock: Clock, change: dict[str, str | None]) -> None:
     metadata = {**dict(auth.sign(SECRET, METHOD, b"")), **change}
     with pytest.raises(UnauthenticatedError):
-        verifier(clock).verify(METHOD, [(k, v) for k, v in metadata.items() if v is not None], b"")
+        verifier().verify(METHOD, [(k, v) for k, v in metadata.items() if v is not None], b"")
 
 
 @pytest.mark.parametrize("off_ms", [-auth.WINDOW_MS - 1, auth.WINDOW_MS + 1])
 def test_a_stale_time_is_refused(clock: Clock, off_ms: int) -> None:
-    guard = verifier(clock)
+    guard = verifier()
     clock.now += 10 * auth.WINDOW_MS
     now = clock.now
     clock.now = now + off_ms
@@ -112,7 +112,7 @@ def test_what_was_signed_before_the_server_started_is_to_be_signed_anew(clock: C
     """A restarted server has forgotten its nonces, so nothing from before may come again."""
     metadata = auth.sign(SECRET, METHOD, b"")
     clock.now += 1
-    guard = verifier(clock)
+    guard = verifier()
     with pytest.raises(UnavailableError, match="Sign it again"):
         guard.verify(METHOD, metadata, b"")
 
@@ -123,7 +123,7 @@ def test_a_clock_that_was_ahead_at_the_start_and_is_set_right_locks_nobody_out(
     before = auth.sign(SECRET, METHOD, b"")  # an earlier run may have let it in
     right = clock.now + 1
     clock.now = right + 2 * 3600 * 1000
-    guard = verifier(clock)
+    guard = verifier()
     clock.now = right
     with pytest.raises(UnavailableError, match="Sign it again"):
         guard.verify(METHOD, before, b"")
@@ -134,7 +134,7 @@ def test_a_clock_that_was_ahead_at_the_start_and_is_set_right_locks_nobody_out(
 
 
 def test_a_full_memory_never_lets_a_replay_in(clock: Clock) -> None:
-    guard = verifier(clock, nonces_max=10)
+    guard = verifier(nonces_max=10)
     sent = []
     for _ in range(50):
         clock.now += 1
@@ -150,7 +150,7 @@ def test_a_full_memory_never_lets_a_replay_in(clock: Clock) -> None:
 
 
 def test_what_a_clock_that_was_ahead_has_filled_locks_nobody_out(clock: Clock) -> None:
-    guard = verifier(clock, nonces_max=10)
+    guard = verifier(nonces_max=10)
     right = clock.now
     clock.now += 3600 * 1000
     for _ in range(20):
@@ -166,7 +166,7 @@ def test_what_a_clock_that_was_ahead_has_filled_locks_nobody_out(clock: Clock) -
 
 
 def test_strangers_cannot_fill_the_memory(clock: Clock) -> None:
-    guard = verifier(clock, nonces_max=10)
+    guard = verifier(nonces_max=10)
     for _ in range(30):
         with pytest.raises(UnauthenticatedError):
             guard.verify(METHOD, auth.sign(b"x" * 32, METHOD, b""), b"")
@@ -174,7 +174,7 @@ def test_strangers_cannot_fill_the_memory(clock: Clock) -> None:
 
 
 def test_old_nonces_are_forgotten(clock: Clock) -> None:
-    guard = verifier(clock)
+    guard = verifier()
     for _ in range(5):
         guard.verify(METHOD, auth.sign(SECRET, METHOD, b""), b"")
     clock.now += 2 * auth.WINDOW_MS

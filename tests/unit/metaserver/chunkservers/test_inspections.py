@@ -126,7 +126,7 @@ async def test_a_copyset_that_cannot_be_checked_says_why(cluster: Cluster) -> No
 def test_a_check_lasts_as_long_as_it_is_served(monkeypatch: pytest.MonkeyPatch) -> None:
     """It is asked anew after a metaserver ended; if none is there it does not wait for a day."""
     now = 0.0
-    monkeypatch.setattr(meta_client.time, "monotonic", lambda: now)
+    monkeypatch.setattr(meta_client.clock, "monotonic", lambda: now)
     route = meta_client._Route(meta_client.KnownMetaservers(["a:1", "b:1"]))
     attempts = meta_client._Attempts(route, "CheckCopyset", 30.0)
     lost = UnavailableError("a:1 cannot be reached.")

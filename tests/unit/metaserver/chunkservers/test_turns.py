@@ -28,8 +28,8 @@ async def test_one_of_many_gets_the_turn_until_it_expires(cluster, monkeypatch):
     assert sum(isinstance(each, ConflictError) for each in found) == 3
     [written] = (entry for _, entry in cluster.group.log if TURN_BEGIN.encode() in entry)
     assert version_of(decode_command(written)) == LOG_0_2
-    later_ms = turns.now_ms() + 1000 * TURN_SECONDS
-    monkeypatch.setattr(turns, "now_ms", lambda: later_ms)
+    later_ms = turns.clock.now_ms() + 1000 * TURN_SECONDS
+    monkeypatch.setattr(turns.clock, "now_ms", lambda: later_ms)
     await ask(cluster, holder="next")
 
 

@@ -1,0 +1,31 @@
+"""The control plane's only clock. A ruff rule in pyproject.toml forbids reading another one there.
+
+Tests replace `source` with virtual time, which their event loop follows too, so `asyncio.sleep` and
+`asyncio.timeout` always agree with this module. Any thread.
+"""
+
+from __future__ import annotations
+
+import time
+
+source = time
+
+
+def monotonic() -> float:
+    """Seconds since an arbitrary moment, for durations and deadlines within one process."""
+    return source.monotonic()
+
+
+def now() -> float:
+    """Seconds since 1970. An administrator can set this time back."""
+    return source.time_ns() / 1e9
+
+
+def now_ms() -> int:
+    """Like `now`, in the milliseconds that records and messages use."""
+    return source.time_ns() // 1_000_000
+
+
+def sleep(seconds: float) -> None:
+    """Blocks the calling thread."""
+    source.sleep(seconds)
