@@ -15,7 +15,7 @@ from typing import BinaryIO
 
 from chunkserver.native import extension
 from curve_py.errors import ConfigError, ExistsError, UnavailableError
-from curve_py.signatures import foreign_content
+from curve_py.linux.signatures import foreign_content
 
 
 def readable_path(path: Path) -> Path:

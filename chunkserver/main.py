@@ -31,15 +31,15 @@ from chunkserver.settings import ChunkserverSettings
 from chunkserver.store import Store, format_store, open_store, was_complete
 from curve_py.access.credential import Credential
 from curve_py.addresses import numeric_address
-from curve_py.config import load_settings
-from curve_py.copy_on_write import is_copied_by_btrfs
 from curve_py.errors import ConfigError, CorruptError, CurveError, ExistsError, FencedError
+from curve_py.linux.copy_on_write import is_copied_by_btrfs
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.access_pb2_grpc import (
     add_KeyringServiceServicer_to_server,
 )
 from curve_py.proto.chunkserver_pb2_grpc import add_ChunkserverAdminServicer_to_server
 from curve_py.service import memory
+from curve_py.service.config import load_settings
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.keyring_servicer import KeyringServicer

@@ -1,7 +1,7 @@
 """Samples what the chunkserver's memory is and will be, for its heartbeats and its metrics.
 
 A chunkserver in a container cannot see the other chunkservers of its host. It therefore only names
-the limits that it is under, and curve_py/memory_budget.py adds up the servers that share one.
+the limits that it is under, and curve_py/rules/memory_budget.py adds up the servers that share one.
 Thread: the asyncio loop.
 """
 
@@ -13,8 +13,8 @@ from typing import Any
 
 from curve_py import clock
 from curve_py.proto import common_pb2 as pb
+from curve_py.rules.store_memory import memory_needed_bytes
 from curve_py.service.memory_limits import memory_limits, used_memory_bytes
-from curve_py.store_memory import memory_needed_bytes
 
 _SAMPLE_SECONDS = 5.0  # a sample opens dozens of files, and heartbeats can be 50 ms apart
 

@@ -110,7 +110,7 @@ class TransferDone:
 
 @dataclass(frozen=True, slots=True)
 class VolumePart:
-    """What a copyset has of a volume: enough to find its chunks (curve_py/placement.py)."""
+    """What a copyset has of a volume: enough to find its chunks (curve_py/rules/placement.py)."""
 
     volume_id: int
     placement_id: int

@@ -12,7 +12,9 @@ from typing import Annotated, Literal
 from pydantic import BeforeValidator, Field, field_validator, model_validator
 
 from chunkserver.store_options import parse_store_options
-from curve_py.config import (
+from curve_py.errors import InvalidError
+from curve_py.rules.pool_settings import parse_disk_class
+from curve_py.service.config import (
     Address,
     Addresses,
     NumericAddress,
@@ -23,8 +25,6 @@ from curve_py.config import (
     UserPath,
     Uuid,
 )
-from curve_py.errors import InvalidError
-from curve_py.pool_settings import parse_disk_class
 from curve_py.types import LOG_BYTES_MAX, NODE_CHARACTERS_MAX, log_bytes
 
 _MIB = 1024**2

@@ -38,7 +38,6 @@ from chunkserver.settings import ChunkserverSettings
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
 from curve_py.access.ticket import oldest_secret_index
-from curve_py.copy_on_write import copy_on_write_warning
 from curve_py.errors import (
     BusyError,
     ConfigError,
@@ -48,6 +47,7 @@ from curve_py.errors import (
     NotFoundError,
     UnavailableError,
 )
+from curve_py.linux.copy_on_write import copy_on_write_warning
 from curve_py.service.native_events import NativeEvents
 from curve_py.sizes import format_size
 from curve_py.types import BLOCK_BYTES, LOG_BYTES_MAX, new_uuid

@@ -11,7 +11,7 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, model_validator
 
-from curve_py.config import BytesPerSecond
+from curve_py.service.config import BytesPerSecond
 
 Count = Annotated[int, Field(ge=0, lt=2**32)]
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from csi_driver.failures import invalid
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.shares.nfs_options import nfs_options
-from curve_py.client.records import AttachMode
+from curve_py.records.volumes import AttachMode
 
 DEFAULT_FILE_SYSTEM = "ext4"
 FILE_SYSTEMS = ("ext4", "xfs")

@@ -46,12 +46,12 @@ from csi_driver.snapshots.controller import SnapshotController
 from csi_driver.snapshots.records import find_volume
 from csi_driver.snapshots.schedules import delete_scheduled_snapshots, set_schedules
 from csi_driver.volume_request import VolumeRequest, context_of, parse_request, volume_name
-from curve_py.client.attachment import FENCE_SECONDS
-from curve_py.client.calls import run_async
-from curve_py.client.operations import check_sectors_known
-from curve_py.client.records import MODE_TO_PROTO
+from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.client.core.calls import run_async
+from curve_py.client.core.requests import check_sectors_known
 from curve_py.errors import ExistsError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.volumes import MODE_TO_PROTO
 from curve_py.service.meta_client import AsyncMetaClient
 
 CONTEXT_MODE = "attachMode"

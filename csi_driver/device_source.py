@@ -12,8 +12,8 @@ from typing import Protocol
 
 from csi_driver.handle import Handle
 from curve_py.client.agent import AsyncAgentClient
-from curve_py.client.records import AttachMode
 from curve_py.proto import agent_pb2 as pb
+from curve_py.records.volumes import AttachMode
 
 EXTENDED_MAJOR = 259  # of NVMe and ublk devices, and of many partitions
 

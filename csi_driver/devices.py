@@ -22,12 +22,12 @@ from csi_driver.handle import Handle, Transport
 from csi_driver.mounter.client import Mounter
 from csi_driver.mounter.mount_table import Mount
 from curve_py.client.agent import AsyncAgentClient
-from curve_py.client.records import AttachMode
 from curve_py.errors import CurveError
-from curve_py.kernel_ublk import mark_of
+from curve_py.linux.kernel_ublk import mark_of
 from curve_py.luks.mappings import is_mapping
 from curve_py.luks.passphrase import Passphrase
 from curve_py.proto import agent_pb2 as pb
+from curve_py.records.volumes import AttachMode
 
 _AGENT_SECONDS = 1.0  # how long a missing agent may delay the upkeep of other devices
 

@@ -43,9 +43,9 @@ from curve_py.access.credential import Credential
 from curve_py.access.key import Role
 from curve_py.client.agent import AsyncAgentClient
 from curve_py.client.async_cluster import AsyncCluster
-from curve_py.client.enrolment import keep_refreshed
-from curve_py.config import load_settings
 from curve_py.errors import CurveError, InternalError
+from curve_py.login.renewal import keep_refreshed
+from curve_py.service.config import load_settings
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.instance import Instance, Service
 from curve_py.service.lifecycle import fail, run_service

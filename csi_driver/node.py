@@ -36,10 +36,10 @@ from csi_driver.settings import CsiSettings
 from csi_driver.shares.node import ShareNode
 from csi_driver.staging import Staging
 from csi_driver.targets import check_only_target, confirm_target
-from curve_py.client.records import AttachMode
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.volumes import AttachMode
 from curve_py.service.meta_client import AsyncMetaClient
 
 _log = logging.getLogger(__name__)

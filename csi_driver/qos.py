@@ -13,8 +13,8 @@ from csi_driver.failures import invalid, not_found
 from csi_driver.handle import parse_handle, parse_share_handle
 from csi_driver.parameters import NO_DIRECTORY_LIMITS, parse_mutable_parameters
 from csi_driver.snapshots.records import find_volume
-from curve_py.client.calls import run_async
-from curve_py.client.operations import set_volume_qos
+from curve_py.client.core.calls import run_async
+from curve_py.client.volumes.operations import set_volume_qos
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 

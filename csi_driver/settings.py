@@ -11,7 +11,7 @@ from typing import Literal
 
 from pydantic import Field, field_validator, model_validator
 
-from curve_py.config import Addresses, ServiceSettings, UserPath
+from curve_py.service.config import Addresses, ServiceSettings, UserPath
 from curve_py.types import NODE_CHARACTERS_MAX
 
 _NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?")

@@ -28,12 +28,12 @@ from csi_driver.mounter.client import Mounter, MountError
 from csi_driver.mounter.mount_table import mounts_at
 from csi_driver.snapshots import first_mount
 from csi_driver.volume_request import context_of
-from curve_py.client.records import AttachMode
 from curve_py.errors import ConflictError, CurveError
 from curve_py.luks.header import SIGNATURE
 from curve_py.luks.passphrase import Passphrase
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.volumes import AttachMode
 from curve_py.service.meta_client import AsyncMetaClient
 
 _log = logging.getLogger(__name__)

@@ -12,10 +12,10 @@ import asyncio
 from collections.abc import Callable
 
 from curve_py.client import AsyncCluster, AsyncVolume, AttachMode
-from curve_py.client.attachment import DETACH_SECONDS, attach_request
-from curve_py.client.records import VolumeInfo, volume_info
+from curve_py.client.core.attachment import DETACH_SECONDS, attach_request
 from curve_py.errors import ConflictError, CurveError, FencedError, NotFoundError
 from curve_py.proto import agent_pb2, meta_pb2
+from curve_py.records.volumes import VolumeInfo, volume_info
 from node_agent.identity import Identity
 from node_agent.records import Record
 

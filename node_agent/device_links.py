@@ -13,7 +13,7 @@ import re
 from pathlib import Path
 
 from curve_py.errors import ConflictError, CurveError
-from curve_py.programs import run_program
+from curve_py.linux.programs import run_program
 from node_agent import partitions
 
 SYSTEM_FOLDER = Path("/dev/curve")

@@ -22,10 +22,8 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 from curve_py.client import AsyncCluster, AsyncVolume
-from curve_py.client.attachment import Attached
-from curve_py.client.calls import Operation, run_async
-from curve_py.client.doctor import choose
-from curve_py.client.records import VolumeInfo
+from curve_py.client.core.attachment import Attached
+from curve_py.client.core.calls import Operation, run_async
 from curve_py.errors import (
     BusyError,
     ConflictError,
@@ -38,9 +36,11 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.host.doctor import choose
 from curve_py.host_errors import explain, host_error, host_error_in
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto import meta_pb2
+from curve_py.records.volumes import VolumeInfo
 from node_agent import partitions
 from node_agent.attachments import Attachments
 from node_agent.fuse_kind import FuseKind

@@ -10,7 +10,7 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-from curve_py.client import block_device
+from curve_py.linux import block_device
 from curve_py.proto import agent_pb2 as pb
 from node_agent.kinds import Keep, Kind, Shape
 from node_agent.records import Record

@@ -11,11 +11,11 @@ import contextlib
 import json
 import os
 
+from curve_py.discovery.host_layout import Layout
 from curve_py.errors import CurveError
-from curve_py.host.layout import Layout
 from curve_py.host.record import HostRecord
+from curve_py.linux.programs import run_program
 from curve_py.local.processes import console_script
-from curve_py.programs import run_program
 from curve_py.proto import host_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
 from node_agent.systemd_store import ENV_IS_KEPT

@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import ClassVar, NamedTuple
 
-from curve_py.client.native import VolumeNode
+from curve_py.client.core.native import VolumeNode
 from curve_py.proto import agent_pb2 as pb
 from node_agent.handover import Holder
 from node_agent.records import Record

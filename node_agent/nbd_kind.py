@@ -1,4 +1,4 @@
-"""Devices of the kernel's nbd (curve_py/client/kernel_nbd.py, native/export/nbd_device.h).
+"""Devices of the kernel's nbd (curve_py/linux/kernel_nbd.py, native/export/nbd_device.h).
 
 The device is the kernel's, and outlives every agent: what was sent on a connection that has ended
 waits for another one. So nothing is with the holder, and an agent that is started after both were
@@ -13,8 +13,8 @@ import contextlib
 import time
 from dataclasses import replace
 
-from curve_py.client import kernel_nbd
 from curve_py.errors import BusyError, CurveError, CurveIoError, NotFoundError, UnsupportedError
+from curve_py.linux import kernel_nbd
 from curve_py.proto import agent_pb2 as pb
 from node_agent import partitions
 from node_agent.kinds import Keep, Kind, Shape

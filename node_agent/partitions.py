@@ -12,7 +12,7 @@ import fcntl
 import struct
 from pathlib import Path
 
-from curve_py.programs import find_program
+from curve_py.linux.programs import find_program
 from node_agent.programs import succeeds
 
 # From <linux/blkpg.h>.

@@ -6,7 +6,7 @@ import asyncio
 from dataclasses import dataclass, field
 
 from curve_py.client import AsyncVolume
-from curve_py.client.full_pool import FullPoolWatch
+from curve_py.client.core.full_pool import FullPoolWatch
 from curve_py.proto import agent_pb2 as pb
 from node_agent.kinds import Kind
 from node_agent.records import Record

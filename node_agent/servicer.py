@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from curve_py.client.doctor import examine
+from curve_py.host.doctor import examine
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto.agent_pb2_grpc import NodeAgentServicer
 from curve_py.version import VERSION

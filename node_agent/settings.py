@@ -11,7 +11,7 @@ from typing import Literal
 
 from pydantic import Field, IPvAnyAddress, model_validator
 
-from curve_py.config import Addresses, ServiceSettings, UserPath
+from curve_py.service.config import Addresses, ServiceSettings, UserPath
 from curve_py.types import NODE_CHARACTERS_MAX
 from node_agent.device_links import SYSTEM_FOLDER
 from node_agent.io_threads import THREADS_MAX

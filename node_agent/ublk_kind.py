@@ -1,4 +1,4 @@
-"""Devices of the kernel's ublk driver (curve_py/kernel_ublk.py, native/export/ublk_export.h).
+"""Devices of the kernel's ublk driver (curve_py/linux/kernel_ublk.py, native/export/ublk_export.h).
 
 The device belongs to the kernel and outlives every agent, so the holder keeps nothing. The record
 names the device before it is created. The kernel admits a new server only after the last one has
@@ -24,10 +24,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from curve_py import kernel_ublk
-from curve_py.client import block_device
-from curve_py.client.doctor import probe_ublk
-from curve_py.client.native import VolumeNode
+from curve_py.client.core.native import VolumeNode
 from curve_py.errors import (
     BusyError,
     CurveError,
@@ -35,8 +32,10 @@ from curve_py.errors import (
     HostExhaustedError,
     UnsupportedError,
 )
+from curve_py.host.doctor import probe_ublk
 from curve_py.host_errors import host_error
-from curve_py.kernel_ublk import Feature, block_entry, character_entry
+from curve_py.linux import block_device, kernel_ublk
+from curve_py.linux.kernel_ublk import Feature, block_entry, character_entry
 from curve_py.proto import agent_pb2 as pb
 from node_agent import device_users
 from node_agent.handover import Holder

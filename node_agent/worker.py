@@ -23,14 +23,14 @@ from prometheus_client import CollectorRegistry
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
 from curve_py.client import AsyncCluster
-from curve_py.client.doctor import choose
-from curve_py.client.enrolment import keep_refreshed
-from curve_py.client.pod_login import Login
-from curve_py.config import load_settings
 from curve_py.errors import ConflictError, CurveError
+from curve_py.host.doctor import choose
 from curve_py.host_errors import explain, host_error
+from curve_py.login.pod import Login
+from curve_py.login.renewal import keep_refreshed
 from curve_py.proto.agent_pb2_grpc import add_NodeAgentServicer_to_server
 from curve_py.service import memory
+from curve_py.service.config import load_settings
 from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.server import GRACE_SECONDS, check_socket_is_free, listen_unix, make_server

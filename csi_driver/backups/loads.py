@@ -22,8 +22,8 @@ from csi_driver.snapshots.records import call, find_snapshot, snapshot_named
 from csi_driver.volume_request import VolumeRequest
 from curve_py.backup.keys import Key, parse_key, read_key
 from curve_py.backup.requests import restore_request
-from curve_py.client.calls import run_async
-from curve_py.client.operations import check_sectors_known
+from curve_py.client.core.calls import run_async
+from curve_py.client.core.requests import check_sectors_known
 from curve_py.errors import ExistsError, NotFoundError, UnauthenticatedError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2

@@ -15,7 +15,7 @@ from csi_driver.failures import exhausted, failed_precondition, invalid
 from csi_driver.handle import parse_handle, parse_share_handle
 from csi_driver.volume_request import VolumeRequest, volume_name
 from curve_py.backup.keys import parse_key
-from curve_py.client.calls import feature_call, run_async
+from curve_py.client.core.calls import feature_call, run_async
 from curve_py.errors import NotFoundError
 from curve_py.mirror.requests import enable_request
 from curve_py.proto import meta_pb2

@@ -21,7 +21,7 @@ from typing import Any
 from csi_driver.mounter import ext4, luks, mount_options, nfs, nvme, xfs
 from csi_driver.mounter.mount_table import parse_mount_table
 from csi_driver.mounter.programs import CommandError, run, summary
-from curve_py import kernel_ublk
+from curve_py.linux import kernel_ublk
 from curve_py.luks.mappings import is_mapping
 from curve_py.types import BLOCK_BYTES, SECTOR_BYTES
 

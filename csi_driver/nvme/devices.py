@@ -20,8 +20,8 @@ from csi_driver.mounter.client import Mounter
 from csi_driver.nvme.initiator import Connection, Initiator
 from csi_driver.nvme.paths import Route, is_fenced
 from csi_driver.nvme.routes import Routes
-from curve_py.client.records import AttachMode
 from curve_py.proto import agent_pb2 as pb
+from curve_py.records.volumes import AttachMode
 
 _log = logging.getLogger(__name__)
 

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from curve_py.access.credential import Credential
-from curve_py.client.calls import run
-from curve_py.client.health import ask_nodes
-from curve_py.client.stops import request_stop
+from curve_py.client.chunkservers.stops import request_stop
+from curve_py.client.core.calls import run
+from curve_py.client.status.health import ask_nodes
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.stopping import Server

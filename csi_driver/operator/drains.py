@@ -19,8 +19,8 @@ from lightkube.resources.policy_v1 import PodDisruptionBudget
 from csi_driver.operator.catch_up import DRAIN, ROLLOUT, View, look
 from csi_driver.operator.places import Place
 from csi_driver.operator.release import COMPONENT_LABEL, INSTANCE_LABEL, Release, unless_gone
-from curve_py.client.calls import run
-from curve_py.client.stops import end_turn, request_stop
+from curve_py.client.chunkservers.stops import end_turn, request_stop
+from curve_py.client.core.calls import run
 from curve_py.errors import ConflictError, CurveError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import MetaClient

@@ -27,7 +27,7 @@ from lightkube.types import PatchType
 from csi_driver.handle import parse_handle, parse_share_handle
 from csi_driver.operator.nodes import Nodes, NodeState, state_of
 from csi_driver.operator.release import unless_gone
-from curve_py.client.attachment import FENCE_SECONDS
+from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.errors import CurveError, NotFoundError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.share_pb2 import UnpublishShareRequest

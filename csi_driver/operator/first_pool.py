@@ -6,8 +6,8 @@ import logging
 import time
 
 from curve_py.errors import CurveError, ExistsError, InvalidError, UnavailableError
-from curve_py.pool_settings import are_in_force
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.pool_settings import are_in_force
 from curve_py.service.meta_client import MetaClient
 
 # A chunkserver that comes later than this gets its share of the replicas by rebalancing.

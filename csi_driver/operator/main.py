@@ -224,7 +224,7 @@ def _promote(given: argparse.Namespace) -> int:
 
 
 def _log_in(given: argparse.Namespace) -> int:
-    from curve_py.client.pod_login import Login
+    from curve_py.login.pod import Login
 
     login = Login(given.directory, given.key_file, given.output, parse_addresses(given.metaserver))
     login.run(given.once)
@@ -248,8 +248,8 @@ def _await_founding(given: argparse.Namespace) -> int:
 def _create_pool(given: argparse.Namespace) -> int:
     from csi_driver.operator.first_pool import create_first_pool
     from curve_py.access.credential import Credential
-    from curve_py.pool_settings import pool_settings
     from curve_py.proto import meta_pb2 as pb
+    from curve_py.rules.pool_settings import pool_settings
     from curve_py.service.meta_client import MetaClient
 
     request = pb.CreatePoolRequest(

@@ -23,7 +23,7 @@ from csi_driver.operator.places import Place, places_of
 from csi_driver.operator.release import Release, unless_gone
 from curve_py.addresses import numeric_address
 from curve_py.client import ChunkserverInfo, Cluster
-from curve_py.client.metaservers import ListedMetaserver
+from curve_py.client.members.operations import ListedMetaserver
 from curve_py.errors import ConflictError, NotFoundError
 from curve_py.host import retiring
 

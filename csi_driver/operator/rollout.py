@@ -12,8 +12,8 @@ from collections.abc import Mapping, Sequence, Set
 
 from csi_driver.operator.catch_up import ROLLOUT, View, look
 from csi_driver.operator.release import ServerPod
-from curve_py.client.calls import run
-from curve_py.client.stops import end_turn, gather, request_stop
+from curve_py.client.chunkservers.stops import end_turn, gather, request_stop
+from curve_py.client.core.calls import run
 from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.stopping import stragglers

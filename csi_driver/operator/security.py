@@ -32,9 +32,10 @@ from curve_py.access import steps
 from curve_py.access.certificates import load_authority
 from curve_py.access.encoding import decode, encode
 from curve_py.access.keyring import Authority, Keyring
-from curve_py.client import calls, security_operations
-from curve_py.client.pod_login import SECRET_ITEM, TRUSTED_ITEM
+from curve_py.client.access import security as security_operations
+from curve_py.client.core import calls
 from curve_py.errors import ConfigError, InvalidError
+from curve_py.login.pod import SECRET_ITEM, TRUSTED_ITEM
 from curve_py.service.meta_client import MetaClient
 
 _HAS_KEYRING = "curve.storage/has-keyring"  # on the founding record

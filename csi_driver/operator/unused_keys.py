@@ -15,7 +15,8 @@ from lightkube.resources.core_v1 import Node
 
 from csi_driver.operator.release import Release
 from curve_py.access.pod_keys import NODE_PREFIX, POD_PREFIX, pod_key_name
-from curve_py.client import calls, keys
+from curve_py.client.access import keys
+from curve_py.client.core import calls
 from curve_py.service.meta_client import MetaClient
 
 _log = logging.getLogger(__name__)

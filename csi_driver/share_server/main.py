@@ -32,11 +32,11 @@ from curve_py.access.credential import Credential
 from curve_py.access.key import Role
 from curve_py.addresses import source_address
 from curve_py.client.agent import AsyncAgentClient
-from curve_py.client.enrolment import keep_refreshed
-from curve_py.config import load_settings
 from curve_py.errors import ConfigError, CurveError, InternalError, UnavailableError
+from curve_py.login.renewal import keep_refreshed
 from curve_py.proto import agent_pb2
 from curve_py.service import memory
+from curve_py.service.config import load_settings
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.lifecycle import fail, run_service

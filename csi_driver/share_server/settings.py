@@ -10,7 +10,7 @@ from pathlib import Path
 
 from pydantic import Field, field_validator, model_validator
 
-from curve_py.config import Addresses, ServiceSettings, UserPath
+from curve_py.service.config import Addresses, ServiceSettings, UserPath
 
 
 class ShareServerSettings(ServiceSettings):

@@ -25,9 +25,9 @@ from csi_driver.share_server.ganesha_config import configuration
 from csi_driver.share_server.ganesha_version import GaneshaVersion
 from csi_driver.share_server.parts import Parts, first_of
 from csi_driver.share_server.record import ShareRecord
-from curve_py.client.records import AttachMode
 from curve_py.errors import CurveError, CurveTimeoutError, FencedError, UnavailableError
 from curve_py.proto import share_pb2 as pb
+from curve_py.records.volumes import AttachMode
 
 _log = logging.getLogger(__name__)
 _T = TypeVar("_T")

@@ -35,7 +35,7 @@ from csi_driver.volume_request import (
     context_of,
     volume_name,
 )
-from curve_py.client.attachment import FENCE_SECONDS
+from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.errors import ExistsError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import share_pb2 as pb

@@ -20,8 +20,8 @@ from csi_driver.failures import unavailable
 from csi_driver.in_flight import InFlight
 from csi_driver.mounter.mount_options import split_options
 from csi_driver.volume_request import is_read_only_clone
-from curve_py.client.records import AttachMode
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.volumes import AttachMode
 from curve_py.service.meta_client import AsyncMetaClient
 
 _WAIT_SECONDS = 25.0  # well within the sidecars' 60 s

@@ -23,7 +23,7 @@ from csi_driver.handle import (
 )
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.volume_request import LABEL_NAME
-from curve_py.client.calls import feature_call, run_async
+from curve_py.client.core.calls import feature_call, run_async
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb

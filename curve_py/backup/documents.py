@@ -14,8 +14,8 @@ from typing import Annotated, Literal, NamedTuple, Self
 import zstandard
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, model_validator
 
+from curve_py.backup.blocks import WINDOW_BYTES
 from curve_py.errors import CorruptError, CurveError, UnsupportedError
-from curve_py.sources.source import WINDOW_BYTES
 from curve_py.types import BLOCK_BYTES, VOLUME_BYTES_MAX
 
 VERSION = 1

@@ -9,8 +9,8 @@ from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TypeVar
 
+from curve_py.backup.blocks import WINDOW_BYTES
 from curve_py.errors import ClosedError
-from curve_py.sources.source import WINDOW_BYTES
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")

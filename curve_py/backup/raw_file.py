@@ -16,13 +16,12 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 
+from curve_py.backup.blocks import Range, write_sparse
 from curve_py.backup.documents import SEGMENT_BYTES, checksum
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.reader import BackupReader
 from curve_py.errors import BusyError, CorruptError, ExistsError
 from curve_py.files import sync_folder
-from curve_py.sources.source import Range
-from curve_py.sources.zeros import write_sparse
 
 Progress = Callable[[int, int], None]  # bytes that are done, and their total
 _SAVE_SECONDS = 5.0

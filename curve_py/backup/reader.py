@@ -11,12 +11,12 @@ from collections.abc import Iterable, Iterator
 from functools import lru_cache
 
 from curve_py.backup import documents
+from curve_py.backup.blocks import WINDOW_BYTES, Range
 from curve_py.backup.documents import SEGMENT_BYTES, SEGMENT_WINDOWS, Frame, Manifest, blocks_of
 from curve_py.backup.keys import Key, decrypt, parse_key
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Backup, Repository
 from curve_py.errors import CorruptError, NotFoundError, UnavailableError
-from curve_py.sources.source import WINDOW_BYTES, Range
 from curve_py.types import BLOCK_BYTES
 
 _INDEXES_CACHED = 8

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from fractions import Fraction
 
 from curve_py.backup import chains, documents
+from curve_py.backup.blocks import WINDOW_BYTES, ZERO_BLOCK
 from curve_py.backup.changes import Changes, Snapshot
 from curve_py.backup.documents import (
     SEGMENT_BYTES,
@@ -28,8 +29,6 @@ from curve_py.backup.documents import (
 from curve_py.backup.keys import Key
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.repository import Backup, Repository
-from curve_py.sources.source import WINDOW_BYTES
-from curve_py.sources.zeros import ZERO_BLOCK
 from curve_py.types import BLOCK_BYTES
 
 _THREADS = 6

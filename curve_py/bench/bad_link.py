@@ -23,11 +23,11 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 
-from curve_py.client.directory import LocalChunkserver, LocalMetaserver
+from curve_py.discovery.directory import LocalChunkserver, LocalMetaserver
 from curve_py.errors import InvalidError, UnsupportedError
+from curve_py.linux.programs import run_program
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import Processes
-from curve_py.programs import run_program
 from curve_py.volume_map import split_address
 
 ROUND_TRIP_SECONDS_MAX = 0.05

@@ -20,12 +20,12 @@ from typing import Any
 from curve_py.bench.load import SECTOR_BYTES, Ledger, Reader, Writer, series
 from curve_py.bench.observer import Observer
 from curve_py.client import Cluster
-from curve_py.client.records import AttachMode
 from curve_py.errors import CurveTimeoutError, UnavailableError
 from curve_py.local.cluster import LocalCluster
-from curve_py.placement import CHUNK_BYTES, chunk_of, copyset_index, region_of
 from curve_py.proto import common_pb2 as common
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.volumes import AttachMode
+from curve_py.rules.placement import CHUNK_BYTES, chunk_of, copyset_index, region_of
 from curve_py.service.meta_client import MetaClient
 
 _VOLUME_BYTES = 64 * CHUNK_BYTES

@@ -18,7 +18,7 @@ from curve_py.bench.ending import run_program
 from curve_py.bench.fio import Fio
 from curve_py.bench.suites import IoPath
 from curve_py.client import AttachMode
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, CurveError, UnsupportedError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.exports import Export, Exports

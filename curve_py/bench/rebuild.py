@@ -28,7 +28,7 @@ from curve_py.bench.temporary import temporary_cluster
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.errors import CurveTimeoutError
 from curve_py.local.cluster import LocalCluster
-from curve_py.placement import CHUNK_BYTES
+from curve_py.rules.placement import CHUNK_BYTES
 
 _MIB = 1024**2
 CHUNKSERVERS, _REPLICAS = 4, 3

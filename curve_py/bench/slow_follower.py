@@ -24,7 +24,7 @@ from curve_py.bench.temporary import temporary_cluster
 from curve_py.client import AttachMode, Cluster
 from curve_py.errors import CurveTimeoutError, UnavailableError, UnsupportedError
 from curve_py.local.cluster import LocalCluster
-from curve_py.placement import CHUNK_BYTES
+from curve_py.rules.placement import CHUNK_BYTES
 
 _WRITES_PER_SECOND = 2
 _BEFORE_SECONDS = 20.0

@@ -13,7 +13,7 @@ from pathlib import Path
 from curve_py.access.files import write_file
 from curve_py.access.keyring import Keyring
 from curve_py.bench.observer import Observer
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, NoSpaceError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import COPYSETS, LocalCluster

@@ -22,8 +22,8 @@ from curve_py.bench.sparse_store import (
 )
 from curve_py.bench.suites import Job
 from curve_py.bench.temporary import check_memory, check_space
+from curve_py.rules.store_memory import memory_needed_bytes
 from curve_py.sizes import format_size
-from curve_py.store_memory import memory_needed_bytes
 from curve_py.types import SECTOR_BYTES
 
 SMALL_BYTES = 2 * 1024**3

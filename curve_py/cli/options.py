@@ -113,7 +113,7 @@ def seconds_option(
 
 def _directory_of_host() -> Path | None:
     """Selects the cluster that this host has joined, and its node agent. None: there is none."""
-    from curve_py.client.discovery import host_cluster
+    from curve_py.discovery.resolve import host_cluster
     from curve_py.local.elsewhere import find_directory
 
     if (joined := host_cluster()) is None:
@@ -138,7 +138,7 @@ def of_any_cluster(run: Callable[..., None]) -> Callable[..., None]:
         listed = [text for text in metaservers or () if text]
         others["dir"] = find_directory(others["dir"], listed, secret) or _directory_of_host()
         if wants_running:
-            from curve_py.client.directory import ClusterDirectory
+            from curve_py.discovery.directory import ClusterDirectory
             from curve_py.local.running import check_running
 
             check_running(ClusterDirectory(others["dir"]))

@@ -8,8 +8,8 @@ from typing import Annotated, Protocol, TypeVar
 import typer
 
 from curve_py.client import Cluster
-from curve_py.client.records import PoolInfo
 from curve_py.errors import InvalidError, NotFoundError
+from curve_py.records.pools import PoolInfo
 
 PoolFilter = Annotated[str, typer.Option("--pool", help="List only those of this pool.")]
 LabelFilter = Annotated[

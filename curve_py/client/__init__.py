@@ -11,51 +11,59 @@ survives any crash of a minority, and of all at once. I/O waits through failures
 An exclusive attachment that was taken over raises FencedError, for good.
 """
 
-from curve_py.client.activity import Activity, IoRates, StoreActivity, VolumeActivity
+from curve_py.client.access.api import Keys, Security
+from curve_py.client.access.async_api import AsyncKeys, AsyncSecurity
+from curve_py.client.access.keys import KeyInfo, RevokedKey
 from curve_py.client.async_cluster import AsyncCluster, AsyncVolumes
-from curve_py.client.async_volume import AsyncVolume
-from curve_py.client.backups import AsyncBackups, Backups
+from curve_py.client.backups.api import Backups
+from curve_py.client.backups.async_api import AsyncBackups
 from curve_py.client.cluster import Cluster, Volumes
-from curve_py.client.conditions import VolumeCondition
-from curve_py.client.events import Event, EventList
-from curve_py.client.gateway_records import (
+from curve_py.client.core.async_volume import AsyncVolume
+from curve_py.client.core.volume import Volume
+from curve_py.client.events.operations import Event, EventList
+from curve_py.client.gateways.api import Gateways
+from curve_py.client.gateways.async_api import AsyncGateways
+from curve_py.client.members.api import Metaservers
+from curve_py.client.members.async_api import AsyncMetaservers
+from curve_py.client.members.histories import HistoryChoice
+from curve_py.client.members.operations import ListedMetaserver, MetaserverList
+from curve_py.client.mirrors.api import Mirrors
+from curve_py.client.mirrors.async_api import AsyncMirrors
+from curve_py.client.replicas.losses import Loss
+from curve_py.client.shares.api import Shares
+from curve_py.client.shares.async_api import AsyncShares
+from curve_py.client.snapshots.api import Snapshots
+from curve_py.client.snapshots.async_api import AsyncSnapshots
+from curve_py.client.status.activity import Activity, IoRates, StoreActivity, VolumeActivity
+from curve_py.client.transfers.api import Transfers
+from curve_py.client.transfers.async_api import AsyncTransfers
+from curve_py.client.trash.api import Trash
+from curve_py.client.trash.async_api import AsyncTrash
+from curve_py.client.trash.operations import TrashedVolume
+from curve_py.client.volumes.conditions import VolumeCondition
+from curve_py.nvme import NvmeHost
+from curve_py.qos import QosLimits
+from curve_py.records.chunkservers import ChunkserverInfo
+from curve_py.records.gateways import (
     ExportHostInfo,
     ExportInfo,
     ExportPathInfo,
     GatewayInfo,
     GatewayList,
 )
-from curve_py.client.gateways import AsyncGateways, Gateways
-from curve_py.client.histories import HistoryChoice
-from curve_py.client.keys import AsyncKeys, KeyInfo, Keys, RevokedKey
-from curve_py.client.losses import Loss
-from curve_py.client.metaservers import (
-    AsyncMetaservers,
-    ListedMetaserver,
-    MetaserverList,
-    Metaservers,
-)
-from curve_py.client.mirror_records import MirrorClones, MirrorInfo, MirrorVolumeInfo
-from curve_py.client.mirrors import AsyncMirrors, Mirrors
-from curve_py.client.records import (
-    AttachmentInfo,
-    AttachMode,
-    ChunkserverInfo,
-    ClusterStatus,
+from curve_py.records.mirrors import MirrorClones, MirrorInfo, MirrorVolumeInfo
+from curve_py.records.pools import PoolInfo
+from curve_py.records.replicas import (
     CopysetInfo,
     LostMajority,
     PassInfo,
-    PoolInfo,
     RecoveryInfo,
     ReplicaInfo,
     TaskInfo,
     TaskList,
-    VolumeInfo,
-    VolumeUsage,
 )
-from curve_py.client.security import AsyncSecurity, Security
-from curve_py.client.security_operations import SecurityStatus
-from curve_py.client.share_records import (
+from curve_py.records.security import SecurityStatus
+from curve_py.records.shares import (
     ShareClientInfo,
     ShareDirectoryInfo,
     ShareInfo,
@@ -63,15 +71,10 @@ from curve_py.client.share_records import (
     ShareServerInfo,
     ShareUsage,
 )
-from curve_py.client.shares import AsyncShares, Shares
-from curve_py.client.snapshot_records import ScheduleInfo, SnapshotInfo
-from curve_py.client.snapshots import AsyncSnapshots, Snapshots
-from curve_py.client.transfer_records import BackupOrder, BackupOrders, BackupPlan, TransferInfo
-from curve_py.client.transfers import AsyncTransfers, Transfers
-from curve_py.client.trash import AsyncTrash, Trash, TrashedVolume
-from curve_py.client.volume import Volume
-from curve_py.nvme import NvmeHost
-from curve_py.qos import QosLimits
+from curve_py.records.snapshots import ScheduleInfo, SnapshotInfo
+from curve_py.records.status import ClusterStatus
+from curve_py.records.transfers import BackupOrder, BackupOrders, BackupPlan, TransferInfo
+from curve_py.records.volumes import AttachmentInfo, AttachMode, VolumeInfo, VolumeUsage
 from curve_py.rules.health.features import AwaitedServer, FeatureState
 from curve_py.rules.health.findings import Finding, HealthReport, Severity
 from curve_py.rules.health.remedies import Remedy, RemedyStep

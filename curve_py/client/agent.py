@@ -15,7 +15,7 @@ from typing import Any, Self
 import grpc
 import grpc.aio
 
-from curve_py.client.attachment import ATTACH_SECONDS as ATTACHED_SECONDS
+from curve_py.client.core.attachment import ATTACH_SECONDS as ATTACHED_SECONDS
 from curve_py.errors import UnavailableError, UnsupportedError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto.agent_pb2_grpc import NodeAgentStub

@@ -14,58 +14,53 @@ from types import TracebackType
 from typing import Self
 
 from curve_py.access.credential import Credential
-from curve_py.client import (
-    attachment,
-    headroom,
-    health,
-    inspections,
-    losses,
-    maintenance,
-    operations,
-    snapshot_operations,
-    tracing,
-    transfer_operations,
-)
-from curve_py.client.activity import Activity, get_activity
-from curve_py.client.async_volume import AsyncVolume
-from curve_py.client.backups import AsyncBackups
-from curve_py.client.calls import run_async
-from curve_py.client.conditions import VolumeCondition, get_conditions
-from curve_py.client.discovery import resolve
-from curve_py.client.events import EventList, list_events, start_events
-from curve_py.client.feature_operations import enable_feature, list_features
-from curve_py.client.gateways import AsyncGateways
-from curve_py.client.headroom import VolumeHeadroom
-from curve_py.client.inspections import CopysetCheck, ScrubReport
-from curve_py.client.keys import AsyncKeys
-from curve_py.client.losses import Loss
-from curve_py.client.metaservers import AsyncMetaservers
-from curve_py.client.mirrors import AsyncMirrors
-from curve_py.client.native import Buffer, VolumeNode, start_node
-from curve_py.client.records import (
-    AttachMode,
-    ChunkserverInfo,
-    ClusterStatus,
-    CopysetInfo,
-    LostMajority,
-    PoolInfo,
-    TaskList,
-    VolumeInfo,
-    VolumeUsage,
-    attach_mode,
-)
-from curve_py.client.security import AsyncSecurity
-from curve_py.client.shares import AsyncShares
-from curve_py.client.snapshots import AsyncSnapshots
-from curve_py.client.stalls import StallReporter
-from curve_py.client.tracing import VolumeTrace
-from curve_py.client.transfer_records import OnProgress
-from curve_py.client.transfers import AsyncTransfers
-from curve_py.client.trash import AsyncTrash
-from curve_py.pool_settings import pool_settings
+from curve_py.client.access.async_api import AsyncKeys, AsyncSecurity
+from curve_py.client.backups.async_api import AsyncBackups
+from curve_py.client.chunkservers import maintenance, scrub
+from curve_py.client.chunkservers import operations as chunkserver_operations
+from curve_py.client.chunkservers.scrub import ScrubReport
+from curve_py.client.clones import images
+from curve_py.client.clones import operations as clone_operations
+from curve_py.client.core import attachment
+from curve_py.client.core.async_volume import AsyncVolume
+from curve_py.client.core.calls import run_async
+from curve_py.client.core.native import Buffer, VolumeNode, start_node
+from curve_py.client.core.requests import get_volume
+from curve_py.client.core.stalls import StallReporter
+from curve_py.client.events.operations import EventList, list_events, start_events
+from curve_py.client.gateways.async_api import AsyncGateways
+from curve_py.client.members.async_api import AsyncMetaservers
+from curve_py.client.members.features import enable_feature, list_features
+from curve_py.client.mirrors.async_api import AsyncMirrors
+from curve_py.client.pools import operations as pool_operations
+from curve_py.client.replicas import losses
+from curve_py.client.replicas import operations as replica_operations
+from curve_py.client.replicas.losses import Loss
+from curve_py.client.shares.async_api import AsyncShares
+from curve_py.client.snapshots.async_api import AsyncSnapshots
+from curve_py.client.status import health
+from curve_py.client.status import operations as status_operations
+from curve_py.client.status.activity import Activity, get_activity
+from curve_py.client.transfers import operations as transfer_operations
+from curve_py.client.transfers.async_api import AsyncTransfers
+from curve_py.client.trash.async_api import AsyncTrash
+from curve_py.client.volumes import checks, headroom, tracing
+from curve_py.client.volumes import operations as volume_operations
+from curve_py.client.volumes.checks import CopysetCheck
+from curve_py.client.volumes.conditions import VolumeCondition, get_conditions
+from curve_py.client.volumes.headroom import VolumeHeadroom
+from curve_py.client.volumes.tracing import VolumeTrace
+from curve_py.discovery.resolve import resolve
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.chunkservers import ChunkserverInfo
+from curve_py.records.pools import PoolInfo
+from curve_py.records.replicas import CopysetInfo, LostMajority, TaskList
+from curve_py.records.status import ClusterStatus
+from curve_py.records.transfers import OnProgress
+from curve_py.records.volumes import AttachMode, VolumeInfo, VolumeUsage, attach_mode
 from curve_py.rules.health.features import FeatureState
 from curve_py.rules.health.findings import HealthReport
+from curve_py.rules.pool_settings import pool_settings
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.types import CHUNK_BYTES
 
@@ -144,7 +139,7 @@ class AsyncCluster:
 
     async def status(self) -> ClusterStatus:
         """Returns the state of the servers, pools and copysets."""
-        return await run_async(self.client, operations.status())
+        return await run_async(self.client, status_operations.status())
 
     async def health(self) -> HealthReport:
         """Returns OK, WARN or ERROR with the findings. See `Cluster.health`."""
@@ -182,7 +177,7 @@ class AsyncCluster:
 
     async def pools(self) -> list[PoolInfo]:
         """Returns all pools."""
-        return await run_async(self.client, operations.pools())
+        return await run_async(self.client, pool_operations.pools())
 
     async def create_pool(
         self,
@@ -199,7 +194,7 @@ class AsyncCluster:
     ) -> PoolInfo:
         """Creates a pool on the chunkservers that are up. See `Cluster.create_pool`."""
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
-        operation = operations.create_pool(
+        operation = pool_operations.create_pool(
             name, replica_count, copyset_count, failure_domain, auto_grow, settings
         )
         return await run_async(self.client, operation)
@@ -218,12 +213,14 @@ class AsyncCluster:
     ) -> PoolInfo:
         """Changes a pool's settings. See `Cluster.update_pool`."""
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
-        update = operations.update_pool(name, settings, replica_count, failure_domain, accept_risk)
+        update = pool_operations.update_pool(
+            name, settings, replica_count, failure_domain, accept_risk
+        )
         return await run_async(self.client, update)
 
     async def delete_pool(self, name: str) -> None:
         """Deletes a pool that has no volumes, snapshots or trash."""
-        await run_async(self.client, operations.delete_pool(name))
+        await run_async(self.client, pool_operations.delete_pool(name))
 
     async def grow_pool(
         self,
@@ -233,22 +230,28 @@ class AsyncCluster:
         auto_grow: bool | None = None,
     ) -> PoolInfo:
         """Adds copysets to a pool, for later volumes. See `Cluster.grow_pool`."""
-        return await run_async(self.client, operations.grow_pool(name, copyset_count, auto_grow))
+        return await run_async(
+            self.client, pool_operations.grow_pool(name, copyset_count, auto_grow)
+        )
 
     async def chunkservers(self) -> list[ChunkserverInfo]:
         """Returns the chunkservers with their state and space."""
-        return await run_async(self.client, operations.chunkservers())
+        return await run_async(self.client, chunkserver_operations.chunkservers())
 
     async def drain_chunkserver(
         self, store_id: str, *, accept_risk: bool = False
     ) -> ChunkserverInfo:
         """Starts to move all replicas off the chunkserver. See `Cluster.drain_chunkserver`."""
-        drain = operations.drain_chunkserver(store_id, undrain=False, accept_risk=accept_risk)
+        drain = chunkserver_operations.drain_chunkserver(
+            store_id, undrain=False, accept_risk=accept_risk
+        )
         return await run_async(self.client, drain)
 
     async def undrain_chunkserver(self, store_id: str) -> ChunkserverInfo:
         """Takes a draining or drained chunkserver back into service."""
-        return await run_async(self.client, operations.drain_chunkserver(store_id, undrain=True))
+        return await run_async(
+            self.client, chunkserver_operations.drain_chunkserver(store_id, undrain=True)
+        )
 
     async def begin_maintenance(
         self, store_ids: Sequence[str], duration: int | str = "1h", *, wait: bool = True
@@ -265,7 +268,7 @@ class AsyncCluster:
     ) -> ChunkserverInfo:
         """Removes the chunkserver from the cluster for good. See `Cluster.remove_chunkserver`."""
         return await run_async(
-            self.client, operations.remove_chunkserver(store_id, lost, accept_loss)
+            self.client, chunkserver_operations.remove_chunkserver(store_id, lost, accept_loss)
         )
 
     async def assess_loss(
@@ -278,7 +281,7 @@ class AsyncCluster:
 
     async def tasks(self) -> TaskList:
         """Returns running and recent replica moves and transfers, and the scheduler's decisions."""
-        return await run_async(self.client, operations.tasks())
+        return await run_async(self.client, replica_operations.tasks())
 
     async def scrub(
         self,
@@ -288,11 +291,11 @@ class AsyncCluster:
         bytes_per_second: int = 0,
     ) -> ScrubReport:
         """Returns the progress of scrub on the given stores, or on all. See `Cluster.scrub`."""
-        return await run_async(self.client, inspections.scrub(store_ids, start, bytes_per_second))
+        return await run_async(self.client, scrub.scrub(store_ids, start, bytes_per_second))
 
     async def copysets(self, copyset_id: int = 0) -> list[CopysetInfo]:
         """Returns all copysets, or only the one with the given id."""
-        return await run_async(self.client, operations.copysets(copyset_id))
+        return await run_async(self.client, replica_operations.copysets(copyset_id))
 
     async def recover_copysets(
         self, copyset_ids: Sequence[int] = (), *, accept_loss: bool = False, keep: str = ""
@@ -301,7 +304,7 @@ class AsyncCluster:
         `Cluster.recover_copysets`.
         """
         return await run_async(
-            self.client, operations.recover_copysets(copyset_ids, accept_loss, keep)
+            self.client, replica_operations.recover_copysets(copyset_ids, accept_loss, keep)
         )
 
     @property
@@ -429,7 +432,7 @@ class AsyncVolumes:
         sector_size: int | str | None = None,
     ) -> VolumeInfo:
         """Creates a thin volume. See `Volumes.create`."""
-        operation = operations.create_volume(
+        operation = volume_operations.create_volume(
             name, size, stripe_unit_bytes, stripe_count, pool, labels, sector_size
         )
         return await run_async(self._client, operation)
@@ -438,7 +441,7 @@ class AsyncVolumes:
         self, source: str, name: str, *, size: int | str | None = None, pool: str = ""
     ) -> VolumeInfo:
         """Creates a volume with the content of a snapshot or a volume. See `Volumes.clone`."""
-        return await run_async(self._client, snapshot_operations.clone(source, name, size, pool))
+        return await run_async(self._client, clone_operations.clone(source, name, size, pool))
 
     async def import_image(
         self,
@@ -457,7 +460,7 @@ class AsyncVolumes:
         """Creates a volume from a disk image. See `Volumes.import_image`."""
         options = transfer_operations.load_options(name, size, pool, rate, sector_size)
         cluster = self._cluster.metaservers, self._cluster.credential
-        operation = transfer_operations.import_image(
+        operation = images.import_image(
             str(source), image_format, sha256, options, cluster, progress, explain
         )
         return await run_async(self._client, operation)
@@ -466,15 +469,15 @@ class AsyncVolumes:
         self, name: str, *, wait: bool = True, seconds: float | None = None
     ) -> VolumeInfo:
         """Copies into a clone what it shares with its source. See `Volumes.flatten`."""
-        return await run_async(self._client, snapshot_operations.flatten(name, wait, seconds))
+        return await run_async(self._client, clone_operations.flatten(name, wait, seconds))
 
     async def get(self, name: str) -> VolumeInfo:
         """Returns the volume's size, layout and attachments."""
-        return await run_async(self._client, operations.get_volume(name))
+        return await run_async(self._client, get_volume(name))
 
     async def list(self, node_id: str = "") -> AsyncIterator[VolumeInfo]:
         """Yields the volumes in the order of their creation. See `Volumes.list`."""
-        pages = operations.VolumePages(node_id)
+        pages = volume_operations.VolumePages(node_id)
         while pages.has_more:
             for volume in await run_async(self._client, pages.next_page()):
                 yield volume
@@ -485,7 +488,7 @@ class AsyncVolumes:
 
     async def usage(self, name: str) -> VolumeUsage:
         """Asks the chunkservers how much space the volume takes."""
-        return await run_async(self._client, operations.volume_usage(name))
+        return await run_async(self._client, volume_operations.get_usage(name))
 
     async def check(
         self, name: str, progress: Callable[[int, int], None] = lambda done, total: None
@@ -493,11 +496,11 @@ class AsyncVolumes:
         """Reads and compares all replicas of the volume, which may be in use meanwhile. See
         `Volumes.check`.
         """
-        return await run_async(self._client, inspections.check(name, progress))
+        return await run_async(self._client, checks.check(name, progress))
 
     async def check_attachable(self, name: str) -> None:
         """Raises UnavailableError at once if too many chunkservers are down for `open`."""
-        await run_async(self._client, inspections.check_attachable(name))
+        await run_async(self._client, checks.check_attachable(name))
 
     async def trace(self, name: str, seconds: float) -> VolumeTrace:
         """Measures for `seconds` where the writes of all clients spend their time."""
@@ -509,7 +512,7 @@ class AsyncVolumes:
 
     async def resize(self, name: str, size: int | str) -> VolumeInfo:
         """Grows the volume. See `Volumes.resize`."""
-        return await run_async(self._client, operations.resize_volume(name, size))
+        return await run_async(self._client, volume_operations.resize_volume(name, size))
 
     async def set_qos(
         self,
@@ -524,7 +527,7 @@ class AsyncVolumes:
         burst_seconds: int | None = None,
     ) -> VolumeInfo:
         """Changes the volume's I/O limits. See `Volumes.set_qos`."""
-        operation = operations.set_volume_qos(
+        operation = volume_operations.set_volume_qos(
             name,
             iops=iops,
             read_iops=read_iops,
@@ -538,17 +541,19 @@ class AsyncVolumes:
 
     async def set_sector_size(self, name: str, sector_size: int | str) -> VolumeInfo:
         """Gives the volume's devices sectors of 512 or 4096 bytes. It must not be in use."""
-        return await run_async(self._client, operations.set_sector_size(name, sector_size))
+        return await run_async(self._client, volume_operations.set_sector_size(name, sector_size))
 
     async def rename(self, name: str, new_name: str) -> VolumeInfo:
         """Renames the volume and its snapshots. Its id, UUID and data stay."""
-        return await run_async(self._client, operations.rename_volume(name, new_name))
+        return await run_async(self._client, volume_operations.rename_volume(name, new_name))
 
     async def delete(
         self, name: str, *, force: bool = False, skip_trash: bool = False
     ) -> int | None:
         """Deletes the volume. See `Volumes.delete`."""
-        return await run_async(self._client, operations.delete_volume(name, force, skip_trash))
+        return await run_async(
+            self._client, volume_operations.delete_volume(name, force, skip_trash)
+        )
 
     async def open(
         self,

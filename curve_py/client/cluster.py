@@ -16,58 +16,53 @@ from types import TracebackType
 from typing import Self
 
 from curve_py.access.credential import Credential
-from curve_py.client import (
-    attachment,
-    headroom,
-    health,
-    inspections,
-    losses,
-    maintenance,
-    operations,
-    snapshot_operations,
-    tracing,
-    transfer_operations,
-)
-from curve_py.client.activity import Activity, get_activity
-from curve_py.client.backups import Backups
-from curve_py.client.calls import run
-from curve_py.client.conditions import VolumeCondition, get_conditions
-from curve_py.client.discovery import resolve
-from curve_py.client.events import EventList, list_events, start_events
-from curve_py.client.feature_operations import enable_feature, list_features
-from curve_py.client.gateways import Gateways
-from curve_py.client.headroom import VolumeHeadroom
-from curve_py.client.inspections import CopysetCheck, ScrubReport
-from curve_py.client.keys import Keys
-from curve_py.client.losses import Loss
-from curve_py.client.map_watch import MapWatcher
-from curve_py.client.metaservers import Metaservers
-from curve_py.client.mirrors import Mirrors
-from curve_py.client.native import VolumeNode, start_node
-from curve_py.client.records import (
-    AttachMode,
-    ChunkserverInfo,
-    ClusterStatus,
-    CopysetInfo,
-    LostMajority,
-    PoolInfo,
-    TaskList,
-    VolumeInfo,
-    VolumeUsage,
-    attach_mode,
-)
-from curve_py.client.security import Security
-from curve_py.client.shares import Shares
-from curve_py.client.snapshots import Snapshots
-from curve_py.client.stalls import StallReporter
-from curve_py.client.tracing import VolumeTrace
-from curve_py.client.transfer_records import OnProgress
-from curve_py.client.transfers import Transfers
-from curve_py.client.trash import Trash
-from curve_py.client.volume import Volume
-from curve_py.pool_settings import pool_settings
+from curve_py.client.access.api import Keys, Security
+from curve_py.client.backups.api import Backups
+from curve_py.client.chunkservers import maintenance, scrub
+from curve_py.client.chunkservers import operations as chunkserver_operations
+from curve_py.client.chunkservers.scrub import ScrubReport
+from curve_py.client.clones import images
+from curve_py.client.clones import operations as clone_operations
+from curve_py.client.core import attachment
+from curve_py.client.core.calls import run
+from curve_py.client.core.map_watch import MapWatcher
+from curve_py.client.core.native import VolumeNode, start_node
+from curve_py.client.core.requests import get_volume
+from curve_py.client.core.stalls import StallReporter
+from curve_py.client.core.volume import Volume
+from curve_py.client.events.operations import EventList, list_events, start_events
+from curve_py.client.gateways.api import Gateways
+from curve_py.client.members.api import Metaservers
+from curve_py.client.members.features import enable_feature, list_features
+from curve_py.client.mirrors.api import Mirrors
+from curve_py.client.pools import operations as pool_operations
+from curve_py.client.replicas import losses
+from curve_py.client.replicas import operations as replica_operations
+from curve_py.client.replicas.losses import Loss
+from curve_py.client.shares.api import Shares
+from curve_py.client.snapshots.api import Snapshots
+from curve_py.client.status import health
+from curve_py.client.status import operations as status_operations
+from curve_py.client.status.activity import Activity, get_activity
+from curve_py.client.transfers import operations as transfer_operations
+from curve_py.client.transfers.api import Transfers
+from curve_py.client.trash.api import Trash
+from curve_py.client.volumes import checks, headroom, tracing
+from curve_py.client.volumes import operations as volume_operations
+from curve_py.client.volumes.checks import CopysetCheck
+from curve_py.client.volumes.conditions import VolumeCondition, get_conditions
+from curve_py.client.volumes.headroom import VolumeHeadroom
+from curve_py.client.volumes.tracing import VolumeTrace
+from curve_py.discovery.resolve import resolve
+from curve_py.records.chunkservers import ChunkserverInfo
+from curve_py.records.pools import PoolInfo
+from curve_py.records.replicas import CopysetInfo, LostMajority, TaskList
+from curve_py.records.status import ClusterStatus
+from curve_py.records.transfers import OnProgress
+from curve_py.records.volumes import AttachMode, VolumeInfo, VolumeUsage, attach_mode
 from curve_py.rules.health.features import FeatureState
 from curve_py.rules.health.findings import HealthReport
+from curve_py.rules.pool_settings import pool_settings
 from curve_py.service.meta_client import MetaClient, check_not_forked
 from curve_py.types import CHUNK_BYTES
 
@@ -150,7 +145,7 @@ class Cluster:
 
     def status(self) -> ClusterStatus:
         """Returns the state of the servers, pools and copysets."""
-        return run(self._client, operations.status())
+        return run(self._client, status_operations.status())
 
     def health(self) -> HealthReport:
         """Returns OK, WARN or ERROR with the findings of `curve health`. Metaservers that do not
@@ -188,7 +183,7 @@ class Cluster:
 
     def pools(self) -> list[PoolInfo]:
         """Returns all pools."""
-        return run(self._client, operations.pools())
+        return run(self._client, pool_operations.pools())
 
     def create_pool(
         self,
@@ -210,7 +205,7 @@ class Cluster:
         `update_pool` explains the other settings.
         """
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
-        operation = operations.create_pool(
+        operation = pool_operations.create_pool(
             name, replica_count, copyset_count, failure_domain, auto_grow, settings
         )
         return run(self._client, operation)
@@ -235,12 +230,14 @@ class Cluster:
         `accept_risk`.
         """
         settings = pool_settings(disk_class, quota, overcommit, trash_time)
-        update = operations.update_pool(name, settings, replica_count, failure_domain, accept_risk)
+        update = pool_operations.update_pool(
+            name, settings, replica_count, failure_domain, accept_risk
+        )
         return run(self._client, update)
 
     def delete_pool(self, name: str) -> None:
         """Deletes a pool that has no volumes, snapshots or trash."""
-        run(self._client, operations.delete_pool(name))
+        run(self._client, pool_operations.delete_pool(name))
 
     def grow_pool(
         self,
@@ -253,22 +250,24 @@ class Cluster:
         for. Only later volumes use them. `auto_grow` sets whether the pool grows by itself from now
         on; False without a count adds nothing.
         """
-        return run(self._client, operations.grow_pool(name, copyset_count, auto_grow))
+        return run(self._client, pool_operations.grow_pool(name, copyset_count, auto_grow))
 
     def chunkservers(self) -> list[ChunkserverInfo]:
         """Returns the chunkservers with their state and space."""
-        return run(self._client, operations.chunkservers())
+        return run(self._client, chunkserver_operations.chunkservers())
 
     def drain_chunkserver(self, store_id: str, *, accept_risk: bool = False) -> ChunkserverInfo:
         """Starts to move all replicas off the chunkserver. `tasks` shows the progress. It needs
         `accept_risk` if two replicas of a copyset would then share a failure domain.
         """
-        drain = operations.drain_chunkserver(store_id, undrain=False, accept_risk=accept_risk)
+        drain = chunkserver_operations.drain_chunkserver(
+            store_id, undrain=False, accept_risk=accept_risk
+        )
         return run(self._client, drain)
 
     def undrain_chunkserver(self, store_id: str) -> ChunkserverInfo:
         """Takes a draining or drained chunkserver back into service."""
-        return run(self._client, operations.drain_chunkserver(store_id, undrain=True))
+        return run(self._client, chunkserver_operations.drain_chunkserver(store_id, undrain=True))
 
     def begin_maintenance(
         self, store_ids: Sequence[str], duration: int | str = "1h", *, wait: bool = True
@@ -290,7 +289,9 @@ class Cluster:
         declares that its data is gone. If that may lose acknowledged writes, it needs
         `accept_loss`, and fences the volumes.
         """
-        return run(self._client, operations.remove_chunkserver(store_id, lost, accept_loss))
+        return run(
+            self._client, chunkserver_operations.remove_chunkserver(store_id, lost, accept_loss)
+        )
 
     def assess_loss(
         self, *, store_ids: Sequence[str] = (), copyset_ids: Sequence[int] = ()
@@ -302,7 +303,7 @@ class Cluster:
 
     def tasks(self) -> TaskList:
         """Returns running and recent replica moves and transfers, and the scheduler's decisions."""
-        return run(self._client, operations.tasks())
+        return run(self._client, replica_operations.tasks())
 
     def scrub(
         self,
@@ -314,11 +315,11 @@ class Cluster:
         """Returns the progress of scrub on the given stores, or on all. With `start`, a scrub
         begins there at `bytes_per_second`; 0 keeps the previous rate.
         """
-        return run(self._client, inspections.scrub(store_ids, start, bytes_per_second))
+        return run(self._client, scrub.scrub(store_ids, start, bytes_per_second))
 
     def copysets(self, copyset_id: int = 0) -> list[CopysetInfo]:
         """Returns all copysets, or only the one with the given id."""
-        return run(self._client, operations.copysets(copyset_id))
+        return run(self._client, replica_operations.copysets(copyset_id))
 
     def recover_copysets(
         self, copyset_ids: Sequence[int] = (), *, accept_loss: bool = False, keep: str = ""
@@ -327,7 +328,9 @@ class Cluster:
         `copyset_ids` limits the search. With `accept_loss`, they continue with their remaining
         replicas, or with those on the store `keep`. Volumes that may lose writes are fenced.
         """
-        return run(self._client, operations.recover_copysets(copyset_ids, accept_loss, keep))
+        return run(
+            self._client, replica_operations.recover_copysets(copyset_ids, accept_loss, keep)
+        )
 
     @property
     def client(self) -> MetaClient:
@@ -404,7 +407,7 @@ class Volumes:
         """Creates a thin volume. `size` is a number of bytes or a text such as "10GiB". An empty
         `pool` means the pool `default`. `sector_size` is 512, or by default 4096.
         """
-        operation = operations.create_volume(
+        operation = volume_operations.create_volume(
             name, size, stripe_unit_bytes, stripe_count, pool, labels, sector_size
         )
         return run(self._client, operation)
@@ -416,7 +419,7 @@ class Volumes:
         it is now. Nothing is copied, and the clone is writable at once. `size` may make it larger.
         In another `pool` than the source's, the clone is a copy that loads in the background.
         """
-        return run(self._client, snapshot_operations.clone(source, name, size, pool))
+        return run(self._client, clone_operations.clone(source, name, size, pool))
 
     def import_image(
         self,
@@ -439,7 +442,7 @@ class Volumes:
         """
         options = transfer_operations.load_options(name, size, pool, rate, sector_size)
         cluster = self._cluster.metaservers, self._cluster.credential
-        operation = transfer_operations.import_image(
+        operation = images.import_image(
             str(source), image_format, sha256, options, cluster, progress, explain
         )
         return run(self._client, operation)
@@ -448,17 +451,17 @@ class Volumes:
         """Copies into a clone what it shares with its source. The clone may be in use. With `wait`,
         the call returns when the copy is complete, or raises CurveTimeoutError after `seconds`.
         """
-        return run(self._client, snapshot_operations.flatten(name, wait, seconds))
+        return run(self._client, clone_operations.flatten(name, wait, seconds))
 
     def get(self, name: str) -> VolumeInfo:
         """Returns the volume's size, layout and attachments."""
-        return run(self._client, operations.get_volume(name))
+        return run(self._client, get_volume(name))
 
     def list(self, node_id: str = "") -> Iterator[VolumeInfo]:
         """Yields the volumes in the order of their creation. With `node_id`, it yields only the
         volumes that this node has attached.
         """
-        pages = operations.VolumePages(node_id)
+        pages = volume_operations.VolumePages(node_id)
         while pages.has_more:
             yield from run(self._client, pages.next_page())
 
@@ -468,7 +471,7 @@ class Volumes:
 
     def usage(self, name: str) -> VolumeUsage:
         """Asks the chunkservers how much space the volume takes."""
-        return run(self._client, operations.volume_usage(name))
+        return run(self._client, volume_operations.get_usage(name))
 
     def check(
         self, name: str, progress: Callable[[int, int], None] = lambda done, total: None
@@ -476,11 +479,11 @@ class Volumes:
         """Reads and compares all replicas of the volume, which may be in use meanwhile. The call
         has no time limit. It calls `progress` with the number of finished copysets and their total.
         """
-        return run(self._client, inspections.check(name, progress))
+        return run(self._client, checks.check(name, progress))
 
     def check_attachable(self, name: str) -> None:
         """Raises UnavailableError at once if too many chunkservers are down for `open`."""
-        run(self._client, inspections.check_attachable(name))
+        run(self._client, checks.check_attachable(name))
 
     def trace(self, name: str, seconds: float) -> VolumeTrace:
         """Measures for `seconds` where the writes of all clients spend their time."""
@@ -494,7 +497,7 @@ class Volumes:
         """Grows the volume to `size`, or by a size such as "+2GiB". It cannot shrink. Open volumes
         follow the new size by themselves.
         """
-        return run(self._client, operations.resize_volume(name, size))
+        return run(self._client, volume_operations.resize_volume(name, size))
 
     def set_qos(
         self,
@@ -512,7 +515,7 @@ class Volumes:
         removes it. A bandwidth is bytes per second, or a size like "100MiB". The volume's
         attachments each get an equal part.
         """
-        operation = operations.set_volume_qos(
+        operation = volume_operations.set_volume_qos(
             name,
             iops=iops,
             read_iops=read_iops,
@@ -526,18 +529,18 @@ class Volumes:
 
     def set_sector_size(self, name: str, sector_size: int | str) -> VolumeInfo:
         """Gives the volume's devices sectors of 512 or 4096 bytes. It must not be in use."""
-        return run(self._client, operations.set_sector_size(name, sector_size))
+        return run(self._client, volume_operations.set_sector_size(name, sector_size))
 
     def rename(self, name: str, new_name: str) -> VolumeInfo:
         """Renames the volume and its snapshots. Its id, UUID and data stay."""
-        return run(self._client, operations.rename_volume(name, new_name))
+        return run(self._client, volume_operations.rename_volume(name, new_name))
 
     def delete(self, name: str, *, force: bool = False, skip_trash: bool = False) -> int | None:
         """Deletes the volume. An attached volume is deleted only with `force`, which fences its
         attachments. Its snapshots and clones stay. If it goes to its pool's trash, the call returns
         the time at which it expires there, in milliseconds since 1970.
         """
-        return run(self._client, operations.delete_volume(name, force, skip_trash))
+        return run(self._client, volume_operations.delete_volume(name, force, skip_trash))
 
     def open(
         self,

@@ -12,7 +12,9 @@ from functools import partial
 import urllib3
 from google.protobuf.json_format import MessageToDict
 
-from curve_py.client import Cluster, calls, health
+from curve_py.client import Cluster
+from curve_py.client.core import calls
+from curve_py.client.status import health
 from curve_py.diagnostics.archive import Archive
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.volume_map import split_address

@@ -14,13 +14,13 @@ from importlib import metadata
 from pathlib import Path
 
 from curve_py.addresses import parse_address
-from curve_py.client.directory import ClusterDirectory
 from curve_py.diagnostics.archive import Archive
 from curve_py.diagnostics.of_cluster import reachable
+from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.host_layout import Layout
 from curve_py.errors import CurveError
-from curve_py.host.layout import Layout
 from curve_py.host.services import unit_name
-from curve_py.programs import run_program
+from curve_py.linux.programs import run_program
 from curve_py.user_files import read_toml
 from curve_py.version import VERSION
 

@@ -25,10 +25,10 @@ from prometheus_client import CollectorRegistry
 from prometheus_client.core import Metric
 
 from curve_py.client import AttachMode, Cluster, Volume
-from curve_py.client.attachment import Attached
-from curve_py.client.calls import Operation, run
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.full_pool import FullPoolWatch
+from curve_py.client.core.attachment import Attached
+from curve_py.client.core.calls import Operation, run
+from curve_py.client.core.full_pool import FullPoolWatch
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     ConflictError,
     CurveError,

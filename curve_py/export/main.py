@@ -9,7 +9,7 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.export.exporter import Exporter
 from curve_py.local.processes import EXPORTER_PROGRAM
 from curve_py.service.lifecycle import run_service

@@ -14,13 +14,13 @@ import struct
 import threading
 from collections import deque
 
-from curve_py.client.attachment import attach_blocking, attach_request, detach
-from curve_py.client.calls import run
 from curve_py.client.cluster import Cluster
-from curve_py.client.map_watch import MapWatcher
-from curve_py.client.records import AttachMode
-from curve_py.client.stalls import STALL, StallReporter
+from curve_py.client.core.attachment import attach_blocking, attach_request, detach
+from curve_py.client.core.calls import run
+from curve_py.client.core.map_watch import MapWatcher
+from curve_py.client.core.stalls import STALL, StallReporter
 from curve_py.errors import FencedError
+from curve_py.records.volumes import AttachMode
 
 _POLL_MS = 200
 

@@ -12,7 +12,7 @@ from typing import Protocol
 from prometheus_client.core import Metric
 
 from curve_py.client import AttachMode, Volume
-from curve_py.client.native import VolumeNode
+from curve_py.client.core.native import VolumeNode
 from curve_py.export.metrics import nbd_metrics, nvme_metrics
 from curve_py.nvme import NvmeAccess, NvmeSubsystem, subsystem_nqn
 from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER

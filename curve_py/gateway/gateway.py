@@ -13,7 +13,7 @@ import itertools
 import logging
 import time
 
-from curve_py.client.native import VolumeNode
+from curve_py.client.core.native import VolumeNode
 from curve_py.errors import CurveError, ExistsError, InvalidError, UnsupportedError
 from curve_py.gateway.served_export import ServedExport
 from curve_py.gateway.settings import GatewaySettings

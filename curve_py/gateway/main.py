@@ -18,15 +18,15 @@ from prometheus_client import CollectorRegistry
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
 from curve_py.addresses import parse_address, source_address
-from curve_py.client.enrolment import keep_refreshed
-from curve_py.client.native import start_node
-from curve_py.client.stalls import StallReporter
-from curve_py.config import load_settings
+from curve_py.client.core.native import start_node
+from curve_py.client.core.stalls import StallReporter
 from curve_py.errors import ConfigError, CurveError
 from curve_py.gateway.gateway import Gateway
 from curve_py.gateway.metrics import TargetMetrics
 from curve_py.gateway.settings import ANY_ADDRESS, GatewaySettings
+from curve_py.login.renewal import keep_refreshed
 from curve_py.service import memory
+from curve_py.service.config import load_settings
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.instance import Instance, Service, place_of
 from curve_py.service.lifecycle import fail, run_service

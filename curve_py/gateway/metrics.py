@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from curve_py.client.native import VolumeNode
+from curve_py.client.core.native import VolumeNode
 from curve_py.export.metrics import nvme_metrics
 from curve_py.gateway.served_export import ServedExport
 from curve_py.service.metric_spec import MetricSpec

@@ -14,16 +14,16 @@ import logging
 import time
 from collections.abc import Mapping
 
-from curve_py.client.attachment import Attached, attach, attach_request
-from curve_py.client.calls import run_async
-from curve_py.client.full_pool import FullPoolWatch
-from curve_py.client.map_watch import watch_map
-from curve_py.client.native import NvmeStatus, VolumeNode
-from curve_py.client.records import AttachMode
+from curve_py.client.core.attachment import Attached, attach, attach_request
+from curve_py.client.core.calls import run_async
+from curve_py.client.core.full_pool import FullPoolWatch
+from curve_py.client.core.map_watch import watch_map
+from curve_py.client.core.native import NvmeStatus, VolumeNode
 from curve_py.errors import CurveError, CurveTimeoutError, FencedError, UnavailableError
 from curve_py.gateway.stall_watch import STALL_SECONDS, StallWatch
 from curve_py.nvme import NvmeAccess, NvmeHost, NvmePath, NvmeSubsystem
 from curve_py.proto import gateway_pb2 as pb
+from curve_py.records.volumes import AttachMode
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.types import SECTOR_BYTES
 

@@ -10,7 +10,7 @@ import socket
 from pydantic import Field, field_validator
 
 from curve_py.addresses import numeric_address
-from curve_py.config import (
+from curve_py.service.config import (
     Addresses,
     NumericAddress,
     OptionalAddress,

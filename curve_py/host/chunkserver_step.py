@@ -5,16 +5,16 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from curve_py.copy_on_write import copy_on_write_warning
+from curve_py.discovery.host_layout import chunkserver_ports
 from curve_py.features import GUARDS
 from curve_py.host.disks import check_blank, store_path
 from curve_py.host.host import Host
-from curve_py.host.layout import chunkserver_ports
 from curve_py.host.network import listen_addresses
 from curve_py.host.partitions import erase_headers, find_partitions, write_table
 from curve_py.host.record import DiskRecord
 from curve_py.host.services import unit_word
-from curve_py.signatures import holds_store, partition_table_id
+from curve_py.linux.copy_on_write import copy_on_write_warning
+from curve_py.linux.signatures import holds_store, partition_table_id
 
 _FORMAT_SECONDS = 3600  # a slow disk writes a WAL of 16 GiB
 

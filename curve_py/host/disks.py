@@ -15,8 +15,8 @@ import uuid
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from curve_py.discovery.host_layout import DISKS_MAX, STORES_PER_DISK_MAX, Layout
 from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
-from curve_py.host.layout import DISKS_MAX, STORES_PER_DISK_MAX, Layout
 from curve_py.host.partitions import (
     can_be_partitioned,
     data_offsets,
@@ -25,8 +25,8 @@ from curve_py.host.partitions import (
     sysfs_dir,
 )
 from curve_py.host.record import DiskRecord
-from curve_py.programs import find_program, run_program
-from curve_py.signatures import (
+from curve_py.linux.programs import find_program, run_program
+from curve_py.linux.signatures import (
     FoundStore,
     foreign_content,
     holds_store,

@@ -12,9 +12,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from curve_py.client.calls import run
-from curve_py.client.records import store_id_bytes
-from curve_py.client.stops import end_turn, request_stop
+from curve_py.client.chunkservers.stops import end_turn, request_stop
+from curve_py.client.core.calls import run
 from curve_py.errors import ConflictError, InvalidError
 from curve_py.features import GUARDS
 from curve_py.host import own_disks
@@ -24,8 +23,9 @@ from curve_py.host.partitions import device_bytes, extend_data_partition, sysfs_
 from curve_py.host.record import DiskRecord
 from curve_py.host.retiring import settled_stores
 from curve_py.host.settings_files import set_key
+from curve_py.linux.signatures import read_store
 from curve_py.proto.meta_pb2 import STOP_NEED_MAJORITY
-from curve_py.signatures import read_store
+from curve_py.records.chunkservers import store_id_bytes
 from curve_py.sizes import format_size
 from curve_py.user_files import read_toml
 

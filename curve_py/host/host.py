@@ -11,9 +11,9 @@ from dataclasses import dataclass
 
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster
+from curve_py.discovery.client_settings import read_client_settings
+from curve_py.discovery.host_layout import Layout
 from curve_py.errors import BusyError, CurveError, CurveTimeoutError, NotFoundError
-from curve_py.host.client_settings import read_client_settings
-from curve_py.host.layout import Layout
 from curve_py.host.record import HostRecord
 from curve_py.host.services import Services, unit_name
 

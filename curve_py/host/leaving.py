@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 
 from curve_py.access.key import Key
 from curve_py.client.agent import AgentClient
+from curve_py.discovery.host_layout import Layout
 from curve_py.errors import ConflictError, CurveError
 from curve_py.host import own_disks, retiring
 from curve_py.host.disks import live_disks
 from curve_py.host.host import Host, locked, not_joined, open_host
-from curve_py.host.layout import Layout
 from curve_py.host.record import HostRecord
 from curve_py.host.services import Services, unit_name
 from curve_py.host.settings_files import set_key

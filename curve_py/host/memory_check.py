@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from curve_py.host.record import DiskRecord
+from curve_py.rules.store_memory import memory_needed_bytes
 from curve_py.service.memory_limits import memory_limits
 from curve_py.sizes import format_size
-from curve_py.store_memory import memory_needed_bytes
 from curve_py.types import log_bytes
 
 RESERVED_BYTES = 512 * 1024**2  # for the kernel, a metaserver and the node agent

@@ -9,14 +9,14 @@ from __future__ import annotations
 import time
 import uuid
 
-from curve_py.client.metaservers import ListedMetaserver
-from curve_py.copy_on_write import copy_on_write_warning
+from curve_py.client.members.operations import ListedMetaserver
+from curve_py.discovery.host_layout import METASERVER_PORTS
 from curve_py.errors import ConflictError, ExistsError
 from curve_py.host.host import WAIT_SECONDS, Host
-from curve_py.host.layout import METASERVER_PORTS
 from curve_py.host.network import check_ports, listen_addresses
 from curve_py.host.record import MetaserverRecord
-from curve_py.signatures import log_owner
+from curve_py.linux.copy_on_write import copy_on_write_warning
+from curve_py.linux.signatures import log_owner
 
 METASERVERS_WANTED = 3
 

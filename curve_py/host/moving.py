@@ -18,12 +18,12 @@ from pathlib import Path
 from curve_py.access.credential import Credential
 from curve_py.addresses import parse_address
 from curve_py.client import Cluster
+from curve_py.discovery.client_settings import read_client_settings
+from curve_py.discovery.host_layout import Layout
 from curve_py.errors import ConflictError, CurveError, CurveTimeoutError, InvalidError
 from curve_py.files import write_durably
 from curve_py.host import network
-from curve_py.host.client_settings import read_client_settings
 from curve_py.host.host import WAIT_SECONDS, locked, not_joined
-from curve_py.host.layout import Layout
 from curve_py.host.record import HostRecord
 from curve_py.host.services import Services
 from curve_py.host.settings_files import read_settings, rewrite, with_hosts, with_key

@@ -10,10 +10,10 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
+from curve_py.discovery.host_layout import Layout
 from curve_py.errors import UnavailableError
-from curve_py.host.layout import Layout
 from curve_py.host.record import DiskRecord
-from curve_py.programs import run_program
+from curve_py.linux.programs import run_program
 from curve_py.types import log_bytes
 
 _MIB = 1024**2

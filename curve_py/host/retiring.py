@@ -12,8 +12,8 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
 from curve_py.client import ChunkserverInfo, Cluster
-from curve_py.client.attachment import FENCE_SECONDS
-from curve_py.client.metaservers import ListedMetaserver
+from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.client.members.operations import ListedMetaserver
 from curve_py.errors import ConflictError, CurveError, NotFoundError, UnavailableError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.volume_map import split_address

@@ -24,11 +24,11 @@ from curve_py.access.credential import Credential
 from curve_py.access.files import write_file
 from curve_py.access.key import Key
 from curve_py.access.keyring import Keyring
+from curve_py.discovery.host_layout import Layout
 from curve_py.errors import ConfigError, CurveTimeoutError, UnavailableError, UnsupportedError
 from curve_py.files import sync_folder, write_durably
-from curve_py.host.layout import Layout
+from curve_py.linux.programs import find_program, run_program
 from curve_py.local.processes import clean_environment, console_script
-from curve_py.programs import find_program, run_program
 
 USER = "curve"
 _STOP_SECONDS = 30

@@ -19,22 +19,23 @@ from curve_py.access.credential import Credential
 from curve_py.access.key import PRIVATE_KEY_BYTES, Key
 from curve_py.access.keyring import SECRET_BYTES, Authority, Keyring
 from curve_py.access.steps import new_keyring
-from curve_py.client import Cluster, calls
+from curve_py.client import Cluster
+from curve_py.client.access.keys import own_key, public_half
 from curve_py.client.agent import AgentClient
-from curve_py.client.keys import own_key, public_half
+from curve_py.client.core import calls
+from curve_py.discovery.client_settings import read_client_settings
+from curve_py.discovery.host_layout import METASERVER_PORTS, Layout, chunkserver_ports
 from curve_py.errors import ConflictError, ExistsError, InvalidError
 from curve_py.host import metaserver_step, network
 from curve_py.host.chunkserver_step import set_up_chunkserver
-from curve_py.host.client_settings import read_client_settings
 from curve_py.host.disks import plan_disks
 from curve_py.host.first_pool import ensure_first_pool
 from curve_py.host.host import Host, changed_by_another, locked
-from curve_py.host.layout import METASERVER_PORTS, Layout, chunkserver_ports
 from curve_py.host.memory_check import memory_warning
 from curve_py.host.record import DiskRecord, HostRecord, MetaserverRecord
 from curve_py.host.services import Services
 from curve_py.host.taking_back import check_taken_back
-from curve_py.pool_settings import parse_disk_class
+from curve_py.rules.pool_settings import parse_disk_class
 from curve_py.service.joining import NEW_TOKEN, Credentials, JoinToken, NodeClaim
 from curve_py.types import NODE_CHARACTERS_MAX
 from curve_py.volume_map import split_address

@@ -18,8 +18,9 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from curve_py.client import Cluster
-from curve_py.client.calls import run
-from curve_py.client.stops import end_turn, gather, request_stop
+from curve_py.client.chunkservers.stops import end_turn, gather, request_stop
+from curve_py.client.core.calls import run
+from curve_py.discovery.host_layout import METASERVER_PORTS, chunkserver_ports
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -28,7 +29,6 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from curve_py.host.layout import METASERVER_PORTS, chunkserver_ports
 from curve_py.host.restarting import HostServices, kind_of
 from curve_py.proto import host_pb2 as pb
 from curve_py.proto import meta_pb2

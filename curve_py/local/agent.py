@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from curve_py.client.agent import AgentClient
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     ConflictError,
     CurveError,

@@ -15,13 +15,13 @@ from pathlib import Path
 
 from curve_py.access.credential import Credential
 from curve_py.addresses import parse_addresses
-from curve_py.client.directory import (
+from curve_py.discovery.directory import (
     ClusterDirectory,
     Description,
     LocalMetaserver,
     state_directory,
 )
-from curve_py.client.origin import find_origin, place_record
+from curve_py.discovery.origin import find_origin, place_record
 from curve_py.errors import InvalidError
 from curve_py.files import write_durably
 from curve_py.local.relocation import relocate

@@ -26,7 +26,7 @@ from urllib.parse import quote
 
 from curve_py.addresses import numeric_address, parse_address
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     CurveTimeoutError,
     ErrorKind,

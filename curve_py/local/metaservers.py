@@ -11,8 +11,9 @@ import re
 import time
 from dataclasses import replace
 
-from curve_py.client.directory import ClusterDirectory, Description
-from curve_py.client.metaservers import WAIT_SECONDS, MetaserverList, Metaservers
+from curve_py.client.members.api import Metaservers
+from curve_py.client.members.operations import WAIT_SECONDS, MetaserverList
+from curve_py.discovery.directory import ClusterDirectory, Description
 from curve_py.errors import CurveTimeoutError, UnavailableError
 from curve_py.files import write_durably
 from curve_py.local.cluster import LocalCluster

@@ -12,10 +12,12 @@ from functools import partial
 from typing import Any
 
 from curve_py.access.key import Key, Role
-from curve_py.client import AttachMode, Cluster, attachment, keys
+from curve_py.client import AttachMode, Cluster
+from curve_py.client.access import keys
 from curve_py.client.agent import AgentClient
-from curve_py.client.calls import run
-from curve_py.client.directory import ClusterDirectory
+from curve_py.client.core import attachment
+from curve_py.client.core.calls import run
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError, InvalidError, NotFoundError
 from curve_py.proto import agent_pb2 as pb
 

@@ -21,8 +21,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from pathlib import Path
 
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.origin import find_origin, is_same_file
+from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.origin import find_origin, is_same_file
 from curve_py.errors import ConfigError, CurveTimeoutError, UnavailableError
 from curve_py.types import ENV_PREFIX
 

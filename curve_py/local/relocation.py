@@ -24,8 +24,8 @@ from typing import Any
 
 from curve_py.access.files import read_file
 from curve_py.access.key import Key
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.origin import (
+from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.origin import (
     Origin,
     find_origin,
     holds_same_cluster,
@@ -35,12 +35,12 @@ from curve_py.client.origin import (
 )
 from curve_py.errors import ConfigError, ConflictError, CurveError
 from curve_py.files import sync_folder, write_durably
-from curve_py.incarnation import INCARNATION_FILE, Incarnation, read_incarnation
 from curve_py.lists import split_list
 from curve_py.local.ports import free_addresses, is_free
 from curve_py.local.processes import AGENT, SHARE_SERVER, Processes
 from curve_py.local.rekeying import install_keyring, stage_keyring
 from curve_py.local.share_files import remove_share_server_files
+from curve_py.service.incarnation import INCARNATION_FILE, Incarnation, read_incarnation
 from curve_py.user_files import decode_text, expand_home, read_toml
 from curve_py.volume_map import split_address
 

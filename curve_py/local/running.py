@@ -6,8 +6,8 @@ from __future__ import annotations
 
 import socket
 
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.origin import check_not_displaced
+from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.origin import check_not_displaced
 from curve_py.errors import UnavailableError
 from curve_py.local.processes import Processes
 from curve_py.volume_map import split_address

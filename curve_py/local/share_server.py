@@ -16,8 +16,8 @@ from pathlib import Path
 
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
-from curve_py.client.attachment import FENCE_SECONDS
-from curve_py.client.directory import ClusterDirectory
+from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, UnsupportedError
 from curve_py.local.agent import LocalAgent, may_make_devices
 from curve_py.local.processes import AGENT_SECONDS, SHARE_SERVER, Processes, console_script

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from functools import cache
 
 from curve_py.access.credential import Credential
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError
 from curve_py.files import write_durably
 from curve_py.proto import meta_pb2 as pb

@@ -20,8 +20,8 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.linux.programs import find_program
 from curve_py.luks.passphrase import Passphrase
-from curve_py.programs import find_program
 
 LOAD_MODULE = "Run `modprobe dm-crypt` on the host, or use a kernel with CONFIG_DM_CRYPT."
 _SECONDS_MAX = 180

@@ -14,9 +14,9 @@ from typing import Any
 
 from curve_py.errors import ConflictError, CurveIoError
 from curve_py.files import device_sector_bytes
+from curve_py.linux.signatures import foreign_content
 from curve_py.luks.cryptsetup import cryptsetup
 from curve_py.luks.passphrase import Passphrase
-from curve_py.signatures import foreign_content
 from curve_py.types import SECTOR_BYTES
 
 HEADER_BYTES = 16 << 20  # cryptsetup's default, and one chunk, so the data stays aligned

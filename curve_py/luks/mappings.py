@@ -19,10 +19,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from curve_py.errors import BusyError, ConflictError, CurveIoError, UnsupportedError
+from curve_py.linux.programs import run_program
 from curve_py.luks.cryptsetup import LOAD_MODULE, cryptsetup, need_program
 from curve_py.luks.header import HEADER_BYTES, check_size, ensure_header
 from curve_py.luks.passphrase import Passphrase
-from curve_py.programs import run_program
 
 _NAME = re.compile(r"curve-([0-9a-f-]{36})-[0-9]+-[0-9]+")
 _LOCK_SECONDS = 30.0

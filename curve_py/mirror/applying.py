@@ -13,6 +13,7 @@ from contextlib import AbstractContextManager, closing
 from functools import partial
 from typing import NamedTuple, Protocol
 
+from curve_py.backup.blocks import WINDOW_BYTES
 from curve_py.backup.changes import Changes, Snapshot
 from curve_py.backup.documents import SEGMENT_BYTES, Frame, block_ranges
 from curve_py.backup.parallel import in_order
@@ -21,7 +22,6 @@ from curve_py.mirror.documents import Member, RoundDocument, number_of
 from curve_py.mirror.sending import Pass
 from curve_py.mirror.store import MirrorStore
 from curve_py.proto.mirror_pb2 import MirrorPart, MirrorWork
-from curve_py.sources.source import WINDOW_BYTES
 from curve_py.types import BLOCK_BYTES
 
 _THREADS = 6

@@ -14,10 +14,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Generic, Protocol, TypeVar
 
 from curve_py import clock
-from curve_py.config import StoreServerSettings
 from curve_py.disk_faults import describe_fault
 from curve_py.errors import CurveError
 from curve_py.proto.common_pb2 import DiskFault
+from curve_py.service.config import StoreServerSettings
 from curve_py.service.disk_watch import DiskWatch, WatchedFile
 
 _BACKOFF_SECONDS = (1, 2, 4, 8, 15)  # the last one repeats

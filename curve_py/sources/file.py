@@ -14,10 +14,10 @@ import stat
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from curve_py.backup.blocks import Range
 from curve_py.errors import BusyError, ClosedError, InvalidError, NotFoundError
 from curve_py.host_errors import explain
 from curve_py.sources.pin import Pin, changed_error
-from curve_py.sources.source import Range
 
 
 def open_file(path: str, pin: Pin | None = None) -> FileSource:

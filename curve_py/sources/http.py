@@ -14,11 +14,11 @@ from dataclasses import replace
 
 from urllib3 import BaseHTTPResponse
 
+from curve_py.backup.blocks import Range
 from curve_py.errors import NotFoundError, UnavailableError
 from curve_py.sources.formats import HEAD_BYTES
 from curve_py.sources.http_client import HttpClient
 from curve_py.sources.pin import Pin, changed_error
-from curve_py.sources.source import Range
 
 _CONTENT_RANGE = re.compile(r"bytes ([0-9]{1,18})-([0-9]{1,18})/([0-9]{1,18})")
 _PIECE_BYTES = 256 * 1024

@@ -20,13 +20,14 @@ from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
 
+from curve_py.backup.blocks import Range
 from curve_py.errors import ClosedError, CorruptError, UnavailableError, UnsupportedError
 from curve_py.host_errors import explain
 from curve_py.sources import libnbd
 from curve_py.sources.headers import Header, check_header, truncated_error
 from curve_py.sources.pin import changed_error
 from curve_py.sources.qemu_feed import QemuFeed
-from curve_py.sources.source import Range, Source
+from curve_py.sources.source import Source
 
 _CONNECTIONS = 16
 _SECTOR_BYTES = 512  # some formats can be read only in these

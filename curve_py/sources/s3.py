@@ -11,6 +11,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from curve_py.backup.blocks import Range
 from curve_py.backup.location import NeedsVirtualHostError, parse_location
 from curve_py.backup.s3 import Bucket
 from curve_py.errors import (
@@ -22,7 +23,6 @@ from curve_py.errors import (
 )
 from curve_py.proto.transfer_pb2 import TransferSecrets
 from curve_py.sources.pin import Pin, changed_error
-from curve_py.sources.source import Range
 
 if TYPE_CHECKING:
     from types_boto3_s3.type_defs import GetObjectOutputTypeDef

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Protocol
 
-Range = tuple[int, int]  # offset and length, in bytes
-WINDOW_BYTES = 1024**2  # the loader reads whole, aligned windows
+from curve_py.backup.blocks import Range
 
 
 class Source(Protocol):

@@ -15,13 +15,13 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import ExitStack, closing
 from functools import partial
 
+from curve_py.backup.blocks import WINDOW_BYTES, write_sparse
 from curve_py.backup.parallel import in_order
 from curve_py.backup.patience import Patience
 from curve_py.errors import CorruptError, HostExhaustedError, InvalidError, UnsupportedError
 from curve_py.host_errors import explain
 from curve_py.sizes import format_size
-from curve_py.sources.source import WINDOW_BYTES, Source
-from curve_py.sources.zeros import write_sparse
+from curve_py.sources.source import Source
 from curve_py.types import VOLUME_BYTES_MAX
 
 _PIECE_BYTES = 4 * WINDOW_BYTES

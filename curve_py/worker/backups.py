@@ -13,8 +13,7 @@ from curve_py.backup.repository import FULL_ERRORS, Backup, Repository
 from curve_py.backup.retention import Retention
 from curve_py.backup.writer import BackupWriter
 from curve_py.client import Cluster, SnapshotInfo, Volume
-from curve_py.client.records import volume_info
-from curve_py.client.snapshot_diff import check_opened
+from curve_py.client.snapshots.diff import check_opened
 from curve_py.errors import (
     BusyError,
     CorruptError,
@@ -23,10 +22,11 @@ from curve_py.errors import (
     NotFoundError,
     UnsupportedError,
 )
+from curve_py.jobs.job import Job
+from curve_py.jobs.stalls import Turns, Watch
 from curve_py.proto import meta_pb2, snapshot_pb2, transfer_pb2
+from curve_py.records.volumes import volume_info
 from curve_py.types import SMALL_SECTOR_BYTES
-from curve_py.worker.job import Job
-from curve_py.worker.stalls import Turns, Watch
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,9 +13,9 @@ from prometheus_client import CollectorRegistry, ProcessCollector
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
 from curve_py.client import Cluster
-from curve_py.client.enrolment import keep_refreshed
-from curve_py.config import load_settings
 from curve_py.errors import CurveError
+from curve_py.login.renewal import keep_refreshed
+from curve_py.service.config import load_settings
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.meta_client import AsyncMetaClient

@@ -30,6 +30,9 @@ from curve_py.errors import (
     NotFoundError,
     UnavailableError,
 )
+from curve_py.jobs.job import Job
+from curve_py.jobs.room import Room
+from curve_py.jobs.stalls import Turns, Watch
 from curve_py.mirror import standing
 from curve_py.mirror.applying import apply_round
 from curve_py.mirror.documents import SENDING_ROLES, RoundEntry, Site, number_of
@@ -37,9 +40,6 @@ from curve_py.mirror.sending import Sender
 from curve_py.mirror.store import MirrorStore
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.proto.transfer_pb2 import TransferAssignment
-from curve_py.worker.job import Job
-from curve_py.worker.room import Room
-from curve_py.worker.stalls import Turns, Watch
 
 _Step = pb.StepMirrorRequest
 _POLLS_PER_INTERVAL = 10

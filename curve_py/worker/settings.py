@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from curve_py.config import Addresses, ServiceSettings
+from curve_py.service.config import Addresses, ServiceSettings
 from curve_py.worker.worker import BACKUPS_MAX
 
 

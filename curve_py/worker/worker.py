@@ -18,11 +18,11 @@ from typing import NamedTuple
 
 from curve_py.client import Cluster
 from curve_py.errors import CurveError
+from curve_py.jobs.job import Job
+from curve_py.jobs.loader import STEPS_MAX, LoadJob
+from curve_py.jobs.stalls import Turns
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.sources.source import Source
-from curve_py.worker.job import Job
-from curve_py.worker.loader import STEPS_MAX, LoadJob
-from curve_py.worker.stalls import Turns
 
 _log = logging.getLogger(__name__)
 

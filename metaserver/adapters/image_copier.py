@@ -12,7 +12,7 @@ import importlib
 from collections.abc import Sequence
 
 from curve_py.access.credential import Credential
-from curve_py.sources.zeros import block_runs
+from curve_py.backup.blocks import block_runs
 from metaserver.features.snapshots.records import COPY_HOLDER
 
 _PIECE_BYTES = 1024**2
@@ -29,7 +29,7 @@ class ClientImageCopier:
         # Most metaservers never copy an image, so the client is loaded late, and off the loop.
         await asyncio.to_thread(importlib.import_module, "curve_py.client")
         from curve_py.client import AsyncCluster, AttachMode
-        from curve_py.client.snapshot_diff import RangeScan
+        from curve_py.client.snapshots.diff import RangeScan
 
         async with AsyncCluster(self._metaservers, self._credential) as cluster:
             volumes = cluster.volumes()

@@ -16,7 +16,7 @@ from enum import Enum
 from functools import cache
 from typing import Any, Union, get_args, get_origin, get_type_hints
 
-from curve_py.incarnation import Incarnation
+from curve_py.service.incarnation import Incarnation
 from metaserver.domain.command import Command, declarations, feature_modules
 from metaserver.domain.events import Entry, Recorded, Signed
 from metaserver.domain.results import Done, Refusal

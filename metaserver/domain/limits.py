@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from curve_py.pool_settings import DISK_CLASS_CHARACTERS_MAX
+from curve_py.rules.pool_settings import DISK_CLASS_CHARACTERS_MAX
 from curve_py.types import (
     BACKUPS_KEPT_MAX,
     BLOCK_BYTES,

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import lru_cache
 
-from curve_py.placement import CHUNK_BYTES, copyset_index
+from curve_py.rules.placement import CHUNK_BYTES, copyset_index
 from metaserver.domain.state import MetaState
 from metaserver.features.pools.records import Copyset, Growth, Pool
 from metaserver.features.volumes.records import Deletion, Volume

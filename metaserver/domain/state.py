@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 from typing import NoReturn, TypeVar
 
 from curve_py.errors import NotFoundError
-from curve_py.incarnation import Incarnation
+from curve_py.service.incarnation import Incarnation
 from metaserver.domain.lineage import Lineage
 from metaserver.domain.log_version import LOG_0_1, LOG_0_2
 from metaserver.domain.results import PostponedError, Reason, RefusedError

@@ -14,8 +14,8 @@ from collections.abc import Iterable, Iterator
 from operator import attrgetter
 from typing import Any
 
-from curve_py.incarnation import Incarnation
 from curve_py.qos import NO_LIMITS
+from curve_py.service.incarnation import Incarnation
 from metaserver.domain.codec import CodecError, dump_json, from_tagged, to_tagged
 from metaserver.domain.log_version import LOG_0_2
 from metaserver.domain.state import Counters, MetaState, Remembered

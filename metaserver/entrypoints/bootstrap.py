@@ -12,7 +12,7 @@ from functools import partial
 from prometheus_client.registry import Collector
 
 from curve_py.access.credential import Credential
-from curve_py.incarnation import read_incarnation
+from curve_py.service.incarnation import read_incarnation
 from metaserver.adapters import log_version
 from metaserver.adapters.child_worker import ChildWorker
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway

@@ -16,7 +16,6 @@ import grpc
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Keyring
 from curve_py.access.protection import check_protection, record_protection
-from curve_py.config import load_settings
 from curve_py.errors import ConfigError, CurveError, InternalError
 from curve_py.files import write_durably
 from curve_py.proto.access_pb2_grpc import (
@@ -28,7 +27,7 @@ from curve_py.proto.keys_pb2_grpc import add_KeyServiceServicer_to_server
 from curve_py.proto.login_pb2_grpc import add_LoginServiceServicer_to_server
 from curve_py.proto.membership_pb2_grpc import add_MembershipServiceServicer_to_server
 from curve_py.proto.meta_pb2_grpc import add_MetaServiceServicer_to_server
-from curve_py.restore_mark import RESTORE_MARK
+from curve_py.service.config import load_settings
 from curve_py.service.http import Health as HttpHealth
 from curve_py.service.http import HttpPort
 from curve_py.service.instance import INSTANCE_FILE, Instance, Service, place_of
@@ -36,6 +35,7 @@ from curve_py.service.keyring_servicer import KeyringServicer
 from curve_py.service.lifecycle import fail, run_service
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.service.reopening import Reopener
+from curve_py.service.restore_mark import RESTORE_MARK
 from curve_py.service.server import GRACE_SECONDS, Server, listen, make_server
 from curve_py.service.structured_log import set_up_logging
 from curve_py.types import uuid_text

@@ -11,7 +11,7 @@ from pydantic import BaseModel, ConfigDict, Field, field_validator, model_valida
 
 from curve_py.access.key import Role
 from curve_py.addresses import numeric_address
-from curve_py.config import (
+from curve_py.service.config import (
     Address,
     BytesPerSecond,
     NumericAddress,

@@ -18,11 +18,11 @@ from csi_driver.operator.first_pool import create_first_pool
 from curve_py.bench.load import Ledger, Reader, Writer
 from curve_py.cli.main import main
 from curve_py.client import AsyncCluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import FencedError
 from curve_py.local.cluster import GONE_AFTER_SECONDS
-from curve_py.pool_settings import pool_settings
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.pool_settings import pool_settings
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(4 * MIB)

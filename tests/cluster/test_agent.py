@@ -20,10 +20,10 @@ from harness.cluster import RunningCluster
 from harness.nodes.agent import WAIT_SECONDS, Node, fails, fio, shell
 from harness.wait import eventually
 
-from curve_py.client import AttachmentInfo, AttachMode, kernel_nbd
+from curve_py.client import AttachmentInfo, AttachMode
 from curve_py.client.agent import AgentClient
-from curve_py.client.attachment import attach_request
-from curve_py.client.directory import ClusterDirectory
+from curve_py.client.core.attachment import attach_request
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -31,6 +31,7 @@ from curve_py.errors import (
     UnavailableError,
     UnsupportedError,
 )
+from curve_py.linux import kernel_nbd
 from curve_py.proto import agent_pb2 as pb
 from curve_py.types import volume_uuid
 

@@ -14,8 +14,9 @@ from curve_py.backup import metadata
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.objects import _InDirectory
 from curve_py.backup.repository import Repository
-from curve_py.client import AsyncCluster, transfer_operations
-from curve_py.client.directory import ClusterDirectory
+from curve_py.client import AsyncCluster
+from curve_py.client.transfers import operations as transfer_operations
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CorruptError, HostDeniedError
 
 

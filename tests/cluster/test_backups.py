@@ -16,7 +16,7 @@ from curve_py.backup import metadata
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.repository import Repository
 from curve_py.client import AsyncCluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CorruptError, CurveIoError, UnavailableError
 from curve_py.proto import transfer_pb2 as pb
 from metaserver.domain.state_file import restore

@@ -25,7 +25,7 @@ from harness.clients.browser import (
 from harness.cluster import RunningCluster, processes_of
 from playwright.sync_api import expect
 
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.proto import meta_pb2 as pb
 
 pytestmark = needs_chromium

@@ -17,8 +17,8 @@ from harness.wait import eventually
 
 from curve_py import proto
 from curve_py.access.key import Role
-from curve_py.client import events
-from curve_py.client.calls import run
+from curve_py.client.core.calls import run
+from curve_py.client.events import operations as events
 from curve_py.errors import (
     CurveError,
     FencedError,

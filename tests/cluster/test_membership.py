@@ -15,7 +15,7 @@ import pytest
 from harness.cluster import NumberedServers, RunningCluster
 from harness.wait import TEST_SECONDS, eventually
 
-from curve_py.client.native import READ, WRITE, start_node
+from curve_py.client.core.native import READ, WRITE, start_node
 from curve_py.proto import chunkserver_pb2 as pb
 from curve_py.proto import common_pb2
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminStub

@@ -16,7 +16,7 @@ from harness.clients.nvme_host import BLOCK, HOST_NQN, Host, Queue
 from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.client import AttachMode
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.local.exports import Exports
 
 MIB = 1 << 20

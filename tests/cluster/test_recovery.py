@@ -25,9 +25,9 @@ from harness.wait import eventually
 from curve_py.bench.load import Ledger, Reader, Writer
 from curve_py.cli.main import main
 from curve_py.client import AttachMode, Cluster, Volume
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import FencedError
-from curve_py.placement import CHUNK_BYTES, copyset_index
+from curve_py.rules.placement import CHUNK_BYTES, copyset_index
 
 MIB = 1 << 20
 BOUND_SECONDS = 200.0

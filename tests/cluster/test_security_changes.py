@@ -16,7 +16,7 @@ from harness.wait import eventually
 from curve_py.access.credential import Credential
 from curve_py.access.keyring import Adoption, Keyring
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveTimeoutError, UnauthenticatedError
 from curve_py.proto.access_pb2 import ChangeSecurityRequest
 from curve_py.volume_map import split_address

@@ -19,12 +19,12 @@ import pytest
 from harness.cluster import RunningCluster
 from harness.wait import eventually
 
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError
-from curve_py.placement import copyset_index
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.chunkserver_pb2 import GetStoreStatusRequest
 from curve_py.proto.chunkserver_pb2_grpc import ChunkserverAdminStub
+from curve_py.rules.placement import copyset_index
 from curve_py.service.channel import SignedChannel
 from metaserver.features.snapshots.commands.image_copies import CLONES_PER_PLACEMENT
 

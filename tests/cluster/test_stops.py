@@ -13,13 +13,13 @@ from lightkube.resources.core_v1 import Pod
 from csi_driver.operator import catch_up, drains, rollout
 from csi_driver.operator.places import Place
 from csi_driver.operator.release import Release, ServerPod
-from curve_py.client import stops
-from curve_py.client.calls import run
-from curve_py.client.records import store_id_bytes
+from curve_py.client.chunkservers import stops
+from curve_py.client.core.calls import run
 from curve_py.errors import ConflictError, CurveTimeoutError, UnsupportedError
 from curve_py.host import upgrading
 from curve_py.proto import host_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.chunkservers import store_id_bytes
 from curve_py.volume_map import split_address
 
 ONE, TWO, THREE = STORES = [f"chunkserver-{number}" for number in (1, 2, 3)]

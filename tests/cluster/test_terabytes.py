@@ -16,7 +16,7 @@ from harness.wait import eventually
 from curve_py.bench.sparse_store import VOLUME, sparse_store
 from curve_py.cli.output import Output
 from curve_py.local.processes import console_script
-from curve_py.store_memory import BASE_BYTES, MAP_BYTES_PER_DATA_TIB
+from curve_py.rules.store_memory import BASE_BYTES, MAP_BYTES_PER_DATA_TIB
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="loop devices need root")
 

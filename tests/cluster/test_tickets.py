@@ -21,9 +21,10 @@ from curve_py import volume_map
 from curve_py.access.credential import RELOAD_SECONDS
 from curve_py.access.files import write_file
 from curve_py.access.keyring import Adoption, Step
-from curve_py.client import AttachMode, Cluster, events
-from curve_py.client.calls import run
-from curve_py.client.directory import ClusterDirectory
+from curve_py.client import AttachMode, Cluster
+from curve_py.client.core.calls import run
+from curve_py.client.events import operations as events
+from curve_py.discovery.directory import ClusterDirectory
 
 DATA = b"ticketed" * 512
 

@@ -15,7 +15,7 @@ import pytest
 from harness.cluster import RunningCluster, processes_of
 from harness.wait import eventually
 
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 
 
 @pytest.fixture(scope="module")

@@ -20,7 +20,7 @@ from harness.nodes.gateway import Gateway
 from harness.wait import eventually
 
 from curve_py.client import AttachMode
-from curve_py.client.attachment import attach_request
+from curve_py.client.core.attachment import attach_request
 from curve_py.errors import ConflictError, InvalidError, UnsupportedError
 
 MIB = 1 << 20

@@ -18,9 +18,10 @@ from csi_driver.handle import parse_share_handle
 from csi_driver.proto import csi_pb2 as csi
 from curve_py.access.steps import new_keyring
 from curve_py.backup.keys import create_key_file
-from curve_py.client import Cluster, events
+from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
-from curve_py.client.calls import run
+from curve_py.client.core.calls import run
+from curve_py.client.events import operations as events
 
 pytestmark = pytest.mark.long
 DATA = os.urandom(4096)

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from curve_py.store_memory import memory_needed_bytes
+from curve_py.rules.store_memory import memory_needed_bytes
 from curve_py.types import log_bytes
 
 CHART = Path(__file__).parents[2] / "deploy/helm/curve"

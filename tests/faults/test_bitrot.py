@@ -18,7 +18,7 @@ from harness.faults import BOUND_SECONDS, MIB, curve, script
 from harness.wait import eventually
 
 from curve_py.client import AttachMode
-from curve_py.client.inspections import ScrubInfo
+from curve_py.client.chunkservers.scrub import ScrubInfo
 
 PLACES = 100
 VOLUME = "rotten"

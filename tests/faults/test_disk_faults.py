@@ -23,8 +23,8 @@ from harness.paths import TESTS
 from harness.wait import eventually
 
 from curve_py.client import Cluster
-from curve_py.copy_on_write import is_copied_by_btrfs
 from curve_py.errors import ConflictError
+from curve_py.linux.copy_on_write import is_copied_by_btrfs
 
 TIMEOUT_SECONDS = 3
 DATA = random.Random(1).randbytes(MIB)

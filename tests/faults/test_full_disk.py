@@ -22,7 +22,7 @@ from harness.disks import SmallDisk
 from harness.faults import BOUND_SECONDS, MIB, checked_load, more
 from harness.wait import eventually, eventually_async
 
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     CurveIoError,
     CurveTimeoutError,

@@ -22,7 +22,7 @@ from typing import Any
 
 from curve_py.bench.failover import wait_caught_up
 from curve_py.client import ChunkserverInfo, Cluster
-from curve_py.client.directory import ClusterDirectory, Description
+from curve_py.discovery.directory import ClusterDirectory, Description
 from curve_py.errors import CurveError
 from curve_py.local.cluster import COPYSETS, LocalCluster, service_names
 from curve_py.local.processes import clean_environment, console_script

@@ -22,8 +22,9 @@ from harness.wait import eventually
 from vm.agent_guest import HOME, PROGRAMS, STEP_SECONDS, say, start_agent, start_cluster, step
 from vm.nbd_guest import MIB, holder_pid, load_module, serves, worker_pid
 
-from curve_py.client import Cluster, kernel_nbd
+from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
+from curve_py.linux import kernel_nbd
 from curve_py.proto import agent_pb2 as pb
 
 DEAD_SECONDS = 2  # in place of ten minutes
@@ -186,7 +187,7 @@ def die_within_the_resize_call(device: pb.Device, holder: int) -> None:
     """
 
     def call(text: str) -> subprocess.Popen[bytes]:
-        program = f"from curve_py.client.kernel_nbd import *; print(flush=True); {text}"
+        program = f"from curve_py.linux.kernel_nbd import *; print(flush=True); {text}"
         process = subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE)
         process.stdout.readline()
         return process

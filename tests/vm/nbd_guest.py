@@ -20,8 +20,8 @@ from vm.agent_guest import HOME, MOUNT, STEP_SECONDS, run, say, start_agent, sta
 
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
-from curve_py.client.doctor import examine
 from curve_py.errors import ConflictError, CurveError, UnsupportedError
+from curve_py.host.doctor import examine
 from curve_py.proto import agent_pb2 as pb
 
 MIB = 1 << 20

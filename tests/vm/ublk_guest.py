@@ -20,11 +20,11 @@ from vm.agent_guest import HOME, MOUNT, STEP_SECONDS, run, say, start_agent, sta
 from vm.limits_guest import start_read, start_successor, start_unanswered_read
 from vm.nbd_guest import MIB, holder_pid, refused, requests, serves, worker_pid
 
-from curve_py import kernel_ublk
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
-from curve_py.client.doctor import examine, kernel_version
 from curve_py.errors import ConflictError, CurveError, UnsupportedError
+from curve_py.host.doctor import examine, kernel_version
+from curve_py.linux import kernel_ublk
 from curve_py.proto import agent_pb2 as pb
 
 RESIZES = kernel_version() >= (6, 16)

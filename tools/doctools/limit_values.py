@@ -14,20 +14,22 @@ from csi_driver.mounter import xfs
 from csi_driver.share_server import floating, ganesha_config, share
 from csi_driver.share_server.helper import directories, ganesha
 from csi_driver.snapshots.metadata import RANGES_MAX
-from curve_py import kernel_ublk, memory_budget, store_memory, types, user_files
+from curve_py import types, user_files
 from curve_py.access import certificates
 from curve_py.backup.documents import DOCUMENT_BYTES_MAX, SEGMENTS_MAX
 from curve_py.backup.patience import PATIENCE_SECONDS
 from curve_py.cli.cluster.dashboard import _VALID_SECONDS_MAX as TOKEN_SECONDS_MAX
 from curve_py.cli.metadata.restore import _BACKUP_BYTES_MAX as COMPRESSED_BYTES_MAX
+from curve_py.discovery.host_layout import DISKS_MAX, STORES_PER_DISK_MAX
 from curve_py.host.disks import _DEVICE_BYTES_MIN
-from curve_py.host.layout import DISKS_MAX, STORES_PER_DISK_MAX
 from curve_py.host.memory_check import RESERVED_BYTES
+from curve_py.jobs.stalls import STALL_SECONDS
+from curve_py.linux import kernel_ublk
 from curve_py.luks import header, passphrase
+from curve_py.rules import memory_budget, store_memory
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
 from curve_py.service.auth import WINDOW_MS
 from curve_py.sizes import format_size
-from curve_py.worker.stalls import STALL_SECONDS
 from metaserver.api.rest.shapes import PAGE_DEFAULT, PAGE_MAX
 from metaserver.domain.fencing import REVOKED_MAX
 from metaserver.domain.limits import TRASH_SECONDS_MAX

@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from curve_py.client import BackupOrders, Cluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
 from curve_py.local.running import check_running
 from curve_py.proto.meta_pb2 import GetClusterInfoRequest

@@ -22,7 +22,7 @@ from curve_py.cli.options import AnyDirOption, JsonOption, PoolOption
 from curve_py.cli.output import Output
 from curve_py.cli.task.transfers import report_load
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import InvalidError
 from curve_py.local.running import check_running
 

@@ -13,7 +13,7 @@ from curve_py.bench.failover import SCENARIOS, STORE_BYTES, Bench, figures
 from curve_py.bench.temporary import temporary_cluster
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.local.cluster import LocalCluster
 
 

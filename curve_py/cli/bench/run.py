@@ -60,7 +60,7 @@ from curve_py.bench.temporary import MEMORY_DIRECTORY, check_memory, check_space
 from curve_py.cli.bench.figures import RoundTripOption
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
 from curve_py.local.cluster import LocalCluster
 from curve_py.sizes import parse_size

@@ -7,7 +7,7 @@ from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import PoolFilter, find_pool
 from curve_py.client import ChunkserverInfo, Cluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.features import FEATURES
 from curve_py.sizes import format_size
 

@@ -14,9 +14,9 @@ from curve_py.access.keyring import Keyring
 from curve_py.addresses import is_loopback, parse_address
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.client import calls
-from curve_py.client.discovery import resolve
-from curve_py.client.health import ask_nodes
+from curve_py.client.core import calls
+from curve_py.client.status.health import ask_nodes
+from curve_py.discovery.resolve import resolve
 from curve_py.durations import format_duration, parse_duration
 from curve_py.errors import ConfigError, CurveError, InvalidError, UnavailableError
 from curve_py.service.meta_client import MetaClient

@@ -14,7 +14,7 @@ import typer
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.durations import parse_duration
 from curve_py.errors import ExistsError, NotFoundError
 from curve_py.user_files import expand_home

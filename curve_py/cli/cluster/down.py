@@ -8,7 +8,7 @@ import typer
 
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.elsewhere import check_meant

@@ -11,9 +11,9 @@ from curve_py.cli.authority_options import CaCertOption, CaKeyOption, read_autho
 from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
+from curve_py.discovery.host_layout import METASERVER_PORTS, Layout
 from curve_py.durations import format_duration
 from curve_py.errors import InvalidError
-from curve_py.host.layout import METASERVER_PORTS, Layout
 from curve_py.service.secret import load_secret
 from curve_py.sizes import parse_size
 

@@ -12,9 +12,10 @@ from curve_py.cli.cluster import host_options as shared
 from curve_py.cli.cluster.dashboard import http_addresses
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.client import Cluster, calls
-from curve_py.client.discovery import resolve
-from curve_py.client.security_operations import prepare_for_keys
+from curve_py.client import Cluster
+from curve_py.client.access.security import prepare_for_keys
+from curve_py.client.core import calls
+from curve_py.discovery.resolve import resolve
 from curve_py.durations import format_duration
 from curve_py.proto.join_pb2 import IssueJoinTokenRequest
 

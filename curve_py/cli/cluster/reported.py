@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from curve_py.client import ChunkserverInfo
-from curve_py.client.records import metaserver_info
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.status import metaserver_info
 from curve_py.rules.health.survey import Survey
 from curve_py.version import UNREPORTED_VERSION
 

@@ -16,21 +16,20 @@ from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.pool.settings import settings_sentences
 from curve_py.cli.task.words import progress_sentence
-from curve_py.client import Cluster, GatewayList, ShareList, calls, health
+from curve_py.client import Cluster, GatewayList, ShareList
 from curve_py.client.agent import AgentClient
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.records import (
-    ChunkserverInfo,
-    PoolInfo,
-    chunkserver_info,
-    cluster_status,
-    pool_info,
-)
+from curve_py.client.core import calls
+from curve_py.client.pools.operations import pool_info
+from curve_py.client.status import health
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.processes import SHARE_SERVER, Processes
 from curve_py.local.running import check_running
 from curve_py.local.share_server import LocalShareServer
+from curve_py.records.chunkservers import ChunkserverInfo, chunkserver_info
+from curve_py.records.pools import PoolInfo
+from curve_py.records.status import cluster_status
 from curve_py.rules.health.features import feature_states
 from curve_py.rules.health.survey import Survey
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS

@@ -21,7 +21,7 @@ from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.options import DirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output, printable
 from curve_py.client import Cluster, IoRates
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import UnavailableError
 from curve_py.types import ACTIVITY_VOLUMES_MAX
 

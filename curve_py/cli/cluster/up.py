@@ -13,7 +13,7 @@ from curve_py.access.files import write_file
 from curve_py.access.steps import new_keyring
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
-from curve_py.client.directory import ClusterDirectory, Description
+from curve_py.discovery.directory import ClusterDirectory, Description
 from curve_py.errors import ConflictError, CurveError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import REPLICAS, LocalCluster, service_names

@@ -11,10 +11,10 @@ from curve_py.access.credential import Credential
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
+from curve_py.discovery.client_settings import read_client_settings
+from curve_py.discovery.host_layout import Layout
 from curve_py.durations import parse_duration
 from curve_py.errors import NotFoundError, UnsupportedError
-from curve_py.host.client_settings import read_client_settings
-from curve_py.host.layout import Layout
 from curve_py.host.record import HostRecord
 from curve_py.host.restarting import HostServices
 from curve_py.host.services import Services

@@ -24,7 +24,7 @@ from curve_py.cli.nvme_options import (
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster, ExportInfo
-from curve_py.client.gateway_operations import WAIT_SECONDS
+from curve_py.client.gateways.operations import WAIT_SECONDS
 from curve_py.errors import InvalidError
 
 

@@ -13,8 +13,8 @@ from curve_py.backup import metadata
 from curve_py.cli.backup.options import KeyOption
 from curve_py.cli.options import AnyDirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.discovery import resolve
+from curve_py.discovery.directory import ClusterDirectory
+from curve_py.discovery.resolve import resolve
 from curve_py.errors import InvalidError
 from curve_py.local.restoring import started_for_restore
 from curve_py.proto import restore_pb2 as pb

@@ -12,8 +12,8 @@ from curve_py.cli.metaserver.fields import id_of, list_fields, name_of, toleranc
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.metaservers import MetaserverList
+from curve_py.client.members.operations import MetaserverList
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import InvalidError
 from curve_py.local.metaservers import LocalMetaservers
 

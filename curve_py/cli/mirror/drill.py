@@ -14,7 +14,7 @@ from curve_py.cli.mirror.fields import (
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.client.mirror_operations import DRILL_SUFFIX
+from curve_py.client.mirrors.operations import DRILL_SUFFIX
 
 
 def run(

@@ -14,8 +14,8 @@ import typer
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import time_text
 from curve_py.client import MirrorInfo
-from curve_py.client.mirror_records import OnMirror
 from curve_py.durations import format_duration
+from curve_py.records.mirrors import OnMirror
 
 MirrorArgument = Annotated[str, typer.Argument(metavar="NAME", show_default=False)]
 KeyOption = Annotated[

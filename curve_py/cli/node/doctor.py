@@ -6,7 +6,7 @@ from dataclasses import asdict
 
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
-from curve_py.client.doctor import examine
+from curve_py.host.doctor import examine
 
 
 def run(json: JsonOption = False) -> None:

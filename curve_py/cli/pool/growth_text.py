@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from curve_py.client.records import PoolInfo
+from curve_py.records.pools import PoolInfo
 
 
 def growth_sentence(pool: PoolInfo) -> str:

@@ -9,7 +9,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.pool.growth_text import growth_sentence
 from curve_py.cli.pool.settings import settings_sentences
 from curve_py.client import Cluster
-from curve_py.client.records import PoolInfo
+from curve_py.records.pools import PoolInfo
 
 
 def run(

@@ -10,8 +10,8 @@ from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.client import ChunkserverInfo, Cluster
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.inspections import ScrubReport
+from curve_py.client.chunkservers.scrub import ScrubReport
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.sizes import format_size
 
 

@@ -20,7 +20,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.share.fields import NONE, access_line, mount_lines, share_fields, warning_lines
 from curve_py.cli.volume.size import rounding_lines
 from curve_py.client import Cluster, ShareList, Shares
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, UnavailableError
 from curve_py.local.processes import SHARE_SERVER
 from curve_py.local.share_server import LocalShareServer

@@ -10,7 +10,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotsArgument
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError
 from curve_py.lists import split_list
 from curve_py.local.exports import Exports

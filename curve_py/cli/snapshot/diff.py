@@ -13,7 +13,7 @@ from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument
 from curve_py.client import Cluster
-from curve_py.client.snapshot_operations import split_name
+from curve_py.client.snapshots.operations import split_name
 from curve_py.sizes import format_size, parse_size
 
 

@@ -7,8 +7,8 @@ from curve_py.cli.output import Output
 from curve_py.cli.snapshot.fields import SnapshotArgument, time_text
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.snapshot_operations import split_name
+from curve_py.client.snapshots.operations import split_name
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.local.exports import Exports
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from curve_py.cli.output import Output
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster, TransferInfo, VolumeInfo
-from curve_py.client.transfer_records import OnProgress
+from curve_py.records.transfers import OnProgress
 from curve_py.sizes import format_size
 
 COLUMNS = ("#task", "kind", "of", "state", "#done", "#in all", "to or from")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from curve_py.client.records import RecoveryInfo, TaskInfo
+from curve_py.records.replicas import RecoveryInfo, TaskInfo
 from curve_py.sizes import format_size
 
 

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from curve_py.client import Cluster
-from curve_py.client.trash import TrashedVolume
+from curve_py.client.trash.operations import TrashedVolume
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 
 _NAMED_MAX = 8  # ids in one message

@@ -21,7 +21,7 @@ from curve_py.cli.options import (
 from curve_py.cli.output import Output
 from curve_py.cli.volume import encryption
 from curve_py.cli.volume.fields import device_fields
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import InvalidError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.exports import Exports

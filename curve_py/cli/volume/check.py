@@ -13,8 +13,8 @@ from curve_py.cli.chunkserver.names import Names
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.inspections import ReplicaDifference
+from curve_py.client.volumes.checks import ReplicaDifference
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.types import copyset_text
 
 DIFFERENCES_EXIT = 3

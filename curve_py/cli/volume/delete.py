@@ -11,7 +11,7 @@ from curve_py.cli.output import Output
 from curve_py.cli.trash.words import SkipTrashOption, trash_fields, trashed_sentence
 from curve_py.cli.verb import for_each_name
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.local.exports import Exports
 
 

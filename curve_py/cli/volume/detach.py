@@ -11,8 +11,8 @@ from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.volume import encryption
 from curve_py.client import Cluster
-from curve_py.client.attachment import FENCE_SECONDS
-from curve_py.client.directory import ClusterDirectory
+from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import NotFoundError
 from curve_py.local.agent import LocalAgent
 from curve_py.proto import meta_pb2 as pb

@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CurveError, ForbiddenError
 from curve_py.local.agent import LocalAgent
 from curve_py.luks import mappings

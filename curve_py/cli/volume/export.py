@@ -29,8 +29,7 @@ from curve_py.cli.options import (
 )
 from curve_py.cli.output import Output
 from curve_py.client import AttachMode, Cluster
-from curve_py.client.directory import ClusterDirectory
-from curve_py.client.snapshot_records import is_snapshot_name
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import (
     ConflictError,
     CurveError,
@@ -48,6 +47,7 @@ from curve_py.local.exports import (
 )
 from curve_py.nvme import NvmeAccess, connect_command
 from curve_py.proto import agent_pb2 as pb
+from curve_py.records.snapshots import is_snapshot_name
 from curve_py.user_files import expand_home
 
 

@@ -9,9 +9,9 @@ import typer
 from curve_py.cli.options import AnyDirOption, JsonOption, ReadOnlyOption, SharedOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.client.records import MODE_TO_PROTO
 from curve_py.local.node_access import attach_mode
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.volumes import MODE_TO_PROTO
 
 
 def run(

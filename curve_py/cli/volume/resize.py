@@ -12,7 +12,7 @@ from curve_py.cli.volume import encryption
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.cli.volume.size import HEADER_LINE, rounding_lines
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.luks.header import HEADER_BYTES, LABEL, LABEL_VALUE
 from curve_py.luks.mappings import find_mappings
 from curve_py.sizes import format_size, grown_size, is_increment

@@ -19,7 +19,7 @@ from curve_py.cli.volume.fields import (
     volume_fields,
 )
 from curve_py.client import Cluster, VolumeUsage
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError
 from curve_py.local.exports import Exports, export_fields
 from curve_py.sizes import format_size

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 from curve_py.cli.options import DirOption, JsonOption, seconds_option
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.client.tracing import StageTimes, VolumeTrace
+from curve_py.client.volumes.tracing import StageTimes, VolumeTrace
 
 _US = 1000
 _BOUNDS_US = (20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 20_000, 50_000, 100_000, 1_000_000)

@@ -9,7 +9,7 @@ import typer
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import AttachMode
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError
 from curve_py.local.exports import Exports, export_fields, parse_nbd_address, parse_nvme_address
 

@@ -9,7 +9,7 @@ import typer
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.client import Cluster
-from curve_py.client.attachment import FENCE_SECONDS
+from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.errors import NotFoundError
 from curve_py.proto import meta_pb2 as pb
 

@@ -12,7 +12,7 @@ from curve_py.rules.health.findings import Finding, finding
 from curve_py.rules.health.remedies import Action, do, if_decided, investigate, run, step
 
 if TYPE_CHECKING:
-    from curve_py.client.gateway_records import ExportInfo, GatewayList
+    from curve_py.records.gateways import ExportInfo, GatewayList
 
 
 def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[Finding]:

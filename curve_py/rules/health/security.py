@@ -9,7 +9,7 @@ from curve_py.rules.health.findings import AUTHORITY_WARNING_DAYS, Finding, find
 from curve_py.rules.health.remedies import do, if_decided, investigate, run
 
 if TYPE_CHECKING:
-    from curve_py.client.security_operations import SecurityStatus
+    from curve_py.records.security import SecurityStatus
 
 _DAY_MS = 86_400_000
 

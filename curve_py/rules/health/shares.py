@@ -12,7 +12,7 @@ from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Finding, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate
 
 if TYPE_CHECKING:
-    from curve_py.client.share_records import ShareInfo, ShareList, ShareUsage
+    from curve_py.records.shares import ShareInfo, ShareList, ShareUsage
 
 
 def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Finding]:

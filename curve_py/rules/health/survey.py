@@ -1,4 +1,4 @@
-"""The evidence that the health rules judge. curve_py/client/health.py collects it."""
+"""The evidence that the health rules judge. curve_py/client/status/health.py collects it."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
 
 if TYPE_CHECKING:
-    from curve_py.client.gateway_records import GatewayList
-    from curve_py.client.security_operations import SecurityStatus
-    from curve_py.client.share_records import ShareList
+    from curve_py.records.gateways import GatewayList
+    from curve_py.records.security import SecurityStatus
+    from curve_py.records.shares import ShareList
 
 
 @dataclass(frozen=True, slots=True)

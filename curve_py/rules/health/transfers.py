@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterator
 
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.records.transfers import order_title
 from curve_py.rules.health.findings import Finding, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, run, wait
 
@@ -48,14 +49,6 @@ def transfer_findings(summary: pb.TransferSummary) -> Iterator[Finding]:
                 investigate("add workers, raise the rate limit or lengthen the interval"),
             ),
         )
-
-
-def order_title(volume: str, schedule: str, task_id: int) -> str:
-    """Names a schedule or an unfinished backup at the start of a sentence."""
-    if not volume:
-        return "The schedule of the metadata"
-    what = f"Schedule '{schedule}'" if schedule else f"Task {task_id}"
-    return f"{what} of volume '{volume}'"
 
 
 def _orphaned(order: pb.BackupOrder) -> Finding:

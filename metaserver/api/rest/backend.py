@@ -16,7 +16,7 @@ from typing import Annotated
 from fastapi import Depends, Request
 
 from curve_py.access.credential import Credential
-from curve_py.client.calls import Operation, Result, run_async
+from curve_py.client.core.calls import Operation, Result, run_async
 from curve_py.errors import CurveError, UnavailableError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from curve_py import clock
 from curve_py.errors import ConflictError
-from curve_py.incarnation import Incarnation
+from curve_py.service.incarnation import Incarnation
 from metaserver.domain.cluster import has_guards
 from metaserver.features.backups.commands.notes import (
     NoteBackupDamage,

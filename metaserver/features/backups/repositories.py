@@ -18,7 +18,7 @@ from anyio import to_thread
 
 from curve_py.access.key import Role
 from curve_py.backup.location import Location, parse_location
-from curve_py.client.calls import Result
+from curve_py.client.core.calls import Result
 from curve_py.errors import BusyError, InvalidError, UnauthenticatedError, UnavailableError
 from curve_py.host_errors import explain
 from curve_py.proto.transfer_pb2 import TransferSecrets

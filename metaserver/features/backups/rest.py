@@ -20,15 +20,18 @@ from curve_py.backup.keys import parse_key
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
 from curve_py.backup.requests import backup_target, restore_request
-from curve_py.client import ScheduleInfo, snapshot_operations, transfer_operations
-from curve_py.client.attachment import FENCE_SECONDS
-from curve_py.client.calls import feature_call
-from curve_py.client.transfer_records import BackupOrders, TransferInfo, transfer_info
+from curve_py.client import ScheduleInfo
+from curve_py.client.backups import operations as backup_operations
+from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.client.core.calls import feature_call
+from curve_py.client.snapshots import operations as snapshot_operations
+from curve_py.client.transfers import operations as transfer_operations
 from curve_py.durations import parse_duration
 from curve_py.errors import CurveError, InvalidError
 from curve_py.proto.meta_pb2 import LoadVolumeRequest
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule, UpdateSchedulesRequest
 from curve_py.proto.transfer_pb2 import ChangeTransferRequest, CreateBackupRequest, TransferSecrets
+from curve_py.records.transfers import BackupOrders, TransferInfo, transfer_info
 from curve_py.sizes import parse_rate
 from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.api.rest import shapes
@@ -218,7 +221,7 @@ async def restore_backup(cluster: Cluster, credentials: Credentials, body: Resto
 @needs("AdoptBackups")
 async def adopt_backups(cluster: Cluster, body: Adoption) -> BackupOrders:
     """Takes over and resumes the paused or unowned backups that one of the fields selects."""
-    adoption = transfer_operations.adopt(body.volume, body.key, body.metadata, body.unowned)
+    adoption = backup_operations.adopt(body.volume, body.key, body.metadata, body.unowned)
     return await cluster.run(adoption)
 
 

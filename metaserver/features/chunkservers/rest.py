@@ -9,7 +9,9 @@ from typing import Annotated
 from fastapi import APIRouter
 from pydantic import Field
 
-from curve_py.client import maintenance, operations, records
+from curve_py.client.chunkservers import maintenance
+from curve_py.client.chunkservers import operations as chunkserver_operations
+from curve_py.records.chunkservers import ChunkserverInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
@@ -19,7 +21,7 @@ router = APIRouter(tags=["cluster"])
 
 
 @dataclass(frozen=True)
-class Chunkserver(records.ChunkserverInfo):
+class Chunkserver(ChunkserverInfo):
     name: str = ""
     condition: str = ""
 
@@ -48,7 +50,9 @@ class NewMaintenance(Stores):
 async def list_chunkservers(
     cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEFAULT
 ) -> ChunkserverPage:
-    servers, following = shapes.page_of(await cluster.run(operations.chunkservers()), after, limit)
+    servers, following = shapes.page_of(
+        await cluster.run(chunkserver_operations.chunkservers()), after, limit
+    )
     return ChunkserverPage([extended(Chunkserver, each) for each in servers], next=following)
 
 
@@ -60,7 +64,9 @@ async def drain_chunkserver(
     """Starts to move its replicas to other chunkservers. It needs `accept_risk` if two replicas of
     a copyset would then share a failure domain.
     """
-    drain = operations.drain_chunkserver(store_id, undrain=False, accept_risk=accept_risk)
+    drain = chunkserver_operations.drain_chunkserver(
+        store_id, undrain=False, accept_risk=accept_risk
+    )
     return extended(Chunkserver, await cluster.run(drain))
 
 
@@ -68,7 +74,7 @@ async def drain_chunkserver(
 @needs("DrainChunkserver")
 async def undrain_chunkserver(cluster: Cluster, store_id: PathName) -> Chunkserver:
     """Lets it hold replicas again."""
-    undrain = operations.drain_chunkserver(store_id, undrain=True)
+    undrain = chunkserver_operations.drain_chunkserver(store_id, undrain=True)
     return extended(Chunkserver, await cluster.run(undrain))
 
 

@@ -9,7 +9,9 @@ from typing import Literal
 
 from fastapi import APIRouter
 
-from curve_py.client import operations, snapshot_operations
+from curve_py.client.clones import operations as clone_operations
+from curve_py.client.core.requests import get_volume
+from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.errors import NotFoundError
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
@@ -49,7 +51,7 @@ async def get_family(
     state = await cluster.current_state()
     top, volumes = state.find_volume(name, 0), dict(state.volumes)
     if own_pool():  # the leader refuses a volume of another pool
-        await cluster.run(operations.get_volume(name))
+        await cluster.run(get_volume(name))
         volumes = {i: volumes[i] async for i in in_slices(volumes) if is_visible(state, i)}
     if top is None or top.hidden or top.volume_id not in volumes:
         raise NotFoundError(not_found(name, 0))
@@ -93,7 +95,7 @@ def _deleted_parent(child: Volume) -> Member:
 @needs("CloneVolume")
 async def clone_volume(cluster: Cluster, name: PathName, body: NewClone) -> VolumeAnswer:
     """By default, the clone has the size and the pool of its source."""
-    return volume_of(await cluster.run(snapshot_operations.clone(name, **body.model_dump())))
+    return volume_of(await cluster.run(clone_operations.clone(name, **body.model_dump())))
 
 
 @router.post("/snapshots/{name}/clone", status_code=201, tags=["snapshots"])

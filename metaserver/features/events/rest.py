@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 
 from fastapi import APIRouter, Query
 
-from curve_py.client import events
+from curve_py.client.events import operations as events
 from curve_py.types import EventKind
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from fastapi import APIRouter
 
-from curve_py.client import metaservers
+from curve_py.client.members import operations as metaservers
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
 

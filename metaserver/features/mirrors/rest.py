@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from fastapi import APIRouter
 
-from curve_py.client import mirror_operations as operations
-from curve_py.client.mirror_records import MirrorClones, MirrorInfo
+from curve_py.client.mirrors import operations
+from curve_py.records.mirrors import MirrorClones, MirrorInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs

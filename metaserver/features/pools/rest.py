@@ -8,8 +8,9 @@ from typing import Literal
 
 from fastapi import APIRouter
 
-from curve_py.client import operations, records
-from curve_py.pool_settings import pool_settings
+from curve_py.client.pools import operations as pool_operations
+from curve_py.records.pools import PoolInfo
+from curve_py.rules.pool_settings import pool_settings
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
@@ -20,7 +21,7 @@ router = APIRouter(tags=["cluster"])
 
 @dataclass(frozen=True)
 class PoolPage(shapes.Page):
-    pools: Sequence[records.PoolInfo]
+    pools: Sequence[PoolInfo]
 
 
 class _CommonSettings(shapes.Body):
@@ -51,28 +52,28 @@ class NewPool(_CommonSettings):
 @router.get("/pools")
 @needs("ListPools")
 async def list_pools(cluster: Cluster, after: After = 0, limit: Limit = PAGE_DEFAULT) -> PoolPage:
-    pools, following = shapes.page_of(await cluster.run(operations.pools()), after, limit)
+    pools, following = shapes.page_of(await cluster.run(pool_operations.pools()), after, limit)
     return PoolPage(pools, next=following)
 
 
 @router.post("/pools", status_code=201)
 @needs("CreatePool")
-async def create_pool(cluster: Cluster, body: NewPool) -> records.PoolInfo:
+async def create_pool(cluster: Cluster, body: NewPool) -> PoolInfo:
     layout = body.model_dump()
     settings = pool_settings(**{name: layout.pop(name) for name in _CommonSettings.model_fields})
-    return await cluster.run(operations.create_pool(**layout, settings=settings))
+    return await cluster.run(pool_operations.create_pool(**layout, settings=settings))
 
 
 @router.patch("/pools/{name}")
 @needs("UpdatePool")
-async def update_pool(cluster: Cluster, name: PathName, body: PoolSettings) -> records.PoolInfo:
+async def update_pool(cluster: Cluster, name: PathName, body: PoolSettings) -> PoolInfo:
     change = body.model_dump()
     settings = pool_settings(**{key: change.pop(key) for key in _CommonSettings.model_fields})
-    return await cluster.run(operations.update_pool(name, settings, **change))
+    return await cluster.run(pool_operations.update_pool(name, settings, **change))
 
 
 @router.delete("/pools/{name}", status_code=204)
 @needs("DeletePool")
 async def delete_pool(cluster: Cluster, name: PathName) -> None:
     """The pool must have no volumes, snapshots or trash."""
-    await cluster.run(operations.delete_pool(name))
+    await cluster.run(pool_operations.delete_pool(name))

@@ -7,7 +7,7 @@ from collections.abc import Collection, Set
 from dataclasses import dataclass
 from typing import Any
 
-from curve_py.client.losses import loss_of
+from curve_py.client.replicas.losses import loss_of
 from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.types import uuid_text

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from fastapi import APIRouter
 from pydantic import Field
 
-from curve_py.client import share_operations as operations
-from curve_py.client.share_records import ShareInfo, ShareServerInfo
+from curve_py.client.shares import operations
+from curve_py.records.shares import ShareInfo, ShareServerInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from fastapi import APIRouter
 from pydantic import Field
 
-from curve_py.client import snapshot_operations as operations
-from curve_py.client.calls import feature_call
-from curve_py.client.snapshot_records import SnapshotInfo, snapshot_info
+from curve_py.client.core.calls import feature_call
+from curve_py.client.snapshots import operations
 from curve_py.proto.snapshot_pb2 import ListSnapshotsRequest
+from curve_py.records.snapshots import SnapshotInfo, snapshot_info
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs

@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from curve_py.access.credential import Credential
-from curve_py.client import health
-from curve_py.client.calls import run_async
+from curve_py.client.core.calls import run_async
+from curve_py.client.status import health
 from curve_py.errors import CurveError, CurveTimeoutError, UnavailableError
 from curve_py.proto import health_pb2 as pb
 from curve_py.rules.health.diagnosis import diagnose, unknown

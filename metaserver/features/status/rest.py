@@ -9,7 +9,9 @@ from typing import Annotated
 from fastapi import APIRouter, Query
 from pydantic import Field
 
-from curve_py.client import activity, conditions, health, records
+from curve_py.client.status import activity, health
+from curve_py.client.volumes import conditions
+from curve_py.records.status import ClusterStatus, cluster_status
 from curve_py.rules.health.findings import HealthReport
 from curve_py.types import ACTIVITY_VOLUMES_MAX
 from metaserver.api.rest import shapes
@@ -28,7 +30,7 @@ VolumeIds = Annotated[
 
 
 @dataclass(frozen=True, kw_only=True)
-class Status(records.ClusterStatus):
+class Status(ClusterStatus):
     chunkservers: tuple[Chunkserver, ...]
     provisioned_bytes: int  # what all replicas would take if every volume were full
 
@@ -43,7 +45,7 @@ class Conditions:
 async def get_status(cluster: Cluster) -> Status:
     """The servers, capacity, copysets and recovery."""
     message = await cluster.leader_status()
-    status, state = records.cluster_status(message), await cluster.state_as_of(message)
+    status, state = cluster_status(message), await cluster.state_as_of(message)
     provisioned_bytes = 0
     async for volume in in_slices(state.volumes_after(0, state.plain_volume_count)):
         provisioned_bytes += volume.size_bytes * state.pools[volume.pool_id].replica_count

@@ -7,9 +7,10 @@ from typing import Annotated
 
 from fastapi import APIRouter, Path
 
-from curve_py.client import operations, transfer_operations
-from curve_py.client.records import TaskList
-from curve_py.client.transfer_records import TransferInfo
+from curve_py.client.replicas import operations as replica_operations
+from curve_py.client.transfers import operations as transfer_operations
+from curve_py.records.replicas import TaskList
+from curve_py.records.transfers import TransferInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.permissions import needs
@@ -29,7 +30,7 @@ class TaskPage(shapes.Page, TaskList):
 @needs("ListTasks")
 async def list_tasks(cluster: Cluster, after: After = 0, limit: Limit = PAGE_MAX) -> TaskPage:
     """The moves of replicas, and a page of the backups and loads (`transfers`)."""
-    tasks = await cluster.run(operations.tasks())
+    tasks = await cluster.run(replica_operations.tasks())
     page, following = shapes.page_by_id(tasks.transfers, lambda each: each.task_id, after, limit)
     return shapes.extended(TaskPage, tasks, transfers=page, next=following)
 

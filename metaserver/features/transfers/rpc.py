@@ -8,10 +8,10 @@ from typing import Any
 
 from curve_py import clock
 from curve_py.access.key import Role
+from curve_py.backup.blocks import WINDOW_BYTES
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
-from curve_py.sources.source import WINDOW_BYTES
 from metaserver.adapters.sealing import seal, unseal
 from metaserver.api.convert import request_id_of
 from metaserver.api.rpc import PROVISIONERS, SERVERS, VIEWERS, Calls, rpc, to

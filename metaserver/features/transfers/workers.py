@@ -15,10 +15,10 @@ from itertools import islice
 from typing import NamedTuple
 
 from curve_py import clock
+from curve_py.backup.blocks import WINDOW_BYTES
 from curve_py.errors import CurveError, ErrorKind
-from curve_py.placement import volume_ranges
+from curve_py.rules.placement import volume_ranges
 from curve_py.sources.pin import Pin
-from curve_py.sources.source import WINDOW_BYTES
 from metaserver.domain import mirrors
 from metaserver.domain.state import MetaState
 from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer

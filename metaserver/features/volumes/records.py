@@ -65,7 +65,7 @@ class Volume:
     labels: tuple[tuple[str, str], ...] = ()  # sorted; what its maker wants remembered with it
     content: VolumeContent = VolumeContent.UNKNOWN
     publications: tuple[Publication, ...] = ()  # sorted by node
-    region_chunks: int = 1  # neighbours that share a copyset (curve_py/placement.py)
+    region_chunks: int = 1  # neighbours that share a copyset (curve_py/rules/placement.py)
     copyset_count: int = 0  # it uses the first so many of its pool; 0: the pool's original count
     snapshot: Snapshot | None = None
     hidden: bool = False  # the metaserver created it for itself

@@ -9,8 +9,9 @@ from typing import Literal
 
 from fastapi import APIRouter
 
-from curve_py.client import operations
-from curve_py.client.records import VolumeInfo, VolumeUsage, volume_info
+from curve_py.client.core import requests
+from curve_py.client.volumes import operations
+from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info
 from curve_py.types import CHUNK_BYTES
 from metaserver.api.convert import volume_message
 from metaserver.api.rest import shapes
@@ -147,7 +148,7 @@ async def create_volume(cluster: Cluster, body: NewVolume) -> Volume:
 @router.get("/{name}")
 @needs("GetVolume")
 async def get_volume(cluster: Cluster, name: PathName) -> Volume:
-    return volume_of(await cluster.run(operations.get_volume(name)))
+    return volume_of(await cluster.run(requests.get_volume(name)))
 
 
 @router.delete("/{name}", status_code=204)
@@ -169,7 +170,7 @@ async def rename_volume(cluster: Cluster, name: PathName, body: NewName) -> Volu
 @needs("GetVolumeUsage")
 async def get_volume_usage(cluster: Cluster, name: PathName) -> VolumeUsage:
     """Asks the chunkservers how much space the volume takes."""
-    return await cluster.run(operations.volume_usage(name))
+    return await cluster.run(operations.get_usage(name))
 
 
 @router.post("/{name}/resize")

@@ -7,7 +7,8 @@ import pytest
 from harness.wait import eventually_async
 
 from curve_py.cli.main import main
-from curve_py.client import AsyncCluster, health
+from curve_py.client import AsyncCluster
+from curve_py.client.status import health
 from curve_py.version import VERSION
 
 

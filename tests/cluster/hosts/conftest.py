@@ -9,7 +9,7 @@ import pytest
 from cluster.hosts.machines import Machine
 from cluster.hosts.systemd_hosts import SystemdHost, own_cgroup
 
-from curve_py.programs import run_program
+from curve_py.linux.programs import run_program
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from harness.wait import eventually
 
-from curve_py.programs import run_program
+from curve_py.linux.programs import run_program
 
 ENVIRONMENT = {
     "PATH": f"{Path(sys.executable).parent}:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin",

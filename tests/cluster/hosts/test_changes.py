@@ -14,7 +14,7 @@ from harness.wait import eventually
 from curve_py.access import certificates
 from curve_py.access.anchors import first_expiry
 from curve_py.client import Cluster
-from curve_py.programs import run_program
+from curve_py.linux.programs import run_program
 
 
 @pytest.fixture

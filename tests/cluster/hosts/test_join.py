@@ -18,18 +18,18 @@ from harness.wait import eventually
 from curve_py.access.certificates import create_authority
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster
+from curve_py.discovery.host_layout import Layout
 from curve_py.errors import CurveError, UnauthenticatedError
 from curve_py.host import memory_check
 from curve_py.host.disks import plan_disks
-from curve_py.host.layout import Layout
 from curve_py.host.partitions import find_partitions, write_table
 from curve_py.host.setup import Options, Setup
-from curve_py.programs import run_program
+from curve_py.linux.programs import run_program
+from curve_py.linux.signatures import foreign_content, holds_store
 from curve_py.proto.meta_pb2 import RegisterNodeRequest
 from curve_py.service.joining import JoinRequest, JoinToken
 from curve_py.service.memory_limits import MemoryLimit
 from curve_py.service.secret import load_secret
-from curve_py.signatures import foreign_content, holds_store
 
 
 @pytest.fixture(scope="module")

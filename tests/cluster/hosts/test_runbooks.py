@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from harness.wait import eventually
 
-from curve_py.programs import run_program
+from curve_py.linux.programs import run_program
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 

@@ -13,8 +13,7 @@ from additions import KIB, MIB, SCATTERED
 
 from curve_py.bench.systems import CurveSystem
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
-from curve_py.local.cluster import LocalCluster
+from curve_py.local.cluster import ClusterDirectory, LocalCluster
 
 
 def add_round(cluster: Cluster, model: Any, word: str) -> None:

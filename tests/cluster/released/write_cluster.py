@@ -25,7 +25,6 @@ from pathlib import Path
 from harness.wait import eventually
 
 from curve_py.client import AttachMode, Cluster
-from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import ExistsError
 from curve_py.proto import meta_pb2 as pb
 
@@ -34,11 +33,11 @@ try:
 
     from curve_py.bench.systems import CurveSystem
     from curve_py.local import ports
-    from curve_py.local.cluster import LocalCluster, service_names
+    from curve_py.local.cluster import ClusterDirectory, LocalCluster, service_names
 except ModuleNotFoundError:  # release 0.1.0
     from curve_py.cli.bench.systems import CurveSystem
     from curve_py.cli.local import ports
-    from curve_py.cli.local.cluster import LocalCluster, service_names
+    from curve_py.cli.local.cluster import ClusterDirectory, LocalCluster, service_names
 
     additions = None
 

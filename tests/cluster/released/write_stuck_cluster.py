@@ -24,9 +24,8 @@ from pathlib import Path
 from harness.wait import eventually
 
 from curve_py.client import AsyncCluster, Cluster
-from curve_py.client.directory import ClusterDirectory
 from curve_py.local import ports
-from curve_py.local.cluster import LocalCluster, service_names
+from curve_py.local.cluster import ClusterDirectory, LocalCluster, service_names
 
 SLOTS, SLOT_BYTES = 16, 60 << 10  # less than a block, so that each write goes into the WAL
 VOLUMES, ROUNDS = 100, 14  # every second volume loses all its snapshots

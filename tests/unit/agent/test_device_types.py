@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from curve_py import kernel_ublk
-from curve_py.client import doctor, kernel_nbd
-from curve_py.client.doctor import Choice, Finding
 from curve_py.errors import CurveIoError
-from curve_py.kernel_ublk import Feature
+from curve_py.host import doctor
+from curve_py.host.doctor import Choice, Finding
+from curve_py.linux import kernel_nbd, kernel_ublk
+from curve_py.linux.kernel_ublk import Feature
 from node_agent import fuse_kind
 
 

@@ -10,10 +10,10 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from curve_py.client.records import VolumeInfo, volume_info
 from curve_py.errors import ConflictError, UnavailableError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.proto import meta_pb2
+from curve_py.records.volumes import VolumeInfo, volume_info
 from node_agent.devices import Devices
 from node_agent.identity import Identity
 from node_agent.records import Record, Records

@@ -14,9 +14,9 @@ import pytest
 from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.client import AttachmentInfo, AttachMode
-from curve_py.config import load_settings
 from curve_py.errors import ConfigError, ConflictError
 from curve_py.service import memory
+from curve_py.service.config import load_settings
 from node_agent import handover, holder
 from node_agent.identity import load_identity
 from node_agent.records import Record, Records

@@ -17,11 +17,12 @@ from harness.paths import ROOT
 
 from curve_py.cli import tree
 from curve_py.cli.main import main
-from curve_py.client import Cluster, doctor
-from curve_py.config import ServiceSettings, load_settings
+from curve_py.client import Cluster
 from curve_py.errors import ConfigError
+from curve_py.host import doctor
 from curve_py.launch import launch
 from curve_py.native_errors import native_error
+from curve_py.service.config import ServiceSettings, load_settings
 from curve_py.version import VERSION
 
 VERBS = [[verb] for verb in tree._Root.verbs] + [

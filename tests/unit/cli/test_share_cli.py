@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from curve_py.cli.share import create
-from curve_py.client import share_operations
-from curve_py.client.share_records import share_info
+from curve_py.client.shares import operations as share_operations
 from curve_py.errors import UnsupportedError
 from curve_py.proto import share_pb2 as pb
+from curve_py.records.shares import share_info
 
 
 async def test_without_a_share_server(shell, monkeypatch):

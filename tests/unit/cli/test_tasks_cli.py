@@ -16,16 +16,17 @@ from curve_py.cli.main import main
 from curve_py.cli.task import list_tasks
 from curve_py.cli.task.words import format_seconds, progress_sentence, task_sentence
 from curve_py.client import Cluster
-from curve_py.client.directory import (
+from curve_py.discovery.directory import (
     ClusterDirectory,
     Description,
     LocalChunkserver,
     LocalMetaserver,
 )
-from curve_py.client.records import chunkserver_info, task_list
 from curve_py.errors import InvalidError, NotFoundError, UnavailableError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.chunkservers import chunkserver_info
+from curve_py.records.replicas import task_list
 
 STORES = [b"\xab" * 16, b"\xab" * 15 + b"\xcd", b"\x01" * 16]
 

@@ -18,12 +18,12 @@ from csi_driver.parameters import parse_parameters
 from csi_driver.settings import CsiSettings
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster
-from curve_py.client.directory import ClusterDirectory
-from curve_py.config import load_settings
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, InvalidError
 from curve_py.local.elsewhere import find_directory
 from curve_py.local.exports import Export, Exports, parse_nbd_address
 from curve_py.local.processes import console_script
+from curve_py.service.config import load_settings
 from curve_py.service.secret import create_secret, load_secret
 from curve_py.sizes import parse_sector_size, parse_size
 from metaserver.entrypoints.settings import MetaserverSettings

@@ -19,8 +19,8 @@ from chunkserver import main as chunkserver_main
 from chunkserver.main import advertised_address
 from chunkserver.settings import ChunkserverSettings
 from curve_py import volume_map
-from curve_py.config import load_settings
 from curve_py.errors import ConfigError, CorruptError, CurveError, InvalidError
+from curve_py.service.config import load_settings
 from curve_py.service.secret import create_secret
 from curve_py.service.structured_log import JsonFormatter, NonBlockingHandler
 from curve_py.sizes import format_size, parse_size

@@ -15,7 +15,7 @@ SECCOMP_RUN = Path(__file__).parents[3] / "tools" / "seccomp-run"
 # The user is one that no other process has, because the kernel counts for each user.
 LOOPS = """
 import os, resource, sys
-from curve_py.client.native import start_node
+from curve_py.client.core.native import start_node
 from curve_py.errors import CurveError
 import curve_py._native.volume
 

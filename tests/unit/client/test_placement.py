@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from curve_py.placement import CHUNK_BYTES, chunk_of, copyset_index, mix64, region_of
+from curve_py.rules.placement import CHUNK_BYTES, chunk_of, copyset_index, mix64, region_of
 
 UNIT = 64 * 1024
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from curve_py.client import operations
+from curve_py.client.pools import operations as pool_operations
 from curve_py.errors import InvalidError, UnsupportedError
-from curve_py.pool_settings import pool_settings
 from curve_py.proto import meta_pb2 as pb
+from curve_py.rules.pool_settings import pool_settings
 
 
 @pytest.mark.parametrize("given", [1.15, "1.15", " 1.15X", "115%", "115 %"])
@@ -38,7 +38,7 @@ def test_bad_values_are_refused(name, values):
 
 def test_an_older_metaserver_cannot_ignore_a_setting():
     def create(**settings):
-        return operations.create_pool("p", 3, 4, "", None, pool_settings(**settings))
+        return pool_operations.create_pool("p", 3, 4, "", None, pool_settings(**settings))
 
     assert next(create(quota="none")).method == "CreatePool"
     refused, overtaken = create(quota="1G"), create(quota="1G")

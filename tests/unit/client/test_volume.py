@@ -16,8 +16,8 @@ import pytest
 
 from curve_py.client import AsyncCluster, AttachMode, Cluster, async_cluster
 from curve_py.client import cluster as blocking_cluster
-from curve_py.client.native import READ, WRITE, VolumeNode, start_node
-from curve_py.client.volume import Volume
+from curve_py.client.core.native import READ, WRITE, VolumeNode, start_node
+from curve_py.client.core.volume import Volume
 from curve_py.errors import ClosedError, ConfigError, InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.volume_map import MapCopyset, MapStore, VolumeMap, encode

@@ -18,10 +18,10 @@ from csi_driver.in_flight import InFlight
 from csi_driver.node import Node
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.settings import CsiSettings
-from curve_py.client.records import AttachMode
 from curve_py.errors import UnavailableError
 from curve_py.proto import agent_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.volumes import AttachMode
 
 
 async def test_a_node_answers_before_it_is_registered_and_registers_again(

@@ -15,7 +15,7 @@ from csi_driver.in_flight import InFlight
 from csi_driver.parameters import parse_auto_grow, parse_interval, parse_parameters
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.volume_request import volume_name
-from curve_py.client.records import AttachMode
+from curve_py.records.volumes import AttachMode
 from metaserver.domain.limits import check_name
 
 Mode = csi.VolumeCapability.AccessMode

@@ -4,11 +4,11 @@ import socket
 
 import pytest
 
-from curve_py.config import load_settings
 from curve_py.errors import ConfigError
 from curve_py.gateway.main import main
 from curve_py.gateway.settings import GatewaySettings
 from curve_py.gateway.stall_watch import STALL_SECONDS, StallWatch
+from curve_py.service.config import load_settings
 
 
 def settings(*flags):

@@ -13,7 +13,7 @@ import pytest
 from curve_py.cli.main import main
 from curve_py.client import Cluster
 from curve_py.client.agent import AgentClient
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, UnavailableError, UnsupportedError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster

@@ -15,7 +15,7 @@ from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.cli.main import main
 from curve_py.cli.output import Output
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConfigError, InvalidError, UnavailableError
 from curve_py.local.agent import LocalAgent
 from curve_py.local.cluster import LocalCluster

@@ -3,8 +3,9 @@
 import pytest
 from harness.wait import eventually_async
 
-from curve_py.client import feature_operations, health
-from curve_py.client.calls import run_async
+from curve_py.client.core.calls import run_async
+from curve_py.client.members import features as feature_operations
+from curve_py.client.status import health
 from curve_py.errors import ConflictError, InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.gateway_pb2 import GatewayHeartbeatRequest

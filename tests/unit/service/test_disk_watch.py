@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from curve_py import copy_on_write
+from curve_py.linux import copy_on_write
 from curve_py.proto.common_pb2 import DiskFault
 from curve_py.service.disk_watch import WatchedFile
 

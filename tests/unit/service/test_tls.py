@@ -21,7 +21,7 @@ from curve_py.access.credential import Credential
 from curve_py.access.key import Key
 from curve_py.access.keyring import Adoption, Keyring
 from curve_py.access.server_name import SERVER_NAME
-from curve_py.client.keys import public_half
+from curve_py.client.access.keys import public_half
 from curve_py.errors import ForbiddenError, UnauthenticatedError, UnavailableError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.meta_pb2 import Volume

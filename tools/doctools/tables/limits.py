@@ -6,7 +6,7 @@ from itertools import groupby
 from unittest.mock import Mock
 
 from curve_py import nvme, qos, types
-from curve_py.pool_settings import DISK_CLASS_CHARACTERS_MAX
+from curve_py.rules.pool_settings import DISK_CLASS_CHARACTERS_MAX
 from curve_py.sizes import format_size
 from metaserver.domain.limits import (
     LABELS_CHARACTERS_MAX,

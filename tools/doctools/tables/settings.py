@@ -13,7 +13,8 @@ from chunkserver.settings import ChunkserverSettings
 from chunkserver.store_options import Count, StoreOptions
 from csi_driver.settings import CsiSettings
 from csi_driver.share_server.settings import ShareServerSettings
-from curve_py.config import (
+from curve_py.gateway.settings import GatewaySettings
+from curve_py.service.config import (
     Address,
     Addresses,
     BytesPerSecond,
@@ -25,7 +26,6 @@ from curve_py.config import (
     UserPath,
     Uuid,
 )
-from curve_py.gateway.settings import GatewaySettings
 from curve_py.sizes import format_size
 from curve_py.types import ENV_PREFIX
 from curve_py.worker.settings import WorkerSettings

@@ -1,5 +1,5 @@
 {{/*
-The chunkservers' memory request. The formula is that of curve_py/store_memory.py, which explains its
+The chunkservers' memory request. The formula is that of curve_py/rules/store_memory.py, which explains its
 constants; tests/deploy/test_chart.py holds the two equal.
 */}}
 

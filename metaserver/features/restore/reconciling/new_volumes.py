@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
 
-from curve_py.placement import CHUNK_BYTES, region_of
+from curve_py.rules.placement import CHUNK_BYTES, region_of
 from curve_py.sizes import format_size
 from curve_py.types import SECTOR_BYTES
 from metaserver.domain.reach import copyset_count, reached_copysets, region_count

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from curve_py.access.key import Role
-from curve_py.client.keys import public_half
+from curve_py.client.access.keys import public_half
 from curve_py.errors import UnauthenticatedError
 from curve_py.service.tokens import check_key_token, claimed_key
 from curve_py.types import CHUNK_BYTES, EventKind

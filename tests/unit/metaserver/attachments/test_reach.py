@@ -16,8 +16,8 @@ from harness.models.scheduler import cluster
 from hypothesis import given
 from hypothesis import strategies as st
 
-from curve_py import placement
 from curve_py.errors import CurveError, CurveTimeoutError
+from curve_py.rules import placement
 from metaserver.domain import reach
 from metaserver.features.attachments.attaching import Attachments
 from metaserver.features.attachments.commands.attaching import AttachVolume

@@ -14,8 +14,8 @@ from curve_py.backup.repository import COMPLETE
 from curve_py.backup.retention import Retention
 from curve_py.errors import BusyError, ConflictError, CorruptError
 from curve_py.features import GUARDS
-from curve_py.incarnation import Incarnation
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.service.incarnation import Incarnation
 from metaserver.domain import machine
 from metaserver.domain.codec import encode_command
 from metaserver.domain.state import MetaState

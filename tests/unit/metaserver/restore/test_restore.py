@@ -9,8 +9,8 @@ from unittest.mock import AsyncMock
 import pytest
 
 from curve_py.errors import ConflictError
-from curve_py.placement import copyset_index
 from curve_py.proto.common_pb2 import StoreReport
+from curve_py.rules.placement import copyset_index
 from curve_py.types import CHUNK_BYTES, REGION_CHUNKS
 from metaserver.domain import fates, machine
 from metaserver.domain.cluster import InitCluster

@@ -9,8 +9,8 @@ from harness.models.native import FakeStore
 from harness.wait import eventually_async
 from prometheus_client.parser import text_string_to_metric_families
 
-from curve_py.client import health
-from curve_py.client.calls import run_async
+from curve_py.client.core.calls import run_async
+from curve_py.client.status import health
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.diagnosis import unknown
 from curve_py.rules.health.findings import report_of

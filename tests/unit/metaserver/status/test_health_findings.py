@@ -5,11 +5,13 @@ import time
 import pytest
 
 from chunkserver.scrub_findings import ScrubFindings
-from curve_py.client import health, records
-from curve_py.client.calls import AskEach, Pause
+from curve_py.client.core.calls import AskEach, Pause
+from curve_py.client.status import health
 from curve_py.errors import UnavailableError
 from curve_py.proto import access_pb2, common_pb2, health_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.chunkservers import chunkserver_info
+from curve_py.records.replicas import copyset_info
 from curve_py.rules.health.diagnosis import diagnose
 from curve_py.rules.health.survey import Survey
 from metaserver.features.status.copyset_condition import CopysetCounts, classify
@@ -281,9 +283,9 @@ def test_a_cluster_of_the_first_release():
 
 def test_a_chunkserver_that_is_down_leads_nothing():
     down = pb.CHUNKSERVER_STATE_DOWN
-    assert records.chunkserver_info(pb.Chunkserver(state=down, leader_count=7)).leader_count == 0
+    assert chunkserver_info(pb.Chunkserver(state=down, leader_count=7)).leader_count == 0
     replica = pb.CopysetReplica(state=down, report={"role": common_pb2.REPLICA_ROLE_LEADER})
-    assert records.copyset_info(pb.Copyset(replicas=[replica])).replicas[0].role == "unknown"
+    assert copyset_info(pb.Copyset(replicas=[replica])).replicas[0].role == "unknown"
 
 
 def test_only_a_whole_later_scrub_clears_a_finding():

@@ -10,12 +10,12 @@ import pytest
 import typer
 
 from curve_py.cli.tree import app
-from curve_py.client.gateway_records import GatewayList, export_info, gateway_info
-from curve_py.client.security_operations import SecurityStatus
-from curve_py.client.share_records import ShareList, share_info, share_server_info
 from curve_py.errors import UnauthenticatedError, UnavailableError
 from curve_py.proto import gateway_pb2, share_pb2
 from curve_py.proto import meta_pb2 as pb
+from curve_py.records.gateways import GatewayList, export_info, gateway_info
+from curve_py.records.security import SecurityStatus
+from curve_py.records.shares import ShareList, share_info, share_server_info
 from curve_py.rules.health import diagnosis
 from curve_py.rules.health.findings import CODES, FINDINGS_PER_CODE_MAX, report_of
 from curve_py.rules.health.messages import health_report, report_message

@@ -10,7 +10,7 @@ from harness.commands.transfers import REMOTE, load
 from hypothesis import given
 from hypothesis import strategies as st
 
-from curve_py.placement import CHUNK_BYTES, chunk_of, volume_ranges
+from curve_py.rules.placement import CHUNK_BYTES, chunk_of, volume_ranges
 from metaserver.domain.results import Reason
 from metaserver.domain.schedules import is_due
 from metaserver.domain.state_file import restore

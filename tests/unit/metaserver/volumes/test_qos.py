@@ -3,7 +3,7 @@
 import pytest
 
 from curve_py import volume_map
-from curve_py.client.attachment import native_map
+from curve_py.client.core.attachment import native_map
 from curve_py.errors import ConflictError, CorruptError, InvalidError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.qos_pb2 import SetVolumeQosRequest

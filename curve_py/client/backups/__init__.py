@@ -1,0 +1,1 @@
+"""Backups of snapshots and of the metadata, and restores."""

@@ -1,0 +1,1 @@
+"""Drains, removals, maintenance and scrubs of chunkservers."""

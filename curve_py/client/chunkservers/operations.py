@@ -1,0 +1,32 @@
+"""The operations that list, drain and remove chunkservers."""
+
+from __future__ import annotations
+
+from curve_py.client.core.calls import Operation, Rpc
+from curve_py.proto import meta_pb2 as pb
+from curve_py.records.chunkservers import ChunkserverInfo, chunkserver_info, store_id_bytes
+
+
+def chunkservers() -> Operation[list[ChunkserverInfo]]:
+    answer = yield Rpc("ListChunkservers", pb.ListChunkserversRequest())
+    return [chunkserver_info(message) for message in answer.chunkservers]
+
+
+def drain_chunkserver(
+    store_id: str, *, undrain: bool, accept_risk: bool = False
+) -> Operation[ChunkserverInfo]:
+    request = pb.DrainChunkserverRequest(
+        store_id=store_id_bytes(store_id), undrain=undrain, accept_risk=accept_risk
+    )
+    answer = yield Rpc("DrainChunkserver", request)
+    return chunkserver_info(answer)
+
+
+def remove_chunkserver(
+    store_id: str, lost: bool, accept_loss: bool = False
+) -> Operation[ChunkserverInfo]:
+    request = pb.RemoveChunkserverRequest(
+        store_id=store_id_bytes(store_id), lost=lost, accept_loss=accept_loss
+    )
+    answer = yield Rpc("RemoveChunkserver", request)
+    return chunkserver_info(answer)

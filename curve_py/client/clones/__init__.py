@@ -1,0 +1,1 @@
+"""Volumes that start with content: clones and imported images."""

@@ -1,0 +1,44 @@
+"""The operations that clone a snapshot or a volume, and flatten a clone."""
+
+from __future__ import annotations
+
+import time
+from functools import partial
+
+from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.client.core.calls import Operation, Pause, Rpc, feature_call
+from curve_py.errors import CurveTimeoutError, InvalidError
+from curve_py.proto import meta_pb2
+from curve_py.proto import snapshot_pb2 as pb
+from curve_py.records.volumes import VolumeInfo, volume_info
+from curve_py.sizes import parse_sector_size, refuse_increment
+
+_POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.05, 1.0
+_call = partial(feature_call, "snapshots")
+
+
+def clone(source: str, name: str, size: int | str | None, pool: str) -> Operation[VolumeInfo]:
+    refuse_increment(size)
+    size_bytes = 0 if size is None else parse_sector_size(size)
+    if size is not None and not size_bytes:  # on the wire, 0 selects the default
+        raise InvalidError("A clone cannot be smaller than its source.", "Leave the size out.")
+    request = pb.CloneVolumeRequest(
+        source_name=source, name=name, size_bytes=size_bytes, pool_name=pool
+    )
+    return volume_info((yield from _call("CloneVolume", request, FENCE_SECONDS)))
+
+
+def flatten(name: str, wait: bool, seconds: float | None) -> Operation[VolumeInfo]:
+    volume = volume_info((yield from _call("FlattenVolume", pb.FlattenVolumeRequest(name=name))))
+    began, pause = time.monotonic(), _POLL_SECONDS_MIN
+    while wait and volume.flattening:
+        if seconds is not None and time.monotonic() - began >= seconds:
+            raise CurveTimeoutError(
+                f"Volume '{name}' is not flattened after {seconds:g} s.",
+                f"The cluster goes on with it. See: curve volume show {name}",
+            )
+        yield Pause(pause)
+        pause = min(2 * pause, _POLL_SECONDS_MAX)
+        request = meta_pb2.GetVolumeRequest(volume_id=volume.volume_id)
+        volume = volume_info((yield Rpc("GetVolume", request)))
+    return volume

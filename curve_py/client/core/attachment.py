@@ -1,0 +1,139 @@
+"""The operations on one attachment of a volume: attach, resize, fetch the map, detach.
+
+An attachment is one user's right to use a volume (R12, docs/formats/control-plane.md). calls.py
+runs the operations, and map_watch.py follows the attachment's map.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import socket
+import sys
+from dataclasses import dataclass, field
+
+from curve_py.client.core.calls import Operation, Rpc, run
+from curve_py.errors import CurveError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.qos import AttachmentQos
+from curve_py.records.volumes import MODE_TO_PROTO, AttachMode, qos_limits
+from curve_py.service.meta_client import MetaClient
+from curve_py.types import SECTOR_BYTES
+from curve_py.volume_map import Ticket, as_exclusive, with_qos, with_ticket
+
+FENCE_SECONDS = 60.0  # for calls that are answered once every copyset has applied a fence (R12)
+ATTACH_SECONDS = FENCE_SECONDS
+DETACH_SECONDS = 5.0
+
+
+def default_holder() -> str:
+    """Names this host, process and program, so that an operator can find the user of a volume."""
+    program = os.path.basename(sys.argv[0]) or "python"
+    return f"{socket.gethostname()} pid {os.getpid()} {program}"[:128]
+
+
+@dataclass(frozen=True, slots=True)
+class Attached:
+    """The metaservers' answer to an attach."""
+
+    volume_id: int
+    attachment_id: int
+    epoch: int
+    map_version: int
+    encoded_map: bytes = field(repr=False)  # it may hold a ticket
+    ticket_generation: int = 0
+    sector_bytes: int = SECTOR_BYTES
+
+
+def native_map(message: pb.VolumeMap) -> bytes:
+    """The encoded map for the native client, with its I/O limits and ticket if it has them."""
+    encoded, qos, ticket = message.encoded, message.qos, message.ticket
+    if message.exclusive:
+        encoded = as_exclusive(encoded)
+    if message.HasField("qos"):
+        limits = qos_limits(qos.limits)
+        encoded = with_qos(encoded, AttachmentQos(limits, qos.attachment_count, qos.writer_count))
+    if not message.HasField("ticket"):
+        return encoded
+    return with_ticket(encoded, Ticket(ticket.claims, ticket.key, ticket.generation, ticket.tls))
+
+
+def attach_request(
+    name: str,
+    mode: AttachMode,
+    holder: str | None,
+    refuse_when_attached: bool,
+    migrate: bool = False,
+) -> pb.AttachVolumeRequest:
+    """The fields that every attach sets. The node agent sets more."""
+    return pb.AttachVolumeRequest(
+        name=name,
+        mode=MODE_TO_PROTO[mode],
+        holder=holder or default_holder(),
+        refuse_when_attached=refuse_when_attached or migrate,  # older metaservers ignore migrate
+        migrate=migrate,
+        knows_sector_size=True,
+    )
+
+
+def attach(request: pb.AttachVolumeRequest) -> Operation[Attached]:
+    """Returns when every conflicting attachment is fenced (R12)."""
+    answer = yield Rpc("AttachVolume", request, ATTACH_SECONDS)
+    return Attached(
+        answer.attachment.volume_id,
+        answer.attachment.id,
+        answer.attachment.epoch,
+        answer.map.map_version,
+        native_map(answer.map),
+        answer.map.ticket.generation,
+        answer.sector_bytes or SECTOR_BYTES,
+    )
+
+
+def attach_blocking(client: MetaClient, request: pb.AttachVolumeRequest) -> Attached:
+    """Runs `attach`, and gives the volume up again if a signal handler raises meanwhile."""
+    try:
+        return run(client, attach(request))
+    except CurveError:
+        raise
+    except BaseException:
+        run(client, give_up(request))
+        raise
+
+
+def fetch_map(attachment: Attached) -> Operation[bytes]:
+    """Returns the current map, encoded."""
+    request = pb.GetVolumeMapRequest(
+        volume_id=attachment.volume_id,
+        attachment_id=attachment.attachment_id,
+        epoch=attachment.epoch,
+    )
+    answer: pb.VolumeMap = yield Rpc("GetVolumeMap", request)
+    return native_map(answer)
+
+
+def resize(attachment: Attached, size_bytes: int) -> Operation[bytes]:
+    """Grows the volume, and returns an encoded map that has the new size."""
+    request = pb.ResizeVolumeRequest(volume_id=attachment.volume_id, size_bytes=size_bytes)
+    yield Rpc("ResizeVolume", request)
+    return (yield from fetch_map(attachment))
+
+
+def detach(attachment: Attached) -> Operation[None]:
+    """Ends the attachment, if a metaserver answers soon."""
+    return _try_to_detach(
+        pb.DetachVolumeRequest(
+            volume_id=attachment.volume_id, attachment_id=attachment.attachment_id
+        )
+    )
+
+
+def give_up(request: pb.AttachVolumeRequest) -> Operation[None]:
+    """Undoes an interrupted attach, whether or not the metaservers have carried it out."""
+    return _try_to_detach(pb.DetachVolumeRequest(attach_request_id=request.header.request_id))
+
+
+def _try_to_detach(request: pb.DetachVolumeRequest) -> Operation[None]:
+    """A failure is not an error, because the next attach fences the attachment."""
+    with contextlib.suppress(CurveError):
+        yield Rpc("DetachVolume", request, DETACH_SECONDS)

@@ -1,0 +1,154 @@
+"""Follows the volume map of one attachment (docs/formats/control-plane.md).
+
+The metaservers stream each newer map, and the loss of the attachment (R12). A broken stream is
+opened again after a growing pause. Meanwhile the last map stays in use, because I/O does not need
+the metaservers. `_Watch` holds this logic. `MapWatcher` runs it on a thread of its own, and
+`watch_map` runs it on the caller's asyncio loop; the callbacks are called there.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import threading
+from collections.abc import Callable, Sequence
+
+from curve_py.access.credential import Credential
+from curve_py.client.core.attachment import Attached, native_map
+from curve_py.errors import (
+    CurveError,
+    FencedError,
+    ForbiddenError,
+    NotFoundError,
+    UnauthenticatedError,
+)
+from curve_py.proto import meta_pb2 as pb
+from curve_py.service.meta_client import AsyncMetaClient, MetaClient
+
+_log = logging.getLogger(__name__)
+_RETRY_SECONDS = 0.2
+_RETRY_SECONDS_MAX = 2.0
+
+OnMap = Callable[[bytes], None]  # receives an encoded map
+OnLost = Callable[[str], None]  # receives the reason
+
+
+class _Watch:
+    """The state of one watch. It does no I/O."""
+
+    def __init__(self, attachment: Attached, on_map: OnMap, on_lost: OnLost) -> None:
+        self.is_lost = False
+        self._is_refused = False
+        self._attachment = attachment
+        self._on_map, self._on_lost = on_map, on_lost
+        self._known_version = attachment.map_version
+        self._known_generation = attachment.ticket_generation
+        self._pause_seconds = _RETRY_SECONDS
+
+    def request(self) -> pb.WatchVolumeMapRequest:
+        return pb.WatchVolumeMapRequest(
+            volume_id=self._attachment.volume_id,
+            attachment_id=self._attachment.attachment_id,
+            epoch=self._attachment.epoch,
+            known_map_version=self._known_version,
+            known_ticket_generation=self._known_generation,
+        )
+
+    def take_event(self, event: pb.VolumeMapEvent) -> None:
+        self._is_refused = False
+        offered = event.map.map_version, event.map.ticket.generation
+        if event.HasField("lost"):
+            self._lose(event.lost.reason)
+        elif offered > (self._known_version, self._known_generation):
+            self._on_map(native_map(event.map))
+            self._known_version, self._known_generation = offered
+        self._pause_seconds = _RETRY_SECONDS
+
+    def take_error(self, error: CurveError) -> None:
+        if isinstance(error, FencedError | NotFoundError):
+            self._lose(error.message)
+        elif isinstance(error, ForbiddenError | UnauthenticatedError) and not self._is_refused:
+            self._is_refused = True
+            _log.warning(
+                "the volume gets no new maps or tickets, so its I/O may come to wait",
+                extra={"volume": self._attachment.volume_id, "error": str(error)},
+            )
+        else:
+            _log.debug("the map is watched anew", extra={"error": str(error)})
+
+    def next_pause_seconds(self) -> float:
+        pause = self._pause_seconds
+        self._pause_seconds = min(pause * 2, _RETRY_SECONDS_MAX)
+        return pause
+
+    def _lose(self, reason: str) -> None:
+        self.is_lost = True
+        self._on_lost(reason)
+
+
+async def watch_map(
+    client: AsyncMetaClient, attachment: Attached, on_map: OnMap, on_lost: OnLost
+) -> None:
+    """Follows the map until the attachment is lost or the task is cancelled."""
+    watch = _Watch(attachment, on_map, on_lost)
+    while True:
+        try:
+            async for event in client.stream("WatchVolumeMap", watch.request()):
+                watch.take_event(event)
+                if watch.is_lost:
+                    break
+        except CurveError as error:
+            watch.take_error(error)
+        if watch.is_lost:
+            return
+        await asyncio.sleep(watch.next_pause_seconds())
+
+
+class MapWatcher:
+    """A thread that follows the map until the attachment is lost or `close` is called."""
+
+    def __init__(
+        self,
+        addresses: Sequence[str],
+        credential: Credential,
+        attachment: Attached,
+        on_map: OnMap,
+        on_lost: OnLost,
+    ) -> None:
+        self._watch = _Watch(attachment, on_map, on_lost)
+        # The watcher has its own client, because closing that ends the thread's wait for an event.
+        self._client = MetaClient(addresses, credential)
+        self._stop = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="curve-map-watch", daemon=True)
+        self._thread.start()
+
+    def close(self) -> None:
+        """Stops the thread and waits for it. Idempotent. A callback must not call it."""
+        self._stop.set()
+        self._client.close()
+        if threading.current_thread() is not self._thread:
+            self._thread.join(10.0)
+
+    def _run(self) -> None:
+        while not self._stop.is_set():
+            try:
+                self._follow_stream()
+            except CurveError as error:
+                self._watch.take_error(error)
+            except Exception:  # `close` has closed the channel under the stream
+                if not self._stop.is_set():
+                    _log.exception("watching the map failed")
+            if self._watch.is_lost:
+                return
+            self._stop.wait(self._watch.next_pause_seconds())
+
+    def _follow_stream(self) -> None:
+        events = self._client.stream("WatchVolumeMap", self._watch.request())
+        with contextlib.closing(events):  # type: ignore[type-var]
+            for event in events:
+                if self._stop.is_set():
+                    return
+                self._watch.take_event(event)
+                if self._watch.is_lost:
+                    return

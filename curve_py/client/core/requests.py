@@ -1,0 +1,37 @@
+"""The checks and look-ups with which several features prepare their requests."""
+
+from __future__ import annotations
+
+import contextlib
+
+from curve_py.client.core.calls import Operation, Rpc, feature_call
+from curve_py.errors import ForbiddenError, InvalidError, NotFoundError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.records.volumes import VolumeInfo, volume_info
+from curve_py.types import SMALL_SECTOR_BYTES
+
+
+def check_positive(what: str, number: int) -> None:
+    """On the wire, 0 selects the default, so a caller's 0 would go unnoticed."""
+    if number < 1:
+        raise InvalidError(f"{what} is 1 or more, not {number}.")
+
+
+def check_stripes(stripe_unit_bytes: int, stripe_count: int) -> None:
+    check_positive("The stripe count", stripe_count)
+    check_positive("The stripe unit", stripe_unit_bytes)
+
+
+SMALL_SECTORS = "sectors of 512 bytes"
+
+
+def check_sectors_known(sector_bytes: int) -> Operation[None]:
+    """Raises UnsupportedError if the metaservers would ignore that a request has this size."""
+    if sector_bytes == SMALL_SECTOR_BYTES:
+        with contextlib.suppress(InvalidError, NotFoundError, ForbiddenError):  # it names no volume
+            yield from feature_call(SMALL_SECTORS, "SetSectorSize", pb.SetSectorSizeRequest())
+
+
+def get_volume(name: str) -> Operation[VolumeInfo]:
+    answer = yield Rpc("GetVolume", pb.GetVolumeRequest(name=name))
+    return volume_info(answer)

@@ -1,0 +1,106 @@
+"""The operations that manage NVMe/TCP gateways and their exports.
+
+Each one builds the requests and converts the answer into a record. None does any I/O: calls.py runs
+them. The methods of `Gateways` document their meaning.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from functools import partial
+
+from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.client.core.calls import Operation, feature_call
+from curve_py.errors import CurveTimeoutError, InvalidError
+from curve_py.lists import split_list
+from curve_py.nvme import NvmeHost
+from curve_py.proto import gateway_pb2 as pb
+from curve_py.records.gateways import ExportInfo, GatewayList, export_info, gateway_info
+from curve_py.records.snapshots import is_snapshot_name
+from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS
+
+WAIT_SECONDS = 60.0
+_HOLD_SECONDS = 1.0
+_call = partial(feature_call, "gateways")
+
+Hosts = Sequence[NvmeHost | str]  # a text is the NQN of a host without a key
+
+
+def _host_messages(hosts: Hosts) -> list[pb.HostAccess]:
+    given: Hosts = split_list(hosts) if isinstance(hosts, str) else hosts
+    return [
+        pb.HostAccess(nqn=h.nqn, key=h.key, controller_key=h.controller_key, read_only=h.read_only)
+        for h in (NvmeHost(each) if isinstance(each, str) else each for each in given)
+    ]
+
+
+def _names(gateways: Sequence[str]) -> list[str]:
+    names = split_list(gateways)
+    if gateways and not names:
+        raise InvalidError("The name of a gateway is empty.", "See: curve gateway list")
+    return names
+
+
+def export(
+    name: str, hosts: Hosts, any_host: bool, read_only: bool, gateways: Sequence[str]
+) -> Operation[ExportInfo]:
+    request = pb.CreateExportRequest(
+        name=name,
+        hosts=_host_messages(hosts),
+        any_host=any_host,
+        read_only=read_only or is_snapshot_name(name),
+        gateways=_names(gateways),
+    )
+    return export_info((yield from _call("CreateExport", request)))
+
+
+def get(name: str, wait_seconds: float = 0) -> Operation[ExportInfo]:
+    request = pb.GetExportRequest(name=name, wait_ms=int(1000 * wait_seconds))
+    return export_info((yield from _call("GetExport", request)))
+
+
+def list_all(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[GatewayList]:
+    exports: list[ExportInfo] = []
+    after_volume_id = 0
+    while True:
+        request = pb.ListExportsRequest(after_volume_id=after_volume_id)
+        page = yield from _call("ListExports", request, seconds)
+        exports += map(export_info, page.exports)
+        if not (after_volume_id := page.next_after_volume_id):
+            return GatewayList(tuple(map(gateway_info, page.gateways)), tuple(exports))
+
+
+def wait(name: str, seconds: float) -> Operation[ExportInfo]:
+    deadline = time.monotonic() + seconds
+    while not (found := (yield from get(name, max(0, min(_HOLD_SECONDS, seconds))))).ready:
+        if time.monotonic() >= deadline:
+            why = found.problem or "A gateway has not applied the last change."
+            raise CurveTimeoutError(
+                f"The export of '{name}' is not ready after {seconds:g} s. {why}",
+                f"The cluster keeps trying. See: curve gateway show {name}",
+            )
+    return found
+
+
+def update(
+    name: str, allow: Hosts, disallow: Sequence[str], any_host: bool | None, gateways: Sequence[str]
+) -> Operation[ExportInfo]:
+    request = pb.UpdateExportRequest(
+        name=name,
+        allow=_host_messages(allow),
+        disallow=split_list(disallow),
+        any_host=any_host,
+        gateways=_names(gateways),
+    )
+    return export_info((yield from _call("UpdateExport", request, FENCE_SECONDS)))
+
+
+def unexport(name: str, force: bool) -> Operation[bool]:
+    request = pb.DeleteExportRequest(name=name, force=force)
+    answer: pb.DeleteExportResponse = yield from _call("DeleteExport", request, FENCE_SECONDS)
+    return answer.was_exported
+
+
+def remove(gateway: str) -> Operation[None]:
+    yield from _call("RemoveGateway", pb.RemoveGatewayRequest(name=gateway))

@@ -1,0 +1,1 @@
+"""The list of metaservers, and the features that the servers have agreed on."""

@@ -1,0 +1,1 @@
+"""Standby copies of volumes in a second cluster."""

@@ -1,0 +1,129 @@
+"""The operations that list, create, change and delete pools."""
+
+from __future__ import annotations
+
+from curve_py.client.core.calls import Operation, Rpc, feature_call
+from curve_py.client.core.requests import check_positive
+from curve_py.errors import InvalidError, UnsupportedError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.records.pools import PoolInfo
+from curve_py.rules.health.placement import placement_warning
+from curve_py.rules.pool_settings import are_in_force
+from curve_py.types import uuid_text
+
+_POOL_SETTINGS = "disk classes, quotas or trash"
+
+
+def pools() -> Operation[list[PoolInfo]]:
+    answer = yield Rpc("ListPools", pb.ListPoolsRequest())
+    return [pool_info(message) for message in answer.pools]
+
+
+def create_pool(
+    name: str,
+    replica_count: int,
+    copyset_count: int | None,
+    failure_domain: str,
+    auto_grow: bool | None,
+    settings: pb.PoolSettings,
+) -> Operation[PoolInfo]:
+    check_positive("The number of replicas", replica_count)
+    if copyset_count is not None:
+        check_positive("The number of copysets", copyset_count)
+    request = pb.CreatePoolRequest(
+        name=name,
+        copyset_count=copyset_count,
+        replica_count=replica_count,
+        failure_domain=failure_domain,
+        auto_grow=auto_grow,
+    )
+    if any(value for _, value in settings.ListFields()):
+        # An older leader would ignore the settings, and could not delete the pool again.
+        yield from feature_call(_POOL_SETTINGS, "ListTrash", pb.ListTrashRequest(limit=1))
+        request.settings.CopyFrom(settings)
+    answer = yield Rpc("CreatePool", request)
+    if not are_in_force(settings, answer):
+        raise UnsupportedError(
+            f"Pool '{answer.name}' was created without its settings, by an older metaserver.",
+            "Upgrade all metaservers, then run `curve pool update`.",
+        )
+    return pool_info(answer)
+
+
+def update_pool(
+    name: str,
+    settings: pb.PoolSettings,
+    replica_count: int | None = None,
+    failure_domain: str = "",
+    accept_risk: bool = False,
+) -> Operation[PoolInfo]:
+    if replica_count is not None:
+        check_positive("The number of replicas", replica_count)
+    if not (settings.ListFields() or replica_count or failure_domain):
+        raise InvalidError(
+            "No setting was given.",
+            "Give a replica count, a failure domain, a disk class, a quota, an overcommit or a "
+            "trash time.",
+        )
+    request = pb.UpdatePoolRequest(
+        name=name,
+        settings=settings,
+        replica_count=replica_count,
+        failure_domain=failure_domain,
+        accept_risk=accept_risk,
+    )
+    answer = yield from feature_call(_POOL_SETTINGS, "UpdatePool", request)
+    if (replica_count or failure_domain) and not answer.replicas_most:
+        raise UnsupportedError(
+            "The metaservers are too old to change a replica count or a failure domain.",
+            "Upgrade all metaservers, and run the command again.",
+        )
+    return pool_info(answer)
+
+
+def delete_pool(name: str) -> Operation[None]:
+    yield from feature_call("way to delete a pool", "DeletePool", pb.DeletePoolRequest(name=name))
+
+
+def grow_pool(name: str, copyset_count: int | None, auto_grow: bool | None) -> Operation[PoolInfo]:
+    if copyset_count is not None:
+        check_positive("The number of copysets", copyset_count)
+    request = pb.GrowPoolRequest(name=name, copyset_count=copyset_count, auto_grow=auto_grow)
+    answer = yield from feature_call("pools that grow", "GrowPool", request)
+    return pool_info(answer)
+
+
+def pool_info(message: pb.Pool) -> PoolInfo:
+    return PoolInfo(
+        pool_id=message.id,
+        name=message.name,
+        state=pb.PoolState.Name(message.state).removeprefix("POOL_STATE_").lower(),
+        copyset_count=message.copyset_count,
+        replica_count=message.replica_count,
+        volume_count=message.volume_count,
+        store_ids=tuple(uuid_text(store) for store in message.store_ids),
+        created_at_ms=message.created_at_ms,
+        failure_domain=message.failure_domain,
+        copysets_sharing_server=message.copysets_sharing_server,
+        copysets_sharing_zone=message.copysets_sharing_zone,
+        shared_servers=tuple(message.shared_servers),
+        shared_zones=tuple(message.shared_zones),
+        placement_warning=placement_warning(message),
+        auto_grow=message.auto_grow,
+        copysets_forming=message.copysets_forming,
+        advised_copyset_count=message.advised_copyset_count,
+        disk_class=message.settings.disk_class,
+        quota_bytes=message.settings.quota_bytes,
+        overcommit_percent=message.settings.overcommit_percent,
+        trash_seconds=message.settings.trash_seconds,
+        provisioned_bytes=message.provisioned_bytes,
+        capacity_bytes=message.capacity_bytes,
+        trash_count=message.trash_count,
+        trash_bytes=message.trash_bytes,
+        replicas_misplaced=message.replicas_misplaced,
+        replicas_fewest=message.replicas_fewest or message.replica_count,
+        replicas_most=message.replicas_most or message.replica_count,
+        provisionable_bytes=(
+            message.provisionable_bytes if message.HasField("provisionable_bytes") else None
+        ),
+    )

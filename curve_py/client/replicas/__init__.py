@@ -1,0 +1,1 @@
+"""Copysets, replica moves, and recovery after a loss."""

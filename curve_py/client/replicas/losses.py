@@ -1,0 +1,85 @@
+"""What a step may lose, and the operation that asks the metaservers about it (R21)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+
+from curve_py.client.core.calls import Operation, Rpc
+from curve_py.client.replicas import operations as replica_operations
+from curve_py.errors import ConflictError, UnsupportedError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.records.chunkservers import store_id_bytes
+from curve_py.records.replicas import CopysetInfo
+
+_NAMES_IN_ERROR_MAX = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """The volumes and snapshots that may lose acknowledged writes. Each list has at most 5,000."""
+
+    copyset_count: int  # 0: nothing can be lost
+    volumes: tuple[str, ...] = ()
+    volume_count: int = 0
+    snapshots: tuple[str, ...] = ()
+    snapshot_count: int = 0
+    trashed: tuple[str, ...] = ()  # volumes in the trash
+    shares: tuple[str, ...] = ()  # of `volumes`
+
+    def lines(self, names_max: int | None = None) -> list[str]:
+        """One sentence for each kind of object."""
+        kinds = (
+            ("Volumes", self.volumes[:names_max], self.volume_count),
+            ("Snapshots", self.snapshots[:names_max], self.snapshot_count),
+            ("In the trash", self.trashed[:names_max], len(self.trashed)),
+            ("Shares, whose NFS clients need a restart", self.shares[:names_max], len(self.shares)),
+        )
+        return [
+            f"{kind}: {', '.join(names)}{f' and {count - len(names)} more' * (count > len(names))}."
+            for kind, names, count in kinds
+            if names
+        ]
+
+    def refusal(self, store_ids: Collection[str]) -> ConflictError:
+        """The error for giving up these stores without consent."""
+        ids = sorted(each[:8] for each in store_ids)
+        cause = (
+            f"Chunkserver {', '.join(ids)} may hold the only copy of acknowledged writes in "
+            f"{self.copyset_count} copysets."
+        )
+        command = f"curve chunkserver remove --lost --accept-loss {ids[0]}"
+        return ConflictError(
+            " ".join([cause, *self.lines(_NAMES_IN_ERROR_MAX)]),
+            f"Start the chunkservers that are down. If the data is gone for good, run `{command}`.",
+        )
+
+
+def loss_of(message: pb.Loss) -> Loss:
+    return Loss(
+        message.copyset_count,
+        tuple(message.volumes),
+        message.volume_count,
+        tuple(message.snapshots),
+        message.snapshot_count,
+        tuple(message.trashed),
+        tuple(message.shares),
+    )
+
+
+def assess(store_ids: Collection[str], copyset_ids: Sequence[int]) -> Operation[Loss]:
+    request = pb.AssessLossRequest(
+        store_ids=map(store_id_bytes, store_ids), copyset_ids=copyset_ids
+    )
+    try:
+        return loss_of((yield Rpc("AssessLoss", request)))
+    except UnsupportedError:  # metaservers before version 0.4.0 have no rule of their own
+        copysets = yield from replica_operations.copysets(0)
+        return Loss(len(copyset_ids) + sum(_loses_majority(each, store_ids) for each in copysets))
+
+
+def _loses_majority(copyset: CopysetInfo, store_ids: Collection[str]) -> bool:
+    voters = [each for each in copyset.replicas if each.role != "learner"]
+    others = [each for each in voters if each.store_id not in store_ids]
+    whole = sum(each.state == "up" and each.role in ("leader", "follower") for each in others)
+    return len(others) < len(voters) and 2 * whole <= len(voters)

@@ -1,0 +1,1 @@
+"""File systems that many nodes mount over NFS."""

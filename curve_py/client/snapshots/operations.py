@@ -1,0 +1,142 @@
+"""The operations that manage snapshots and their schedules."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+
+from curve_py.client.backups.operations import KeyFile, check_encryption, metadata_schedule, target
+from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.client.core.calls import Operation, feature_call
+from curve_py.client.core.requests import get_volume
+from curve_py.durations import parse_duration
+from curve_py.errors import InvalidError
+from curve_py.lists import split_list
+from curve_py.proto import snapshot_pb2 as pb
+from curve_py.records.snapshots import ScheduleInfo, SnapshotInfo, snapshot_info
+from curve_py.records.volumes import VolumeInfo, volume_info
+from curve_py.sizes import parse_rate
+
+_call = partial(feature_call, "snapshots")
+
+
+def split_name(name: str) -> tuple[str, str]:
+    """Returns the two parts of VOLUME@NAME. Raises InvalidError."""
+    volume, _, short_name = name.partition("@")
+    if not volume or not short_name or "@" in short_name:
+        raise InvalidError(
+            f"'{name}' is not the name of a snapshot.",
+            f"Write VOLUME@NAME, like {volume or 'data'}@monday.",
+        )
+    return volume, short_name
+
+
+def _checked(name: str) -> str:
+    split_name(name)
+    return name
+
+
+# --- Snapshots ----------------------------------------------------------------------------------
+
+
+def create(
+    names: Sequence[str], group: str, labels: Mapping[str, str] | None
+) -> Operation[list[SnapshotInfo]]:
+    parts = [split_name(name) for name in split_list(names)]
+    if not parts:
+        raise InvalidError("No snapshot is named.", "Write VOLUME@NAME, like data@monday.")
+    request = pb.CreateSnapshotsRequest(
+        snapshots=[pb.NewSnapshot(volume_name=volume, name=name) for volume, name in parts],
+        labels=labels,
+        group=group,
+    )
+    answer = yield from _call("CreateSnapshots", request, FENCE_SECONDS)
+    return [snapshot_info(message) for message in answer.snapshots]
+
+
+def get(name: str, with_space: bool = False) -> Operation[SnapshotInfo]:
+    request = pb.GetSnapshotRequest(name=_checked(name), with_space=with_space)
+    return snapshot_info((yield from _call("GetSnapshot", request)))
+
+
+def delete(name: str, force: bool) -> Operation[None]:
+    request = pb.DeleteSnapshotRequest(name=_checked(name), force=force)
+    yield from _call("DeleteSnapshot", request, FENCE_SECONDS)
+
+
+def rollback(name: str) -> Operation[VolumeInfo]:
+    request = pb.RollbackVolumeRequest(name=_checked(name))
+    return volume_info((yield from _call("RollbackVolume", request, FENCE_SECONDS)))
+
+
+class SnapshotPages:
+    """A position in the list of snapshots, which the metaservers return one page at a time."""
+
+    def __init__(self, volume: str, group: str, with_space: bool) -> None:
+        self.has_more = True
+        volume, _, short_name = volume.partition("@")
+        self._request = partial(
+            pb.ListSnapshotsRequest,
+            volume_name=volume,
+            short_name=short_name,
+            group=group,
+            with_space=with_space,
+        )
+        self._after_id = 0
+
+    def next_page(self) -> Operation[list[SnapshotInfo]]:
+        page = yield from _call("ListSnapshots", self._request(after_id=self._after_id))
+        self.has_more = page.more and bool(page.snapshots)
+        if self.has_more:
+            self._after_id = page.snapshots[-1].id
+        return [snapshot_info(message) for message in page.snapshots]
+
+
+# --- Schedules ----------------------------------------------------------------------------------
+
+
+def schedule(
+    volume: str,
+    every: int | str,
+    keep: int,
+    name: str,
+    backup_to: str,
+    keep_backups: int | None,
+    key_file: KeyFile,
+    rate: int | str,
+    no_backup: bool,
+    no_encryption: bool,
+) -> Operation[tuple[ScheduleInfo, ...]]:
+    if not 1 <= keep < 2**32:
+        raise InvalidError(f"A schedule cannot keep {keep} snapshots.", "Give a number like 24.")
+    if backup_to and no_backup:
+        raise InvalidError("--backup-to and --no-backup exclude each other.", "Give one.")
+    check_encryption(key_file, no_encryption)
+    wanted = pb.SnapshotSchedule(name=name, every_seconds=parse_duration(every), keep=keep)
+    if backup_to:
+        yield from metadata_schedule()  # it fails with metaservers that would ignore the target
+        kept = keep if keep_backups is None else keep_backups
+        wanted.backup.CopyFrom((yield from target(backup_to, key_file, rate, kept)))
+        wanted.backup.keep = keep_backups or 0  # the leader knows how many it has kept so far
+    elif keep_backups is not None or key_file or no_encryption or parse_rate(rate):
+        raise InvalidError(
+            "A key, a rate and a number of backups apply only to a schedule that backs up.",
+            "Add --backup-to URL.",
+        )
+    request = pb.UpdateSchedulesRequest(
+        name=volume, set=[wanted], no_backup=no_backup, no_encryption=no_encryption
+    )
+    return (yield from update_schedules(request))
+
+
+def unschedule(volume: str, names: Sequence[str]) -> Operation[tuple[ScheduleInfo, ...]]:
+    request = pb.UpdateSchedulesRequest(name=volume, remove=split_list(names))
+    return (yield from update_schedules(request))
+
+
+def update_schedules(request: pb.UpdateSchedulesRequest) -> Operation[tuple[ScheduleInfo, ...]]:
+    return volume_info((yield from _call("UpdateSchedules", request))).schedules
+
+
+def schedules(volume: str) -> Operation[tuple[ScheduleInfo, ...]]:
+    return (yield from get_volume(volume)).schedules

@@ -1,0 +1,1 @@
+"""The cluster's state, health and I/O rates."""

@@ -1,0 +1,1 @@
+"""The tasks that back up and load volumes."""

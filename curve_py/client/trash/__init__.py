@@ -1,0 +1,1 @@
+"""Deleted volumes that can still be restored."""

@@ -1,0 +1,1 @@
+"""The creation, inspection, change and deletion of volumes."""

@@ -1,0 +1,1 @@
+"""Runs transfers, in a worker or in a client that imports a local file."""

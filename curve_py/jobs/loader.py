@@ -1,0 +1,235 @@
+"""The job that loads a source into the base of a volume (decision 0025).
+
+The job's thread copies the source from start to end and leaves out zeros. Other threads fetch the
+windows for which clients wait. Both write only the base, and always the same content, so they need
+no order among themselves or with the volume's users.
+
+Invariants: all data below the reported `loaded_bytes` is in the base. A failure gives the volume's
+users I/O errors, so a load fails only on proof that its source is gone, has changed or is corrupt.
+Only a local load, for which a person waits, fails for other reasons too.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from itertools import chain
+
+from curve_py.backup.blocks import WINDOW_BYTES, Range, block_runs
+from curve_py.backup.parallel import in_order
+from curve_py.backup.patience import PROOFS
+from curve_py.client import Cluster, Volume
+from curve_py.client.core.full_pool import pool_number
+from curve_py.errors import CurveError, ErrorKind, FencedError, NoSpaceError, UnavailableError
+from curve_py.jobs.job import Job
+from curve_py.jobs.stalls import Turns
+from curve_py.proto import transfer_pb2 as pb
+from curve_py.sources.source import Source
+from curve_py.types import BLOCK_BYTES
+
+_BACKGROUND_THREADS = 3
+_DEMAND_THREADS = 8
+_READ_AHEAD_WINDOWS = 4
+_QUEUED_WINDOWS_MAX = 256
+_REMEMBERED_WINDOWS_MAX = 65536
+_GIVE_WAY_SECONDS = 0.5
+_SMALL_BYTES = 64 * WINDOW_BYTES
+STEPS_MAX = 8  # of all loads of a process, which bounds its memory
+
+
+class LoadJob(Job):
+    def __init__(
+        self,
+        cluster: Cluster,
+        assignment: pb.TransferAssignment,
+        turns: Turns,
+        open_local: Callable[[], Source] | None = None,
+    ) -> None:
+        super().__init__(cluster, assignment)
+        self.passing |= {ErrorKind.CLOSED}  # a fetch may still use what `_detach` has closed
+        if not assignment.source.local:
+            self.passing = frozenset(ErrorKind) - PROOFS
+        self._turns, self._open_local = turns, open_local
+        self._source_need, self._pool_need = assignment.source.url, ""
+        self._update(loaded_bytes=assignment.loaded_bytes, done_bytes=assignment.loaded_bytes)
+        self._opening = threading.Lock()
+        self._source: Source | None = None
+        self._base: Volume | None = None
+        self._release_source: Callable[[], None] = lambda: None
+        self._demand_threads = ThreadPoolExecutor(_DEMAND_THREADS)
+        self._demand = threading.Condition()  # guards the next two, which hold offsets of windows
+        self._queued: set[int] = set()
+        self._fetched: set[int] = set()
+
+    # --- On demand ------------------------------------------------------------------------------
+
+    def want(self, offset: int) -> None:
+        """A client waits for the window at this offset. Does not block."""
+        with self._demand:
+            windows = [offset]
+            if offset - WINDOW_BYTES in self._fetched:
+                ahead = range(
+                    offset + WINDOW_BYTES, self._assignment.source.size_bytes, WINDOW_BYTES
+                )
+                windows += [w for w in ahead[:_READ_AHEAD_WINDOWS] if w not in self._fetched]
+            for window in windows:
+                is_full = len(self._queued) >= _QUEUED_WINDOWS_MAX
+                if not (window in self._queued or is_full or self._throttle.stopped.is_set()):
+                    self._queued.add(window)
+                    self._demand_threads.submit(self._fetch, window)
+
+    def _fetch(self, window: int) -> None:
+        """It is not repeated after an error, because the chunkserver asks again."""
+        with self._reporting_errors():
+            self._copy(*self._open(), window, WINDOW_BYTES, is_wanted=True)
+            with self._demand:
+                if len(self._fetched) >= _REMEMBERED_WINDOWS_MAX:
+                    self._fetched.clear()
+                self._fetched.add(window)
+            self._advance()
+        with self._demand:
+            self._queued.remove(window)
+            self._demand.notify_all()
+
+    # --- In the background ----------------------------------------------------------------------
+
+    def _attempt(self) -> None:
+        source, base = self._open()
+        size_bytes = source.size_bytes
+        self._update(size_bytes=size_bytes)
+        if size_bytes > _SMALL_BYTES and not self._assignment.source.local:
+            self._throttle.stopped.wait(_GIVE_WAY_SECONDS)  # to the attach and the first reads
+        steps = self._steps(self._watched(source.data_ranges(self.report().loaded_bytes)))
+        if self.report().error and (first := next(steps, None)):
+            # Without a turn, since a source that is still away may take long to say so.
+            with self._watch.waiting_for(self._source_need):
+                source.read(first[0], min(BLOCK_BYTES, size_bytes - first[0]))
+            steps = chain([first], steps)
+        try:
+            for end in in_order(partial(self._step, source, base), steps, _BACKGROUND_THREADS):
+                self._advance(loaded_bytes=min(end, size_bytes), done_bytes=min(end, size_bytes))
+        except FencedError:
+            self._detach()
+            raise
+        self._throttle.admit()
+        self._advance(done_bytes=size_bytes)
+        self._detach()
+
+    def _watched(self, ranges: Iterator[Range]) -> Iterator[Range]:
+        while True:
+            with self._watch.waiting_for(self._source_need):
+                found = next(ranges, None)
+            if found is None:
+                return
+            yield found
+
+    def _steps(self, ranges: Iterable[Range]) -> Iterator[Range]:
+        """Runs of the windows that the ranges touch."""
+        start = end = 0
+        for offset, size in ranges:
+            for window in range(
+                max(end, offset - offset % WINDOW_BYTES), offset + size, WINDOW_BYTES
+            ):
+                if window in self._fetched:
+                    continue
+                if window > end or end - start >= self._throttle.step_bytes:
+                    if start < end:
+                        yield start, end - start
+                    start = window
+                end = window + WINDOW_BYTES
+        if start < end:
+            yield start, end - start
+
+    def _step(self, source: Source, base: Volume, step: Range) -> int:
+        offset, size = step
+        self._throttle.admit(size)
+        with self._demand:
+            self._demand.wait_for(lambda: not self._queued, _GIVE_WAY_SECONDS)
+        self.room.check()
+        with self._turns.take(self._watch, (self._source_need, self._pool_need), self._throttle):
+            self._copy(source, base, offset, size, is_wanted=False)
+        return offset + size
+
+    # --- Both ends ------------------------------------------------------------------------------
+
+    def _copy(
+        self, source: Source, base: Volume, offset: int, size: int, *, is_wanted: bool
+    ) -> None:
+        """Only a client that waits needs zeros written. The rest becomes zeros at the end."""
+        inside = min(size, source.size_bytes - offset)
+        with self._watch.waiting_for(self._source_need):
+            data = source.read(offset, inside) if inside > 0 else b""
+        for start, run, is_zero in block_runs(
+            data if len(data) == size else data.ljust(size, b"\0")
+        ):
+            done = len(run) if is_zero and not is_wanted else 0
+            while done < len(run):
+                count = len(run) if is_wanted else self.room.admit(len(run) - done)
+                with self._watch.waiting_for(self._pool_need), self._as_passing():
+                    if is_zero:
+                        base.write_zeroes(offset + start, count)
+                    else:
+                        base.write(offset + start + done, run[done : done + count])
+                done += count
+
+    @contextlib.contextmanager
+    def _as_passing(self) -> Iterator[None]:
+        """An error of the cluster proves nothing about the source. Users do not know the base."""
+        try:
+            yield
+        except NoSpaceError as error:
+            message = error.message.replace(self._assignment.base_name, self._transfer.name)
+            raise NoSpaceError(message, "Free space in the pool, or add chunkservers.") from None
+        except CurveError as error:
+            if error.kind not in PROOFS:
+                raise
+            raise UnavailableError(error.message, error.remedy) from None
+
+    def _open(self) -> tuple[Source, Volume]:
+        assignment = self._assignment
+        with self._opening:
+            self._throttle.admit()
+            if self._source is None:
+                with self._watch.waiting_for(self._source_need):
+                    self._source = self._open_source(assignment.source)
+            if self._base is None:
+                volumes = self._cluster.volumes()
+                with self._as_passing():
+                    self._base = volumes.open(assignment.base_name, holder=assignment.holder)
+                self._pool_need = f"pool {pool_number(self._base.attachment)}"
+            return self._source, self._base
+
+    def _open_source(self, source: pb.LoadSource) -> Source:
+        """Each kind is imported when it is needed, because a client waits for its first read."""
+        if self._open_local:
+            return self._open_local()
+        if source.format == "backup":
+            from curve_py.sources.backup import BackupSource
+
+            backup = BackupSource(source, self._transfer, self._cluster.client.call)
+            self._release_source = backup.release
+            return backup
+        if source.format == "snapshot":
+            from curve_py.worker.snapshot_source import SnapshotSource
+
+            return SnapshotSource(self._cluster, int(source.version), self._assignment.holder)
+        from curve_py.sources.images import open_image
+
+        return open_image(source)
+
+    def _detach(self) -> None:
+        with self._opening, contextlib.ExitStack() as stack:
+            for end in (self._source, self._base):
+                if end is not None:
+                    stack.callback(end.close)
+            self._source = self._base = None
+
+    def _close(self) -> None:
+        with self._demand:
+            self._demand_threads.shutdown(wait=False, cancel_futures=True)
+        if self._is_cancelled:
+            self._release_source()
+        self._detach()

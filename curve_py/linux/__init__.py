@@ -1,0 +1,1 @@
+"""Interfaces of a Linux host: block devices, their drivers, and administration programs."""

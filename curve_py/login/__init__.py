@@ -1,0 +1,1 @@
+"""How a service obtains its key and keeps it valid."""

@@ -1,0 +1,87 @@
+"""What the cluster says about snapshots and their schedules, as plain values.
+
+Owns: the translation from protocol messages. Pure functions, any thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from curve_py.proto import snapshot_pb2 as pb
+from curve_py.records.transfers import BackupPlan, backup_plan
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotInfo:
+    snapshot_id: int
+    name: str  # VOLUME@NAME
+    volume_id: int
+    volume_deleted: bool  # a snapshot outlives its volume
+    uuid: str
+    pool: str
+    size_bytes: int  # of the volume when the snapshot was taken
+    created_at_ms: int
+    labels: Mapping[str, str]
+    group: str  # the same for snapshots that were taken together; "": it is in no group
+    schedule: str  # that took it and will delete it; "": it was taken by hand
+    of_share: bool
+    clone_count: int  # clones that are not flattened
+    attachment_count: int
+    damaged: bool  # a forced reconfiguration lost a part of it, so it can only be deleted
+    # On one replica, by deleting it. None: it was not asked for, or a copyset did not answer.
+    freed_bytes: int | None
+
+    @property
+    def volume(self) -> str:
+        """The name that the volume had."""
+        return self.name.partition("@")[0]
+
+
+@dataclass(frozen=True, slots=True)
+class ScheduleInfo:
+    """Takes a snapshot of a volume at an interval, and deletes the oldest that it has taken."""
+
+    name: str
+    every_seconds: int
+    keep: int
+    next_at_ms: int
+    failure: str  # why the last attempt failed; "": it did not
+    backup: BackupPlan | None = None
+
+
+def is_snapshot_name(name: str) -> bool:
+    """Whether the name has the form VOLUME@NAME. No volume's name has an "@"."""
+    return "@" in name
+
+
+def snapshot_info(message: pb.Snapshot) -> SnapshotInfo:
+    return SnapshotInfo(
+        snapshot_id=message.id,
+        name=message.name,
+        volume_id=message.volume_id,
+        volume_deleted=message.volume_deleted,
+        uuid=message.uuid,
+        pool=message.pool_name,
+        size_bytes=message.size_bytes,
+        created_at_ms=message.created_at_ms,
+        labels=dict(message.labels),
+        group=message.group,
+        schedule=message.schedule,
+        of_share=message.of_share,
+        clone_count=message.clone_count,
+        attachment_count=message.attachment_count,
+        damaged=message.damaged,
+        freed_bytes=message.freed_bytes if message.HasField("freed_bytes") else None,
+    )
+
+
+def schedule_info(message: pb.SnapshotSchedule) -> ScheduleInfo:
+    return ScheduleInfo(
+        message.name,
+        message.every_seconds,
+        message.keep,
+        message.next_at_ms,
+        message.failure,
+        backup_plan(message.backup, message.every_seconds, message.backed_up_at_ms, message.keep),
+    )

@@ -1,0 +1,173 @@
+"""Volumes, their attachments and their space."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from curve_py.errors import InvalidError
+from curve_py.proto import meta_pb2 as pb
+from curve_py.proto import qos_pb2
+from curve_py.qos import NO_LIMITS, QosLimits
+from curve_py.records.snapshots import ScheduleInfo, is_snapshot_name, schedule_info
+from curve_py.types import SECTOR_BYTES, uuid_text
+
+
+class AttachMode(StrEnum):
+    """What an attachment allows beside itself (R12)."""
+
+    EXCLUSIVE = "exclusive"
+    SHARED = "shared"
+    READ_ONLY = "read_only"
+
+
+MODE_TO_PROTO = {
+    AttachMode.EXCLUSIVE: pb.ATTACH_MODE_EXCLUSIVE,
+    AttachMode.SHARED: pb.ATTACH_MODE_SHARED,
+    AttachMode.READ_ONLY: pb.ATTACH_MODE_READ_ONLY,
+}
+
+
+def attach_mode(given: AttachMode | str, name: str = "") -> AttachMode:
+    """The mode in which `name` is attached; a snapshot is always read-only. Raises InvalidError."""
+    try:
+        mode = AttachMode(given)
+    except ValueError:
+        raise InvalidError(
+            f"'{given}' is no way to open a volume.", f"There are: {', '.join(AttachMode)}."
+        ) from None
+    return AttachMode.READ_ONLY if is_snapshot_name(name) else mode
+
+
+_MODE_FROM_PROTO = {number: mode for mode, number in MODE_TO_PROTO.items()}
+_CONTENTS = {
+    pb.VOLUME_CONTENT_NEW: "new",
+    pb.VOLUME_CONTENT_RAW: "raw",
+    pb.VOLUME_CONTENT_EXT4: "ext4",
+    pb.VOLUME_CONTENT_XFS: "xfs",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class AttachmentInfo:
+    attachment_id: int
+    epoch: int
+    mode: AttachMode
+    active: bool  # False while its fence is not applied everywhere
+    holder: str
+    attached_at_ms: int
+    node_id: str = ""  # of the node whose agent it is
+
+
+@dataclass(frozen=True, slots=True)
+class PublicationInfo:
+    """The permission of a node to attach."""
+
+    node_id: str
+    mode: AttachMode
+    single_node: bool
+    published_at_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeInfo:
+    volume_id: int
+    name: str
+    pool: str
+    size_bytes: int
+    stripe_unit_bytes: int
+    stripe_count: int
+    region_chunks: int
+    created_at_ms: int
+    attachments: tuple[AttachmentInfo, ...]
+    uuid: str = ""
+    labels: Mapping[str, str] = field(default_factory=dict)
+    content: str = "unknown"  # new, raw, ext4, xfs; unknown: somebody may have written to it
+    publications: tuple[PublicationInfo, ...] = ()
+    is_share: bool = False
+    is_exported: bool = False  # on NVMe/TCP gateways
+    is_snapshot: bool = False
+    source: str = ""  # what it was cloned from, which may be deleted; "": no clone, or flattened
+    flattening: bool = False
+    snapshot_count: int = 0
+    schedules: tuple[ScheduleInfo, ...] = ()
+    load_id: int = 0  # not 0: this task has yet to load a part of its content
+    qos: QosLimits = NO_LIMITS
+    sector_bytes: int = SECTOR_BYTES  # of its devices
+    mirror: str = ""  # that it is in
+    is_standby: bool = False  # only that mirror may use it
+
+
+@dataclass(frozen=True, slots=True)
+class StoreSpace:
+    store_id: str
+    allocated_bytes: int | None  # None: the chunkserver did not answer
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeUsage:
+    size_bytes: int
+    allocated_bytes: int  # on all stores that answered, replicas counted
+    stores: tuple[StoreSpace, ...]
+
+
+def qos_limits(message: qos_pb2.QosLimits) -> QosLimits:
+    return QosLimits(**{limit.name: value for limit, value in message.ListFields()})
+
+
+def volume_info(message: pb.Volume) -> VolumeInfo:
+    return VolumeInfo(
+        message.id,
+        message.name,
+        message.pool_name,
+        message.size_bytes,
+        message.stripe_unit_bytes,
+        message.stripe_count,
+        message.region_chunks,
+        message.created_at_ms,
+        tuple(
+            AttachmentInfo(
+                attachment.id,
+                attachment.epoch,
+                _MODE_FROM_PROTO[attachment.mode],
+                attachment.state == pb.ATTACH_STATE_ACTIVE,
+                attachment.holder,
+                attachment.attached_at_ms,
+                attachment.node_id,
+            )
+            for attachment in message.attachments
+        ),
+        message.uuid,
+        dict(message.labels),
+        _CONTENTS.get(message.content, "unknown"),
+        tuple(
+            PublicationInfo(
+                publication.node_id,
+                _MODE_FROM_PROTO[publication.mode],
+                publication.single_node,
+                publication.published_at_ms,
+            )
+            for publication in message.publications
+        ),
+        message.is_share,
+        message.is_exported,
+        message.is_snapshot,
+        message.source_name,
+        message.flattening,
+        message.snapshot_count,
+        tuple(map(schedule_info, message.schedules)),
+        message.load_id,
+        qos=qos_limits(message.qos),
+        sector_bytes=message.sector_bytes or SECTOR_BYTES,
+        mirror=message.mirror,
+        is_standby=message.is_standby,
+    )
+
+
+def volume_usage(message: pb.VolumeUsage) -> VolumeUsage:
+    stores = tuple(
+        StoreSpace(uuid_text(store.store_id), None if store.unreachable else store.allocated_bytes)
+        for store in message.stores
+    )
+    return VolumeUsage(message.size_bytes, message.allocated_bytes, stores)
