@@ -37,6 +37,13 @@ def pytest_configure(config):
         subprocess.run(["mount", "--make-rslave", "/"], check=True)
 
 
+def pytest_itemcollected(item):
+    """Marks what the short run of tools/test leaves out."""
+    is_short = item.nodeid.startswith(("tests/unit/", "tests/basic/"))
+    if not is_short or any(name.startswith(("minio", "seaweed")) for name in item.fixturenames):
+        item.add_marker(pytest.mark.system)
+
+
 def pytest_sessionstart():
     from harness.programs import forking
 

@@ -140,9 +140,10 @@ install_package() {
 }
 
 # build_native [DIRECTORY [CMAKE OPTION...]]: configures and builds everything native, tests
-# included, or only the target that CURVE_TARGET names. Two calls for one directory take turns.
+# included, or only the targets that CURVE_TARGET names. Two calls for one directory take turns.
 build_native() {
-  local directory=${1:-$CURVE_BUILD}
+  local directory=${1:-$CURVE_BUILD} targets
+  read -ra targets <<<"${CURVE_TARGET:-all}"
   [ $# -eq 0 ] || shift
   mkdir -p "$directory"
   {
@@ -151,7 +152,7 @@ build_native() {
       cat "$directory/configure.log" >&2
       return 1
     }
-    cmake --build "$directory" --target "${CURVE_TARGET:-all}" -j "$CURVE_JOBS" -- --quiet
+    cmake --build "$directory" --target "${targets[@]}" -j "$CURVE_JOBS" -- --quiet
   } 9>"$directory/.lock"
 }
 
@@ -162,7 +163,8 @@ _conda_install() {
   command -v micromamba >/dev/null ||
     die "$1 comes from conda-forge, which needs micromamba in PATH; see docs/development.md"
   rm -rf "$prefix"
-  micromamba create --yes --quiet --override-channels --channel=conda-forge --prefix "$prefix" "$2"
+  flock "$CURVE_BUILD/bin" micromamba create --yes --quiet --override-channels \
+    --channel=conda-forge --prefix "$prefix" "$2"
   ln -sfr "$prefix/bin/$1" "$CURVE_BUILD/bin/$1"
 }
 install_conda_program() {
@@ -223,19 +225,9 @@ install_helm() {
   fi
 }
 
-# The S3 server of the tests. Without micromamba it is compiled, like Helm.
-install_minio() {
-  if command -v micromamba >/dev/null; then
-    install_conda_program minio minio-server=2025.01.20
-  else
-    install_go_program github.com/minio/minio@RELEASE.2025-01-20T14-49-07Z
-  fi
-}
-
-# A second S3 server. Only conda-forge has it; without micromamba, its tests are skipped.
-install_seaweedfs() {
-  if command -v micromamba >/dev/null; then install_conda_program weed seaweedfs=4.18; fi
-}
+# The S3 servers of the tests.
+install_minio() { install_conda_program minio minio-server=2025.01.20; }
+install_seaweedfs() { install_conda_program weed seaweedfs=4.18; }
 
 # _private_apt DIRECTORY: empties the directory, and fetches package lists into it for `_apt`. The
 # machine's package lists may be missing or stale, and only root can update them.

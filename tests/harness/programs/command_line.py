@@ -27,7 +27,7 @@ def run_curve(*arguments, variables=None, prefix=(), seconds=150.0):
     """Returns what `subprocess.run` would. `variables` are added to the environment.
 
     The standard streams and the environment belong to the whole process, so a command from another
-    thread gets a process of its own. So does one with a `prefix`, which is a command to run it with.
+    thread gets a process of its own. So does one with a `prefix`, which is a program that runs it.
     """
     words = [str(each) for each in arguments]
     variables = {key: str(value) for key, value in (variables or {}).items()}
