@@ -179,7 +179,6 @@ def test_file_systems(cluster: RunningCluster, node: Node, volume: str, kind: st
     assert node.agent.detach(volume_name=volume)
 
 
-@pytest.mark.long
 def test_an_agent_is_killed_again_and_again_and_no_request_fails(node: Node, volume: str) -> None:
     """R12, R13: each successor has a new epoch and goes on where the last one was killed."""
     device = node.agent.attach(volume_name=volume)
@@ -221,7 +220,6 @@ def io_thread_times(node: Node) -> Counter[str]:
     return times
 
 
-@pytest.mark.long
 def test_volumes_are_spread_over_threads(
     cluster: RunningCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -468,7 +466,6 @@ def test_shared_and_read_only_devices(cluster: RunningCluster, node: Node, volum
 
 
 @pytest.mark.parametrize(("role", "count"), [("metaserver", 3), ("chunkserver", 2)])
-@pytest.mark.long
 def test_a_device_that_waits_for_the_cluster_goes_by_force_and_stays_away(
     cluster: RunningCluster, node: Node, volume: str, role: str, count: int
 ) -> None:
@@ -597,7 +594,6 @@ def test_a_killed_agent_ends_although_its_exit_unmounts_its_own_volume(cluster, 
         node.holder.wait()
 
 
-@pytest.mark.long
 def test_an_agent_that_is_to_end_waits_for_devices_that_are_open(
     cluster: RunningCluster, volume: str
 ) -> None:

@@ -137,7 +137,6 @@ def released(module_directory: pytest.TempPathFactory) -> list[str]:
     return prefix
 
 
-@pytest.mark.long
 def test_a_rolling_update_and_its_rollback(node: PodNode, workload: Workload) -> None:
     old = node.agent("old").wait_ready()
     workload.start()

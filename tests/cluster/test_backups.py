@@ -91,7 +91,6 @@ def kill_worker(client, task_id):
     return worker
 
 
-@pytest.mark.long
 def test_a_chain_under_writes_and_discards(client, model, url, tmp_path):
     names = [filled(model, "chain", 12 * MIB + 4 * KIB)]
     assert back_up(client, names[0], url).base == ""
@@ -230,7 +229,6 @@ def test_wrong_credentials_and_places(cluster, client, model, minio, url, monkey
     assert "backup_failed" not in findings(client)
 
 
-@pytest.mark.long
 def test_listings_of_more_than_1000_objects(client, model, url):
     back_up(client, filled(model, "many", MIB), url)
     model.snapshot("many@b")
@@ -312,7 +310,6 @@ def test_a_corrupt_backup_gives_errors_until_it_is_repaired(client, model, url):
     model.verify("victim")
 
 
-@pytest.mark.long
 async def test_schedules_on_a_dedicated_worker(cluster, client, model, minio, url, tmp_path):
     directory, key = f"file://{tmp_path}/backups", str(tmp_path / "key")
     secret = ClusterDirectory(cluster.directory).secret_file

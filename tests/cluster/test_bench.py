@@ -98,7 +98,6 @@ def test_a_tiny_suite(cluster: RunningCluster, tmp_path: Path) -> None:
 
 @needs_fio
 @pytest.mark.usefixtures("programs")
-@pytest.mark.long
 def test_a_restart_is_measured(cluster: RunningCluster, tmp_path: Path) -> None:
     """So small a volume fills no log: it is killed when the writes end."""
     report = tmp_path / "a.json"

@@ -103,7 +103,6 @@ def writing(client, name):
             writer.result()
 
 
-@pytest.mark.long
 def test_capacity_and_live_io_are_shown(page, client):
     client.volumes().create("busy", GIB)
     status = client.status()

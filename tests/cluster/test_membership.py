@@ -231,7 +231,6 @@ def stores(tmp_path: Path) -> Iterator[Stores]:
         made.close()
 
 
-@pytest.mark.long
 def test_a_replica_is_replaced_under_load(stores: Stores) -> None:
     load = Load(stores)
     try:

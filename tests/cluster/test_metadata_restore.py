@@ -406,7 +406,6 @@ def test_an_old_keyring_cannot_undo_a_security_setting(site, tmp_path):
     assert site.restore()["keys_restored"] == {"keys"}
 
 
-@pytest.mark.long
 def test_a_second_bootstrap_cannot_harm_a_chunkserver_that_starts_late(site):
     site.up("--metaservers", "1", "--chunkservers", "1")
     content = b"kept" * KIB

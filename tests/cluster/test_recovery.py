@@ -191,7 +191,6 @@ def test_a_killed_chunkserver_is_replaced_without_an_operator(four: Four) -> Non
     leaders_become_even(four)
 
 
-@pytest.mark.long
 def test_a_drained_chunkserver_is_empty_and_is_filled_when_it_is_undrained(four: Four) -> None:
     with Cluster.connect(four.directory) as cluster, checked_load(cluster, "drained"):
         four.curve("chunkserver", "drain", "chunkserver-1")
@@ -337,7 +336,6 @@ def test_what_has_lost_its_majority_for_good_goes_on_with_what_is_left(
     leaders_become_even(four)
 
 
-@pytest.mark.long
 def test_copysets_leave_a_store_before_it_is_full(uneven: Four) -> None:
     """All that is written goes to copysets of the small store, in all more than it can hold."""
     with Cluster.connect(uneven.directory) as cluster:

@@ -68,7 +68,6 @@ class Growth:
         return self.read() - self.before
 
 
-@pytest.mark.long
 def test_the_map_takes_the_memory_that_is_planned(store):
     assert store.metric("used_bytes") >= TIB
     assert store.metric("memory_used_bytes") < BASE_BYTES + MAP_BYTES_PER_DATA_TIB * 1.1

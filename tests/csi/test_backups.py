@@ -65,7 +65,6 @@ def with_data(node, name, data):
     return volume_id
 
 
-@pytest.mark.long
 def test_a_new_cluster_restores_a_claim_from_the_bucket(cluster, node, make_node, s3):
     url, key, aws = s3.url(f"{s3.new_bucket()}/k8s"), new_key(), s3.environment
     data = os.urandom(4 * MIB)

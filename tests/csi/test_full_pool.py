@@ -96,7 +96,6 @@ def health_codes(cluster: RunningCluster) -> set[str]:
         return {finding.code for finding in connection.health().findings}
 
 
-@pytest.mark.long
 def test_an_xfs_that_filled_the_pool_can_be_mounted_and_emptied(
     small: RunningCluster, make_node: Callable[..., CsiNode]
 ) -> None:

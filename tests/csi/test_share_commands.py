@@ -84,7 +84,6 @@ def test_a_machine_that_cannot_serve_is_told_so_before_anything_is_created(runni
     assert sorted(running.directory.glob("etc/*")) == configs
 
 
-@pytest.mark.long
 def test_the_life_of_a_share(running):
     created = running.say("share create data 300MiB")
     assert "Started a share server on this machine." in created

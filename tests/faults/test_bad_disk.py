@@ -87,7 +87,6 @@ def bad(made: Bad) -> Iterator[Bad]:
     made.heal()
 
 
-@pytest.mark.long
 def test_a_slow_disk_is_waited_for_by_nobody_for_ever(bad: Bad) -> None:
     with checked_load(bad.servers, "slow") as loads:
         more(loads, 100)
@@ -98,7 +97,6 @@ def test_a_slow_disk_is_waited_for_by_nobody_for_ever(bad: Bad) -> None:
     bad.servers.all_run()
 
 
-@pytest.mark.long
 def test_what_was_not_synced_is_lost_and_nothing_else(bad: Bad) -> None:
     """Power cuts of one disk; then its machine is one of the two that answer."""
     servers, other = bad.servers, bad.servers.description.chunkservers[0].name

@@ -103,7 +103,6 @@ def serve_once(config: str, log: Path, *flags: str) -> None:
         process.wait()
 
 
-@pytest.mark.long
 def test_a_chunkserver_on_devices_in_a_cluster(tmp_path: Path, device: MakeDevice) -> None:
     """Formatted to the devices' sizes, killed under load, started again; nobody else gets in."""
     wal, data = device("wal", WAL_BYTES), device("data", DATA_BYTES)

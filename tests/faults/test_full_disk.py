@@ -57,7 +57,6 @@ def make_disk(tmp_path: Path) -> Iterator[MakeDisk]:
         disk.close()
 
 
-@pytest.mark.long
 def test_a_cluster_whose_file_system_is_full(tmp_path: Path, make_disk: MakeDisk) -> None:
     """It writes, makes volumes and starts again; clients write where nothing was before."""
     servers = RunningCluster(tmp_path / "cluster", "192MiB")

@@ -62,7 +62,6 @@ async def store_status(address: str, secret: bytes) -> chunkserver_pb2.StoreStat
         await channel.close()
 
 
-@pytest.mark.long
 async def test_attach_through_kills_and_restarts(servers: Any, chunkservers: Any) -> None:
     await make_pool(servers)
     volume = await create(servers, "a")

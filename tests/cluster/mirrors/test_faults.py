@@ -79,7 +79,6 @@ def test_a_paused_worker_cannot_write_its_round_over_a_newer_one(sites, url):
     "kind",
     ["pack", "round", *(pytest.param(k, marks=pytest.mark.long) for k in ("index", "manifest"))],
 )
-@pytest.mark.long
 def test_a_lost_object_is_healed_by_a_full_round(sites, url, kind):
     a, b = sites
     set_up(a, b, url, {"v": "4MiB"})
@@ -122,7 +121,6 @@ def test_the_primary_keeps_few_rounds_for_a_standby_that_is_away(sites, url):
     assert b.read("v") == content
 
 
-@pytest.mark.long
 def test_a_third_cluster_replaces_a_lost_one(sites, url, tmp_path):
     a, b = sites
     set_up(a, b, url, {"v": "2MiB"})
