@@ -11,6 +11,7 @@ from pathlib import Path
 import httpx
 import pytest
 from harness.cluster import RunningCluster
+from harness.loads.pace import PacedVolume
 from harness.wait import eventually
 
 from chunkserver.disk_class import detect_disk_class
@@ -91,9 +92,11 @@ def checked_load(client, name, pool=""):
     client.volumes().create(name, 512 * MIB, stripe_count=32, pool=pool)
     ledger = Ledger([slot * 8 * MIB for slot in range(64)])
     with client.volumes().open(name) as volume:
-        writer, reader = Writer(volume, ledger, 1), Reader(volume, ledger, 2)
+        paced = PacedVolume(volume)
+        writer, reader = Writer(paced, ledger, 1), Reader(paced, ledger, 2)
 
         def await_writes():
+            paced.hurry(1000)
             count = len(writer.latencies.samples)
             eventually(lambda: len(writer.latencies.samples) > count + 200)
 

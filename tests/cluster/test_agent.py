@@ -138,7 +138,7 @@ def test_file_systems(cluster: RunningCluster, node: Node, volume: str, kind: st
     shell(f"mkfs.{kind} -q {device}")
     point = node.mount(device)
     shell(f"dd if=/dev/urandom of={point}/a bs=1M count=40 conv=fsync status=none")
-    checksum = shell(f"echo 3 >/proc/sys/vm/drop_caches; sha256sum <{point}/a")
+    checksum = shell(f"dd if={point}/a bs=1M iflag=direct | sha256sum")
     with pytest.raises(ConflictError):
         node.agent.detach(volume_name=volume)  # it is mounted
     # Grows while it is mounted.
@@ -184,24 +184,27 @@ def test_an_agent_is_killed_again_and_again_and_no_request_fails(node: Node, vol
     device = node.agent.attach(volume_name=volume)
     shell(f"mkfs.ext4 -q {device.device}")
     point = node.mount(device.device)
-    job = [
-        fio(), "--name=job", f"--filename={point}/file", "--rw=randwrite",
-        "--bsrange=4k-128k", "--ioengine=psync", "--direct=1", "--numjobs=4", "--size=16M",
-        "--offset_increment=16M", "--io_size=200M", "--verify=crc32c", "--verify_backlog=64",
-        "--verify_fatal=1", "--verify_state_save=0", "--runtime=60",
-    ]  # fmt: skip
-    load = subprocess.Popen(job, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    try:
-        kills = 0
-        while kills < 5:
-            node.kill_worker()
-            kills += 1
-            assert load.poll() is None or kills > 2, load.communicate()[0]
-        said = load.communicate(timeout=120)[0]
-        assert load.returncode == 0, said
-    finally:
-        load.kill()
-        load.wait()
+    job = (
+        f"{fio()} --name=job --filename={point}/file --rw=randwrite --bsrange=4k-128k --direct=1 "
+        "--ioengine=psync --numjobs=4 --size=8M --offset_increment=8M --randrepeat=0 "
+        "--verify=crc32c --verify_backlog=64 --verify_fatal=1 --verify_state_save=0"
+    )
+    in_flight = Path("/sys/block", Path(device.device).name, "inflight")
+    enough, kills = threading.Event(), 5
+
+    def write_and_verify() -> None:
+        while not enough.is_set():
+            shell(job)
+
+    with ThreadPoolExecutor(1) as thread:
+        load = thread.submit(write_and_verify)
+        try:
+            for _ in range(kills):
+                eventually(lambda: load.done() or in_flight.read_text().split() != ["0", "0"])
+                node.kill_worker()
+        finally:
+            enough.set()
+        load.result()
     (now,) = node.agent.list().devices
     assert now.device == device.device
     assert now.epoch >= device.epoch + kills
@@ -341,8 +344,8 @@ def test_a_device_whose_record_cannot_be_read_is_left_as_it_is(
     finally:
         record.write_text(content)
         node.kill_worker()
-    shell(f"sync -f {point}; echo 3 >/proc/sys/vm/drop_caches")
-    assert shell(f"sha256sum <{point}/a") == checksum
+    shell(f"sync -f {point}")
+    assert shell(f"dd if={point}/a bs=1M iflag=direct | sha256sum") == checksum
     node.unmount(point)
     assert node.agent.detach(volume_name=volume)
 
@@ -407,7 +410,7 @@ def test_two_agents_that_call_their_node_the_same(
     """A cloned machine: each leaves alone what the other has, and ends what it left itself."""
     mine = node.agent.attach(volume_name=volume)
     writes = subprocess.Popen(
-        f"while dd if=/dev/zero of={mine.device} bs=64k count=16 oflag=direct; do :; done",
+        f"while dd if=/dev/zero of={mine.device} bs=64k count=16 oflag=direct; do sleep 0.1; done",
         shell=True,
         stderr=subprocess.DEVNULL,
         start_new_session=True,

@@ -10,6 +10,7 @@ import struct
 import threading
 
 import pytest
+from harness.loads.pace import Pace
 from harness.wait import eventually
 
 from curve_py.client import Volume
@@ -29,6 +30,7 @@ class Writer:
 
     def __init__(self, volume: Volume) -> None:
         self._volume = volume
+        self._pace = Pace()
         self._stop = threading.Event()
         self.failures: list[Exception] = []
         self.acknowledged: dict[int, int] = {}
@@ -42,6 +44,7 @@ class Writer:
         choose = random.Random(thread)
         number = 0
         while not self._stop.is_set():
+            self._pace.pause()
             number += 1
             block = choose.randrange(self.BLOCKS)
             offset = block * 3 * MIB + thread * BLOCK_BYTES
@@ -57,10 +60,12 @@ class Writer:
     def more(self, count: int, seconds: float = 90.0) -> None:
         """Until so many more were acknowledged."""
         target = self.count + count
+        self._pace.hurry(count)
         eventually(
             lambda: self.count >= target or self.failures, "writes stand still", seconds=seconds
         )
         assert not self.failures
+        self._pace.hurry()
 
     def stop_and_check(self) -> None:
         """Every block has what was acknowledged last; I/O waits through failures."""

@@ -13,6 +13,7 @@ from typing import Any
 import grpc
 import pytest
 from harness.cluster import NumberedServers, RunningCluster
+from harness.loads.pace import Pace
 from harness.wait import TEST_SECONDS, eventually
 
 from curve_py.client.core.native import READ, WRITE, start_node
@@ -164,6 +165,7 @@ class Load:
         self._volume = self._node.open_volume(stores.volume_map())
         self._random = random.Random(1)
         self._versions = [0] * self.SLOTS
+        self._pace = Pace()
         self._stop = threading.Event()
         self.done = 0
         self.error: BaseException | None = None
@@ -185,6 +187,7 @@ class Load:
     def _run(self) -> None:
         try:
             while not self._stop.is_set():
+                self._pace.pause()
                 slot = self._random.randrange(self.SLOTS)
                 if self._random.random() < 0.3:
                     self._check(slot)
@@ -198,12 +201,14 @@ class Load:
 
     def more(self, count: int) -> None:
         target = self.done + count
+        self._pace.hurry(count)
 
         def reached() -> bool:
             assert self.error is None, self.error
             return self.done >= target
 
         eventually(reached, f"{count} more I/Os")
+        self._pace.hurry()
 
     def end(self) -> None:
         self._stop.set()

@@ -62,7 +62,7 @@ def test_an_image_goes_there_and_back(uri: str, tmp_path: Path) -> None:
             file.write(os.urandom(3 * MIB))
     client("qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", str(image), uri)
     client("nbdcopy", uri, str(back))
-    assert back.read_bytes()[: 64 * MIB] == image.read_bytes()
+    client("cmp", "-n", str(64 * MIB), str(back), str(image))
 
 
 def test_several_volumes_at_one_address_share_a_process(cluster, uri: str) -> None:  # type: ignore[no-untyped-def]

@@ -20,12 +20,13 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
+from harness.loads.pace import PacedVolume
 from harness.wait import eventually
 
 from curve_py.bench.load import Ledger, Reader, Writer
 from curve_py.cli.main import main
-from curve_py.client import AttachMode, Cluster, Volume
-from curve_py.discovery.directory import ClusterDirectory
+from curve_py.client import AttachMode, Cluster
+from curve_py.client.directory import ClusterDirectory
 from curve_py.errors import FencedError
 from curve_py.rules.placement import CHUNK_BYTES, copyset_index
 
@@ -143,7 +144,7 @@ def chunks_on(cluster: Cluster, name: str, store_ids: set[str]) -> list[int]:
 
 
 @contextlib.contextmanager
-def checked_load(cluster: Cluster, name: str) -> Iterator[tuple[Writer, Volume]]:
+def checked_load(cluster: Cluster, name: str) -> Iterator[PacedVolume]:
     """Writes and reads while the body runs. At its end: no error, nothing stale, nothing lost."""
     cluster.volumes().create(name, VOLUME_BYTES, stripe_count=STRIPES)
     slots = 256
@@ -152,11 +153,12 @@ def checked_load(cluster: Cluster, name: str) -> Iterator[tuple[Writer, Volume]]
     with cluster.volumes().open(name, AttachMode.EXCLUSIVE) as volume:
         for offset, data in pieces(len(name)):
             volume.write(offset, data)
-        writer, reader = Writer(volume, ledger, 1), Reader(volume, ledger, 2)
+        paced = PacedVolume(volume)
+        writer, reader = Writer(paced, ledger, 1), Reader(paced, ledger, 2)
         writer.start()
         reader.start()
         try:
-            yield writer, volume
+            yield paced
         finally:
             writer.end(BOUND_SECONDS)
             reader.end(BOUND_SECONDS)
@@ -172,7 +174,7 @@ def checked_load(cluster: Cluster, name: str) -> Iterator[tuple[Writer, Volume]]
 
 def test_a_killed_chunkserver_is_replaced_without_an_operator(four: Four) -> None:
     """And when it comes back after all, what it has left is taken off it and it is filled anew."""
-    with Cluster.connect(four.directory) as cluster, checked_load(cluster, "killed"):
+    with Cluster.connect(four.directory) as cluster, checked_load(cluster, "killed") as load:
         # A metaserver that has just begun to lead has not heard of everybody yet.
         eventually(
             lambda: four.chunkserver(cluster, "chunkserver-2").replica_count == 48,
@@ -180,6 +182,7 @@ def test_a_killed_chunkserver_is_replaced_without_an_operator(four: Four) -> Non
             explain=cluster.tasks,
         )
         victim = four.chunkserver(cluster, "chunkserver-2")
+        load.hurry()
         four.kill("chunkserver-2")
         eventually(lambda: is_whole(cluster, victim.store_id), "replaced", explain=cluster.tasks)
         tasks = cluster.tasks()

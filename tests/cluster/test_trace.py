@@ -26,7 +26,7 @@ def written(cluster: RunningCluster, name: str) -> Iterator[None]:
 
         def write() -> None:
             number = 0
-            while not enough.is_set():
+            while not enough.wait(0.005):
                 volume.write(number % 200 * 1048576, bytes(8192))
                 number += 1
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import mmap
 import os
 import shutil
 import signal
@@ -148,7 +149,10 @@ def test_a_deleted_volume_is_discarded_on_the_device(tmp_path: Path, device: Mak
     kept, deleted = os.urandom(MIB), os.urandom(MIB)
 
     def sectors_of_deleted() -> int:
-        return (tmp_path / "data.img").read_bytes().count(deleted[:4096])
+        with open(tmp_path / "data.img", "rb") as file:
+            image = mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
+        with image:
+            return sum(image[at : at + 64] == deleted[:64] for at in range(0, len(image), 4096))
 
     servers = RunningCluster(tmp_path / "cluster")
     try:
@@ -163,9 +167,15 @@ def test_a_deleted_volume_is_discarded_on_the_device(tmp_path: Path, device: Mak
                 with volumes.open(volume_name) as volume:
                     for offset in range(0, 64 * MIB, MIB):
                         volume.write(offset, content)
-            eventually(lambda: sectors_of_deleted() == 64, "the data is on the device")
+            eventually(
+                lambda: sectors_of_deleted() == 64, "the data is on the device", pause_seconds=1
+            )
             volumes.delete("deleted", force=True)
-            eventually(lambda: sectors_of_deleted() <= 6, "nine tenths of it are discarded")
+            eventually(
+                lambda: sectors_of_deleted() <= 6,
+                "nine tenths of it are discarded",
+                pause_seconds=1,
+            )
             with volumes.open("kept") as volume:
                 assert all(volume.read(at, MIB) == kept for at in range(0, 64 * MIB, MIB))
     finally:

@@ -187,6 +187,8 @@ def test_a_network_that_flaps(net: Net) -> None:
     choice = random.Random(11)
     with net.load("flaps") as loads:
         for _ in range(FLAPS):
+            for load in loads:
+                load.hurry(2000)
             victim, *rest = choice.sample(net.chunkservers, 3)
             if choice.random() < 0.5:
                 net.networks.cut([victim], net.others(victim))

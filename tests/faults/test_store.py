@@ -16,6 +16,11 @@ from curve_py.local.ports import free_addresses
 from curve_py.service.secret import create_secret
 
 
+def copy_store(source: Path, target: Path) -> None:
+    """Most of a store is unwritten, so the copy is sparse."""
+    subprocess.run(["cp", "-a", "--sparse=always", source, target], check=True)
+
+
 @pytest.fixture
 def stopped(healthy: RunningCluster) -> Iterator[tuple[RunningCluster, str]]:
     """A chunkserver that was stopped in order, and a copy of its files to put back."""
@@ -23,7 +28,7 @@ def stopped(healthy: RunningCluster) -> Iterator[tuple[RunningCluster, str]]:
     healthy.local.processes.stop([name])
     store = healthy.local.directory.data_dir(name)
     saved = store.with_name("saved")
-    shutil.copytree(store, saved)
+    copy_store(store, saved)
     yield healthy, name
     shutil.rmtree(store)
     saved.rename(store)
@@ -105,7 +110,7 @@ def test_a_copy_of_a_store_is_not_served_beside_it(healthy: RunningCluster) -> N
     store = healthy.local.directory.data_dir(name)
     copy, log = store.with_name("copy"), store.with_name("copy.log")
     healthy.local.processes.stop([name])
-    shutil.copytree(store, copy)
+    copy_store(store, copy)
     healthy.start()
     arguments = ["--config", str(healthy.local.directory.config_file(name))]
     for key, address in zip(("data", "admin", "http"), free_addresses(3), strict=True):
@@ -139,7 +144,7 @@ def test_a_store_that_serves_is_not_lost_because_another_process_says_so(
     store = healthy.local.directory.data_dir(name)
     copy = store.with_name("copy")
     healthy.local.processes.stop([name])
-    shutil.copytree(store, copy)
+    copy_store(store, copy)
     healthy.start()
     try:
         assert damage(copy / "data", b"CVROOT01", 64 * MIB)

@@ -56,6 +56,12 @@ class Load:
         assert self._process.stdout is not None
         assert self._process.stdout.readline() == b"attached\n", self._log.read_text()
 
+    def hurry(self, count: int = 0) -> None:
+        """Calls `Pace.hurry` in the client."""
+        assert self._process.poll() is None, self._log.read_text()
+        self._process.stdin.write(b"%d\n" % count)
+        self._process.stdin.flush()
+
     def done(self) -> int:
         return self._history.read_bytes().count(b"\n")
 
@@ -97,12 +103,16 @@ class Load:
 
 
 def more(loads: Sequence[Load], count: int) -> None:
-    """Returns when each has done so many more I/Os."""
+    """Returns when each has done so many more I/Os, and leaves them briefly at full speed."""
     targets = [load.done() + count for load in loads]
+    for load in loads:
+        load.hurry(count)
     eventually(
         lambda: all(load.done() >= target for load, target in zip(loads, targets, strict=True)),
         f"{count} more I/Os of each client",
     )
+    for load in loads:
+        load.hurry()
 
 
 @contextlib.contextmanager

@@ -6,7 +6,7 @@ import json
 import secrets
 import subprocess
 
-import pytest
+from harness.wait import eventually
 
 from curve_py.access.credential import Credential
 from curve_py.discovery.host_layout import Layout
@@ -60,12 +60,15 @@ class Machine:
         return Credential.load(self.layout.secret_file).held()
 
     def wait_for_stores(self, count):
-        for _ in range(100):
-            stores = self.curve("chunkserver", "list")["chunkservers"]
-            stores = [store for store in stores if store["life"] != "removed"]
-            if [store["state"] for store in stores] == ["up"] * count:
-                return stores
-        pytest.fail(str(stores))
+        def stores():
+            listed = self.curve("chunkserver", "list")["chunkservers"]
+            return [store for store in listed if store["life"] != "removed"]
+
+        return eventually(
+            stores,
+            holds=lambda found: [store["state"] for store in found] == ["up"] * count,
+            pause_seconds=0.5,
+        )
 
     def stop(self, *names):
         for process in map(self._running.pop, names or list(self._running)):

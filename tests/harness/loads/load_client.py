@@ -6,7 +6,7 @@ MODE is shared or exclusive. The first SHARED_SLOTS slots are written by every c
 only by their own; all are read, and each once more at the end. Every operation that ended is one
 line of the file HISTORY: kind, slot, value, begin, end (CLOCK_MONOTONIC, ns), error. Ends when
 standard input does, after the last I/O. Prints "attached" once it is. Threads: writers and readers
-at depth 1 each, one client.
+at depth 1 each, one client. Each line of standard input is a number of I/Os to do at full speed.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from typing import TextIO
 from curve_py.client import AttachMode, Cluster, Volume
 from curve_py.errors import CurveError
 from harness.loads.history import SECTOR_BYTES, content, value_of
+from harness.loads.pace import Pace
 
 SHARED_SLOTS, OWN_SLOTS, CLIENTS_MAX = 32, 64, 4
 SLOTS = SHARED_SLOTS + OWN_SLOTS * CLIENTS_MAX
@@ -35,6 +36,7 @@ class Load:
         self._step = volume.size // SLOTS // SECTOR_BYTES * SECTOR_BYTES
         self._lock = threading.Lock()
         self._sequence = 0
+        self.pace = Pace()
         self.ended = threading.Event()
 
     def _record(self, kind: str, slot: int, value: int, begin: int, error: str = "-") -> None:
@@ -47,6 +49,7 @@ class Load:
         choice = random.Random(self._client * 100 + number)
         first = SHARED_SLOTS + self._client * OWN_SLOTS + number * (OWN_SLOTS // WRITERS)
         while not self.ended.is_set():
+            self.pace.pause()
             slot = first + choice.randrange(OWN_SLOTS // WRITERS)
             if choice.random() < 0.4:
                 slot = choice.randrange(SHARED_SLOTS)
@@ -64,6 +67,7 @@ class Load:
     def read(self, number: int) -> None:
         choice = random.Random(self._client * 100 + number + 50)
         while not self.ended.is_set():
+            self.pace.pause()
             slot = choice.randrange(SHARED_SLOTS if choice.random() < 0.5 else SLOTS)
             if not self._read_slot(slot):
                 return
@@ -98,7 +102,8 @@ def main() -> None:
         print("attached", flush=True)
         for thread in threads:
             thread.start()
-        sys.stdin.read()
+        for line in sys.stdin:
+            load.pace.hurry(int(line))
         load.ended.set()
         for thread in threads:
             thread.join()

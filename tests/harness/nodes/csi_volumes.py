@@ -53,7 +53,7 @@ class Writer:
     def _run(self) -> None:
         block = os.urandom(64 * 1024)
         try:
-            while not self._stop.is_set():
+            while not self._stop.wait(0.005 if self.written else 0):
                 with open(self._directory / f"w{self.written % 8}", "wb") as file:
                     file.write(block)
                     os.fsync(file.fileno())
