@@ -30,7 +30,7 @@ def site(module_directory):
     site.repository = site.directory.with_name("backups")
     site.url = f"file://{site.repository}"
     try:
-        site.up("--metaservers", "1", "--chunkservers", "1")
+        site.start(metaservers=1, chunkservers=1)
         with site.connect() as site.client:
             site.model = Model(site.client)
             site.model.create("data", 2 * MIB)

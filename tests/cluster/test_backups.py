@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness.cluster import RunningCluster
 from harness.faulty_proxy import FAULTS, FaultyProxy
+from harness.image_server import write_image
 from harness.models.volume import KIB, MIB, Model
 from harness.wait import eventually
 
@@ -138,7 +139,7 @@ def test_an_encrypted_backup_restores_with_nothing_but_the_bucket(
     assert "is encrypted" in other.run(*command, "--output", str(image)).stderr
     other.curve(*command, "--output", str(image), "--key-file", key)
     try:
-        other.up("--metaservers", "1")
+        other.start(metaservers=1)
         assert other.curve(*command, "new", "--key-file", key, "--wait")["volume"]["load_id"] == 0
         with other.connect() as client, client.volumes().open("new") as volume:
             is_equal = volume.read(0, volume.size) == model.content[name] == image.read_bytes()
@@ -362,28 +363,32 @@ async def test_schedules_on_a_dedicated_worker(cluster, client, model, minio, ur
     assert minio.secret_key.encode() not in b"".join(pieces)
 
 
-def test_a_clone_into_another_pool(tmp_path):
-    cluster = RunningCluster(tmp_path)
-    try:
-        cluster.up("--metaservers", "1")
-        with cluster.connect() as client:
-            client.create_pool("cold", copyset_count=4, replica_count=2)
-            model = Model(client)
-            filled(model, "hot", 20 * MIB)
-            model.scribble("hot")
-            for source, name in (("hot@a", "then"), ("hot", "now")):
-                volume = cluster.curve("volume", "clone", source, name, "--pool", "cold")["volume"]
-                assert volume["pool"] == "cold"
-                model.copy(source, name)
-                model.scribble("hot")
-                model.scribble(name)
-                client.transfers().wait(volume["load_id"])
-            model.delete("hot")
-            model.delete("hot@a")
-            model.verify()
-            assert client.volumes().clone("now", "near", pool="cold").load_id == 0
-            model.copy("now", "near")
-            model.clear()
-            eventually(lambda: client.status().used_bytes == 0)
-    finally:
-        cluster.run("down")
+def test_a_clone_into_another_pool(cluster, client, model):
+    client.create_pool("cold", copyset_count=4, replica_count=2)
+    filled(model, "hot", 20 * MIB)
+    model.scribble("hot")
+    for source, name in (("hot@a", "then"), ("hot", "now")):
+        volume = cluster.curve("volume", "clone", source, name, "--pool", "cold")["volume"]
+        assert volume["pool"] == "cold"
+        model.copy(source, name)
+        model.scribble("hot")
+        model.scribble(name)
+        client.transfers().wait(volume["load_id"])
+    model.delete("hot")
+    model.delete("hot@a")
+    model.verify()
+    assert client.volumes().clone("now", "near", pool="cold").load_id == 0
+    model.copy("now", "near")
+    model.clear()
+    eventually(lambda: client.status().used_bytes == 0)
+
+
+def test_an_imported_volume_no_longer_needs_its_object(cluster, model, minio, bucket, tmp_path):
+    content = write_image(tmp_path / "disk.qcow2", "-c")
+    minio.client.upload_file(tmp_path / "disk.qcow2", bucket, "disk")
+    source = minio.url(f"{bucket}/disk")
+    volume = cluster.curve("volume", "import", "imported", source, "--wait")["volume"]
+    model.content["imported"] = content.ljust(volume["size_bytes"], b"\0")
+    assert not volume["load_id"]
+    minio.client.delete_object(Bucket=bucket, Key="disk")
+    model.verify()

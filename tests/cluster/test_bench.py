@@ -318,3 +318,18 @@ def test_plain_fio_reads_every_suite(tmp_path: Path) -> None:
             check=False,
         )
         assert done.returncode == 0, f"{suite.name}: {done.stderr}"
+
+
+@pytest.mark.long
+def test_limits_are_measured(tmp_path: Path) -> None:
+    options = ("--runs=1", "--seconds=1", "--through=nbd")
+    figures = RunningCluster(tmp_path).curve("bench", "qos", *options)["figures"]
+    assert [each["name"] for each in figures] == [
+        "iops",
+        "bandwidth",
+        "cost",
+        "noisy",
+        "limited",
+        "yield",
+    ]
+    assert all(each["measured"] > 0 < each["baseline"] for each in figures)

@@ -39,7 +39,7 @@ def cluster(module_directory):
     """Has a fourth chunkserver, on which lost replicas can be rebuilt."""
     running = RunningCluster(module_directory("dashboard"))
     try:
-        running.up("--metaservers", "1", "--chunkservers", "4")
+        running.start(metaservers=1, chunkservers=4)
         yield running
     finally:
         for pid in processes_of(running.directory):

@@ -26,7 +26,7 @@ def full():
     running = RunningCluster(Path(tempfile.mkdtemp(prefix="curve-full-")))
     running.store_size = "128MiB"
     try:
-        running.up("--metaservers", "1", "--chunkservers", "1")
+        running.start(metaservers=1, chunkservers=1)
         with running.connect() as cluster:
             for name in ("filler", "data"):
                 cluster.volumes().create(name, "1GiB")

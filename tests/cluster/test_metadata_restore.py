@@ -168,7 +168,7 @@ def test_volumes_come_back_as_they_were_when_the_metaservers_were_lost(site, min
 
 
 def test_backups_and_clones_have_the_data_that_is_newer_than_the_metadata(site, tmp_path):
-    site.up("--metaservers", "1", "--chunkservers", "1")
+    site.start(metaservers=1, chunkservers=1)
     with site.connect() as client:
         volumes, snapshots, end, tail = client.volumes(), client.snapshots(), 20 * KIB, b"t" * MIB
         volumes.create("data", end)
@@ -207,7 +207,7 @@ def test_backups_and_clones_have_the_data_that_is_newer_than_the_metadata(site, 
 
 @pytest.mark.long
 def test_a_second_restore_from_one_backup_repeats_no_id_and_finds_a_skipped_volume(site):
-    site.up("--metaservers", "1")
+    site.start(metaservers=1)
     with site.connect() as client:
         model = Model(client)
         site.back_up()
@@ -230,7 +230,7 @@ def test_a_second_restore_from_one_backup_repeats_no_id_and_finds_a_skipped_volu
 
 @pytest.mark.long
 def test_the_topology_has_changed_and_a_chunkserver_is_down(site):
-    site.up("--metaservers", "1")
+    site.start(metaservers=1)
     with site.connect() as client:
         model = Model(client)
         model.create("old")
@@ -310,7 +310,7 @@ def test_metaservers_restart_and_lose_their_leader_and_chunkservers_have_new_add
 
 @pytest.mark.long
 def test_an_export_and_a_load_go_on_and_a_later_load_never_reads_as_zeros(site, tmp_path):
-    site.up("--metaservers", "1")
+    site.start(metaservers=1)
     image = write_raw(tmp_path / "image.raw", 64)
     with site.connect() as client, ImageServer(tmp_path) as web, contextlib.ExitStack() as stack:
         gateway = Gateway(site, client, "gateway")
@@ -340,7 +340,7 @@ def test_an_export_and_a_load_go_on_and_a_later_load_never_reads_as_zeros(site, 
 
 @pytest.mark.long
 def test_the_copysets_have_lost_their_majority_too(site):
-    site.up("--metaservers", "1")
+    site.start(metaservers=1)
     with site.connect() as client:
         model = Model(client)
         model.create("old")
@@ -407,7 +407,7 @@ def test_an_old_keyring_cannot_undo_a_security_setting(site, tmp_path):
 
 
 def test_a_second_bootstrap_cannot_harm_a_chunkserver_that_starts_late(site):
-    site.up("--metaservers", "1", "--chunkservers", "1")
+    site.start(metaservers=1, chunkservers=1)
     content = b"kept" * KIB
     with site.connect() as client:
         number = client.volumes().create("old", MIB).volume_id

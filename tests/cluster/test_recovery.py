@@ -26,7 +26,7 @@ from harness.wait import eventually
 from curve_py.bench.load import Ledger, Reader, Writer
 from curve_py.cli.main import main
 from curve_py.client import AttachMode, Cluster
-from curve_py.client.directory import ClusterDirectory
+from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import FencedError
 from curve_py.rules.placement import CHUNK_BYTES, copyset_index
 
@@ -51,7 +51,7 @@ class Four(RunningCluster):
 def four() -> Iterator[Four]:
     made = Four(Path(tempfile.mkdtemp(prefix="curve-four-")))
     try:
-        made.up("--chunkservers", "4")
+        made.start(chunkservers=4)
         made.settled()
         yield made
     finally:
@@ -64,7 +64,7 @@ def uneven() -> Iterator[Four]:
     """Three chunkservers and a small one."""
     made = Four(Path(tempfile.mkdtemp(prefix="curve-uneven-")))
     try:
-        made.curve("up", "--chunkservers", "3", "--store-size", "384MiB")
+        made.curve("up", "--metaservers", "1", "--store-size", "384MiB")
         made.curve("up", "--chunkservers", "4", "--store-size", "128MiB")
         made.settled()
         yield made

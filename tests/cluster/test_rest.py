@@ -8,9 +8,7 @@ import json
 import re
 import subprocess
 import sys
-import tempfile
 import time
-from pathlib import Path
 
 import httpx
 import hypothesis
@@ -65,18 +63,13 @@ def refusal_in(answer):
 
 
 @pytest.fixture(scope="module")
-def cluster():
-    """Not the shared one: generated requests create pools, and one test kills metaservers."""
-    with tempfile.TemporaryDirectory(prefix="curve-test-") as directory:
-        running = RunningCluster(Path(directory))
-        try:
-            running.up()
-            running.token = running.run("dashboard", "--token", json=False).stdout.strip()
-            running.metaservers, running.credential = resolve(directory, None, None)
-            running.secret = running.credential.keyring().secret
-            yield running
-        finally:
-            running.run("down")
+def cluster(cluster):
+    """A copy of the folder's fixture that also has the credentials."""
+    running = RunningCluster(cluster.directory)
+    running.token = running.run("dashboard", "--token", json=False).stdout.strip()
+    running.metaservers, running.credential = resolve(running.directory, None, None)
+    running.secret = running.credential.keyring().secret
+    return running
 
 
 @pytest.fixture

@@ -176,7 +176,7 @@ def four():
     """One metaserver and four chunkservers. The last test leaves it without two of them."""
     made = RunningCluster(Path(tempfile.mkdtemp(prefix="curve-layers-")))
     try:
-        made.up("--chunkservers", "4", "--metaservers", "1")
+        made.start(chunkservers=4, metaservers=1)
         yield made
     finally:
         made.run("down")

@@ -23,7 +23,7 @@ def small_cluster(chunkservers):
     running = RunningCluster(Path(tempfile.mkdtemp(prefix="curve-snapshots-")))
     running.store_size = "128MiB"
     try:
-        running.up("--metaservers", "1", "--chunkservers", str(chunkservers))
+        running.start(metaservers=1, chunkservers=chunkservers)
         with running.connect() as client:
             yield running, client
     finally:

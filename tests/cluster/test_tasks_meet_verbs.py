@@ -68,7 +68,7 @@ def running(module_directory):
     site.image = (os.urandom(MIB).ljust(HELD, b"\0") + os.urandom(MIB)).ljust(SIZE, b"\0")
     (files / "disk.raw").write_bytes(site.image)
     try:
-        site.up("--metaservers", "1", "--chunkservers", "2")
+        site.start(metaservers=1, chunkservers=2)
         with site.connect() as site.client, ImageServer(files) as site.web:
             site.volumes, site.snapshots = site.client.volumes(), site.client.snapshots()
             site.client.create_pool("other", replica_count=1, copyset_count=8)

@@ -8,14 +8,13 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
-from harness.nodes.csi import CsiNode, small_cluster
+from harness.nodes.csi import CsiNode
 
 
-@pytest.fixture(scope="session")
-def cluster() -> Iterator[RunningCluster]:
+@pytest.fixture(scope="module")
+def cluster(shared_cluster) -> RunningCluster:
     """One metaserver and three chunkservers; every test leaves them running."""
-    with small_cluster("csi", "2GiB") as running:
-        yield running
+    return shared_cluster.take(metaservers=1, store_size="2GiB")
 
 
 def node_directory() -> Path:

@@ -8,15 +8,10 @@ import pytest
 from harness.cluster import RunningCluster
 
 
-@pytest.fixture(scope="session")
-def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningCluster]:
+@pytest.fixture(scope="module")
+def servers(shared_cluster) -> RunningCluster:
     """Three metaservers and three chunkservers that run; tests may kill them."""
-    made = RunningCluster(tmp_path_factory.mktemp("cluster"))
-    try:
-        made.start()
-        yield made
-    finally:
-        made.remove()
+    return shared_cluster.take()
 
 
 @pytest.fixture

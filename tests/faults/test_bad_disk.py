@@ -61,11 +61,11 @@ def made(module_directory: pytest.TempPathFactory) -> Iterator[Bad]:
     disks: dict[str, BadDisk] = {}
     try:
         servers.local.directory.make()
-        for chunkserver in servers.describe(3, 3).chunkservers:
+        for chunkserver in servers.describe(1, 3).chunkservers:
             name = chunkserver.name
             config = servers.local.directory.config_file(name)
             # A sync is what a checkpoint does: one that may be a minute away is no test of it.
-            options = 'wal_bytes = "64MiB"\noptions = { checkpoint_interval_ms = 5000 }\n'
+            options = "options = { checkpoint_interval_ms = 5000 }\n"
             config.write_text(config.read_text() + options)
             try:
                 disks[name] = BadDisk(servers.local.directory.data_dir(name), folder / name)

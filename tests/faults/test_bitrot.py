@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
-from harness.faults import BOUND_SECONDS, MIB, curve, script
+from harness.faults import BOUND_SECONDS, MIB, script
 from harness.wait import eventually
 
 from curve_py.client import AttachMode
@@ -23,6 +23,17 @@ from curve_py.client.chunkservers.scrub import ScrubInfo
 PLACES = 100
 VOLUME = "rotten"
 _PAGE = 4096
+
+
+@pytest.fixture(scope="module")
+def servers(module_directory) -> Iterator[RunningCluster]:
+    """The tests search whole data files, so the stores are small."""
+    made = RunningCluster(module_directory("bitrot"), "160MiB")
+    try:
+        made.start(metaservers=1)
+        yield made
+    finally:
+        made.remove()
 
 
 @pytest.fixture
@@ -45,7 +56,11 @@ def content(healthy: RunningCluster) -> Iterator[tuple[RunningCluster, list[byte
             for c in healthy.description.chunkservers
         ]
         # Small writes get there with it.
-        eventually(lambda: all(has(path, part) for path in data), "a checkpoint on every store")
+        eventually(
+            lambda: all(has(path, part) for path in data),
+            "a checkpoint on every store",
+            pause_seconds=1,
+        )
         healthy.caught_up()
         yield healthy, pieces
         cluster.volumes().delete(VOLUME)
@@ -155,7 +170,7 @@ def test_flipped_bits_are_repaired_and_nobody_reads_them(
     assert sum(info.repaired_sectors for info in infos) == len(damaged)
     assert sectors <= {page for _, page in used_pages(data, first)}
     check_content(servers, pieces)
-    report = json.loads(curve(servers, "volume", "check", VOLUME))
+    report = servers.curve("volume", "check", VOLUME)
     assert report["differences"] == []
     assert report["chunks"] > 0
 

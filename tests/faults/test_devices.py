@@ -110,10 +110,10 @@ def test_a_chunkserver_on_devices_in_a_cluster(tmp_path: Path, device: MakeDevic
     servers = RunningCluster(tmp_path / "cluster")
     try:
         servers.local.directory.make()
-        description = servers.describe(3, 3)
+        description = servers.describe(1, 3)
         name = description.chunkservers[2].name
         file = servers.local.directory.config_file(name)
-        lines = [line for line in file.read_text().splitlines() if "data_bytes" not in line]
+        lines = [line for line in file.read_text().splitlines() if "_bytes" not in line]
         lines += [f'wal_device = "{wal}"', f'data_device = "{data}"']
         file.write_text("\n".join(lines) + "\n")
         servers.start()

@@ -63,9 +63,6 @@ def test_a_cluster_whose_file_system_is_full(tmp_path: Path, make_disk: MakeDisk
     servers.local.directory.make()
     disk = make_disk(servers.directory / "data", 1100 * MIB)
     try:
-        for chunkserver in servers.describe(3, 3).chunkservers:
-            config = servers.local.directory.config_file(chunkserver.name)
-            config.write_text(config.read_text() + 'wal_bytes = "64MiB"\n')
         servers.start()
         with servers.connect() as cluster:
             with checked_load(servers, "full") as loads:

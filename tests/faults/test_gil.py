@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import signal
 from collections.abc import Iterator
@@ -10,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
-from harness.faults import Nbd, curve
+from harness.faults import Nbd
 from harness.wait import eventually
 
 HOLD_SECONDS = 10
@@ -43,7 +42,7 @@ def marks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def holding(marks: Path) -> Iterator[RunningCluster]:
     servers = RunningCluster(marks / "cluster")
     try:
-        servers.start()
+        servers.start(metaservers=1)
         yield servers
     finally:
         servers.remove()
@@ -54,7 +53,7 @@ def test_io_goes_on_while_the_gil_is_held(holding: RunningCluster, marks: Path) 
         cluster.volumes().create("gil", "1GiB", stripe_count=64)
         address = f"unix:{holding.directory}/gil.sock"
         try:
-            export = json.loads(curve(holding, "volume", "export", "gil", "--nbd", address))
+            export = holding.curve("volume", "export", "gil", "--nbd", address)
             client = Nbd(address, "gil")
             step = 16 * 1024**2  # a chunk: every copyset, every leader
             for number in range(64):
@@ -76,4 +75,4 @@ def test_io_goes_on_while_the_gil_is_held(holding: RunningCluster, marks: Path) 
                 assert client.read(number * step, 4096) == bytes([number + 1]) * 4096
             client.close()
         finally:
-            curve(holding, "volume", "unexport", "gil")
+            holding.curve("volume", "unexport", "gil")

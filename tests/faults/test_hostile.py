@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import grpc
 import pytest
 from harness.cluster import RunningCluster
-from harness.faults import Nbd, checked_load, connect, curve, more, send_and_drain
+from harness.faults import Nbd, checked_load, connect, more, send_and_drain
 
 from curve_py.client import Cluster
 from curve_py.errors import CurveError, UnauthenticatedError
@@ -180,7 +180,7 @@ def test_nbd_port(whole: RunningCluster) -> None:
     with whole.connect() as cluster:
         cluster.volumes().create("hostile-nbd", "64MiB")
         address = f"unix:{whole.directory}/hostile-nbd.sock"
-        curve(whole, "volume", "export", "hostile-nbd", "--nbd", address)
+        whole.curve("volume", "export", "hostile-nbd", "--nbd", address)
         survivor = Nbd(address, "hostile-nbd")
         survivor.write(4096, b"s" * 4096)
         flags, option = struct.pack(">I", 3), b"IHAVEOPT"
@@ -214,7 +214,7 @@ def test_nbd_port(whole: RunningCluster) -> None:
             client.socket.close()
         assert survivor.read(4096, 4096) == b"s" * 4096
         survivor.close()
-        curve(whole, "volume", "unexport", "hostile-nbd")
+        whole.curve("volume", "unexport", "hostile-nbd")
         cluster.volumes().delete("hostile-nbd")
 
 

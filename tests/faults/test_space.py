@@ -24,7 +24,7 @@ SPACE_BACK_SECONDS = 60.0
 def small(module_directory: pytest.TempPathFactory) -> Iterator[RunningCluster]:
     made = RunningCluster(module_directory("small"), "96MiB")
     try:
-        made.start()
+        made.start(metaservers=1)
         yield made
     finally:
         made.remove()

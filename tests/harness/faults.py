@@ -147,12 +147,6 @@ def script(name: str) -> str:
     return str(Path(sys.executable).parent / name)
 
 
-def curve(servers: RunningCluster, *arguments: str) -> str:
-    done = run_curve(*arguments, "--dir", servers.directory, "--json", seconds=BOUND_SECONDS)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
 def refused_start(program: str, *arguments: str) -> str:
     """Runs a service that must not start; its sentence and its remedy."""
     done = subprocess.run(

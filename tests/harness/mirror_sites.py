@@ -3,9 +3,11 @@
 import contextlib
 import os
 import subprocess
+from pathlib import Path
 
 from curve_py.local.processes import console_script
 from harness.cluster import RunningCluster
+from harness.shared_cluster import empty
 from harness.wait import eventually
 
 MIB = 1024**2
@@ -70,12 +72,7 @@ class Site(RunningCluster):
 
     def empty(self):
         self.start()
-        for mirror in self.mirrors.list():
-            self.mirrors.disable(mirror.name, force=True)
-        for volume in list(self.volumes.list()):
-            self.volumes.delete(volume.name, force=True)
-        for snapshot in list(self.snapshots.list()):
-            self.snapshots.delete(snapshot.name, force=True)
+        empty(self.client)
 
 
 def sync(name, primary, standby):
@@ -91,3 +88,8 @@ def set_up(primary, standby, url, sizes, name="m", **options):
     primary.mirrors.enable(list(sizes), url, name=name, every="1d", **options)
     standby.mirrors.follow(name, url, **options)
     sync(name, primary, standby)
+
+
+def stored(url, pattern="*"):
+    found = Path(url.removeprefix("file://"), "mirrors").rglob(pattern)
+    return {path: path.stat().st_size for path in found if path.is_file()}

@@ -1,72 +1,17 @@
-"""The three procedures of docs/guides/mirroring.md, and what a standby refuses."""
+"""Forced promotions, changes of a mirror, and what a standby refuses."""
 
 import os
 from pathlib import Path
 
 import httpx
 import pytest
-from harness.mirror_sites import MIB, set_up, sync
+from harness.mirror_sites import MIB, set_up, stored, sync
 from harness.wait import eventually
 
 from curve_py.backup.keys import create_key_file
 from curve_py.errors import ConflictError, ExistsError, InvalidError, UnauthenticatedError
 from curve_py.proto import share_pb2
 from curve_py.proto.mirror_pb2 import MirrorRequest
-
-
-def stored(url, pattern="*"):
-    found = Path(url.removeprefix("file://"), "mirrors").rglob(pattern)
-    return {path: path.stat().st_size for path in found if path.is_file()}
-
-
-def test_a_drill_a_planned_switch_and_back_by_commands(sites, url):
-    a, b = sites
-    a.volumes.create("data", "8MiB", sector_size=512)
-    a.volumes.create("wal", 4 * MIB + 4096)
-    a.write("data", size=8 * MIB)
-    a.write("wal", 4 * MIB - 4096, 8192)
-    said = a.run("mirror", "enable", "data", "wal", "--name", "db", "--to", url, json=False)
-    assert "curve mirror follow db" in said.stdout, said
-    assert [m["role"] for m in b.curve("mirror", "follow", "--all", "--from", url)["mirrors"]] == [
-        "standby"
-    ]
-    sync("db", a, b)
-    assert b.volumes.get("data").sector_bytes == 512
-    assert b.curve("mirror", "drill", "db")["names"] == ["data-drill", "wal-drill"]
-    assert b.read("wal-drill") == a.read("wal")
-    b.write("data-drill")
-
-    with a.volumes.open("data") as volume:
-        volume.write(512, b"last" * 128)
-        volume.discard(MIB, 2 * MIB)
-        assert "attached by" in a.run("mirror", "demote", "db").stderr
-    assert "still the primary" in b.run("mirror", "promote", "db").stderr
-    content = {name: a.read(name) for name in ("data", "wal")}
-    assert a.curve("mirror", "demote", "db")["mirror"]["role"] == "standby"
-    assert "has not handed" in a.run("mirror", "promote", "db").stderr
-    assert b.curve("mirror", "promote", "db")["mirror"]["role"] == "primary"
-    assert {name: b.read(name) for name in content} == content
-
-    before = stored(url, "*.pack")
-    b.write("data", 4 * MIB, 4096)
-    b.volumes.resize("wal", "20MiB")
-    b.write("wal", 19 * MIB, 4096)
-    content = {name: b.read(name) for name in content}
-    b.mirrors.demote("db")
-    a.mirrors.promote("db")
-    assert {name: a.read(name) for name in content} == content
-    assert sum(size for path, size in stored(url, "*.pack").items() if path not in before) < MIB / 4
-
-    sync("db", a, b)
-    assert "standby's data" in b.run("mirror", "show", "db", json=False).stdout
-    assert " ok " in b.run("mirror", "list", json=False).stdout
-    assert not a.client.tasks().transfers
-    assert not [e for e in b.client.events().events if "mirror) pass" in e.detail]
-    a.curve("mirror", "disable", "db")
-    b.curve("mirror", "disable", "db")
-    assert not stored(url)
-    assert b.read("data") == content["data"]
-    assert not [*a.snapshots.list(), *b.snapshots.list()]
 
 
 def test_only_the_mirror_uses_a_standby(sites, url):

@@ -116,7 +116,7 @@ def small_cluster(
     running = RunningCluster(directory / "c")
     running.store_size = store_size
     try:
-        running.up("--metaservers", "1")
+        running.start(metaservers=1)
         yield running
     finally:
         running.run("down")

@@ -1,4 +1,4 @@
-"""`curve volume import` on a real cluster, from files, web servers and MinIO."""
+"""`curve volume import` on a real cluster, from files and web servers."""
 
 from __future__ import annotations
 
@@ -86,14 +86,6 @@ def test_so_is_a_compressed_image_with_a_digest(cluster, client, tmp_path, web):
 def test_a_worker_loads_another_container_on_demand(cluster, client, tmp_path, web):
     content = write_image(tmp_path / "disk.vdi")
     assert run_import(cluster, f"{web.url}/disk.vdi", SLOW)
-    assert holds(client, content)
-
-
-def test_a_loaded_volume_no_longer_needs_its_object(cluster, client, tmp_path, minio):
-    bucket, content = minio.new_bucket(), write_image(tmp_path / "disk.qcow2", "-c")
-    minio.client.upload_file(tmp_path / "disk.qcow2", bucket, "disk")
-    assert not run_import(cluster, minio.url(f"{bucket}/disk"), "--wait")
-    minio.client.delete_object(Bucket=bucket, Key="disk")
     assert holds(client, content)
 
 

@@ -1,78 +1,20 @@
-"""Servers that come back from an old copy of their disk (R19)."""
+"""Chunkservers that come back from an old copy of their disk (R19)."""
 
 import contextlib
 import json
 import re
-import shutil
 import signal
-import subprocess
-import time
 import urllib.request
 
 import pytest
 import zstandard
-from harness.cluster import RunningCluster
-from harness.faults import MIB, curve
+from faults.reverted.machines import NEW, OLD, await_health, codes, read, write
+from harness.faults import MIB
 from harness.wait import eventually
 
-from curve_py.client import AttachMode
-from curve_py.errors import ConflictError, CurveError, FencedError
+from curve_py.errors import ConflictError, FencedError
 from curve_py.proto import transfer_pb2
 from metaserver.domain.state_file import restore
-
-OLD, NEW = b"o" * 4096, b"n" * 4096
-
-
-class Machines(RunningCluster):
-    def snapshot(self, *names):
-        self.stop(*names)
-        for name in names:
-            disk = self.local.directory.data_dir(name)
-            shutil.rmtree(f"{disk}.old", ignore_errors=True)
-            subprocess.run(["cp", "-a", "--sparse=always", disk, f"{disk}.old"], check=True)
-        self.start()
-        self.caught_up()
-
-    def revert(self, *names):
-        """A second call puts the current disks back."""
-        self.stop(*names)
-        for name in names:
-            disk = self.local.directory.data_dir(name)
-            shutil.move(disk, f"{disk}.swapped")
-            shutil.move(f"{disk}.old", disk)
-            shutil.move(f"{disk}.swapped", f"{disk}.old")
-
-
-@pytest.fixture(scope="module")
-def machines(module_directory):
-    made = Machines(module_directory("cluster"), "128MiB", copysets=8)
-    try:
-        made.start()
-        yield made
-    finally:
-        made.remove()
-
-
-@pytest.fixture
-def cluster(machines):
-    machines.start()
-    with machines.connect() as connected:
-        yield connected
-
-
-def codes(cluster):
-    report = cluster.health()
-    return {each.code for each in report.findings + report.notices}
-
-
-def write(cluster, name, data):
-    with cluster.volumes().open(name) as volume:
-        volume.write(0, data)
-
-
-def read(cluster, name):
-    with cluster.volumes().open(name, AttachMode.READ_ONLY) as volume:
-        return volume.read(0, 4096)
 
 
 def committed_marks(cluster):
@@ -126,17 +68,13 @@ def test_a_reverted_majority_waits_for_the_operator(machines, cluster):
         machines.revert(*names)
         machines.launch(*names)
         eventually(lambda: "majority_reverted" in codes(cluster), "the stores wait")
-        curve(machines, "copyset", "recover", "--accept-loss")
+        machines.curve("copyset", "recover", "--accept-loss")
         assert read(cluster, "all") == OLD
         with pytest.raises(FencedError):
             fenced.write(0, NEW)
     assert "snapshot_damaged" in codes(cluster)
     assert "majority_reverted" not in codes(cluster)
     cluster.snapshots().delete("all@lost")
-
-
-def await_health(cluster):
-    eventually(lambda: cluster.health().findings, "health is OK", holds=lambda found: not found)
 
 
 def await_election(machines, name):
@@ -226,75 +164,3 @@ def test_a_pool_of_two_goes_on_by_itself_if_a_revert_takes_a_replica_away(machin
         machines.launch(name)
         await_health(cluster)
         assert {volume.read(offset, 4096) for offset in offsets} == {NEW}
-
-
-@pytest.mark.parametrize("keeps_third", [False, True])
-def test_a_returning_metaserver_leaves_the_choice_to_the_operator(machines, cluster, keeps_third):
-    *reverted, third = (each.name for each in machines.description.metaservers)
-    ours, theirs = f"ours{keeps_third:d}", f"theirs{keeps_third:d}"
-    machines.snapshot(*reverted)
-    machines.stop(*(each.name for each in machines.description.chunkservers))
-    cluster.volumes().create(theirs, 64 * MIB)
-    time.sleep(1.5)  # marks travel four times a second
-    machines.stop()
-    machines.revert(*reverted)
-    machines.launch(*reverted)
-    eventually(cluster.pools, "the two serve", retry_on=CurveError)
-    cluster.volumes().create(ours, 64 * MIB)
-    machines.launch(third)
-    eventually(lambda: "metaserver_contradicted" in codes(cluster), "the third stops")
-    cluster.volumes().resize(ours, 128 * MIB)
-    assert "only copy" in machines.run("metaserver", "remove", third).stderr
-
-    command = ["metaserver", "recover", *(["--keep", third] if keeps_third else [])]
-    kept, lost = (theirs, ours) if keeps_third else (ours, theirs)
-    assert machines.run(*command).returncode == 3
-    assert machines.curve(*command, "--accept-loss")["volumes"] == [lost]
-    machines.start()
-    await_health(cluster)
-    assert {ours, theirs} & {each.name for each in cluster.volumes().list()} == {kept}
-    write(cluster, kept, NEW)
-    assert machines.curve(*command, "--accept-loss")["discarded"] == []
-
-
-def test_a_reverted_metaserver_is_rebuilt(machines, cluster):
-    reverted, ignorant, whole = (each.name for each in machines.description.metaservers)
-    machines.snapshot(reverted)
-    machines.stop(ignorant)
-    cluster.volumes().create("newer", 64 * MIB)
-    time.sleep(1)  # marks travel four times a second
-    machines.revert(reverted)
-    machines.launch(reverted)
-    log = machines.local.directory.log_file(reverted)
-    eventually(lambda: "store_reverted" in log.read_text(), f"{whole} shows it its mark")
-    machines.start()
-    assert cluster.volumes().get("newer").size_bytes == 64 * MIB
-
-
-def test_reverted_metadata_refuses_changes_until_it_is_restored(machines, cluster, tmp_path):
-    names = [each.name for each in machines.description.metaservers]
-    machines.snapshot(*names)
-    witness = (
-        machines.local.directory.data_dir(machines.description.chunkservers[0].name)
-        / "metadata-progress"
-    )
-    before = witness.read_text()
-    forgotten = cluster.volumes().create("forgotten", 64 * MIB)
-    write(cluster, "forgotten", NEW)
-    eventually(lambda: witness.read_text() != before, "a chunkserver has heard of it")
-    machines.stop()
-    machines.revert(*names)
-    machines.start()
-    eventually(lambda: "metadata_reverted" in codes(cluster), "the metaservers are told")
-    with pytest.raises(ConflictError, match="earlier state"):
-        cluster.volumes().create("next", 64 * MIB)
-
-    curve(machines, "metadata", "backup", "--to", f"file://{tmp_path}")
-    machines.stop(*names)
-    for name in names:
-        shutil.rmtree(machines.local.directory.data_dir(name))
-    curve(machines, "metadata", "restore", "--from", f"file://{tmp_path}")
-    (found,) = (each for each in cluster.volumes().list() if each.volume_id == forgotten.volume_id)
-    assert read(cluster, found.name) == NEW
-    cluster.volumes().create("next", 64 * MIB)
-    assert read(cluster, "next") == bytes(4096)

@@ -1,17 +1,14 @@
-"""Snapshots, clones and schedules as a user sees them: commands, library, exports and devices."""
+"""Snapshots, clones and schedules as a user sees them: commands, library and exports."""
 
 from __future__ import annotations
 
 import contextlib
 import json
-import os
-import subprocess
-from pathlib import Path
 
 import pytest
 from harness.clients.nvme_host import Host, NvmeError
 from harness.models.volume import KIB, MIB, Model
-from harness.nodes.agent import Node, fails, shell
+from harness.nodes.agent import shell
 from harness.nodes.gateway import Gateway
 from harness.wait import eventually
 
@@ -26,21 +23,6 @@ from curve_py.errors import (
 )
 
 GIB = 1 << 30
-BUILD = Path(os.environ.get("CURVE_BUILD", "build")).absolute()
-ENGINE = BUILD / "native/fio/fio-curve.so"
-
-
-@pytest.fixture(scope="module")
-def client(cluster):
-    with cluster.connect() as connected:
-        yield connected
-
-
-@pytest.fixture
-def model(client):
-    made = Model(client)
-    yield made
-    made.clear()
 
 
 @pytest.fixture(scope="module")
@@ -232,32 +214,6 @@ def test_a_gateway(cluster, client, image):
         lambda: all(g.state == "down" for g in client.gateways().list().gateways), "it stays up"
     )
     client.gateways().remove(gateway.name)
-
-
-def test_a_device_survives_its_worker(cluster, image):
-    node = Node(cluster.directory, "node-snapshots")
-    try:
-        device = node.agent.attach(volume_name="image@one")
-        assert device.read_only
-        assert node.agent.attach(volume_name="image@one").device == device.device
-        node.kill_worker()
-        assert Path(device.device).read_bytes() == image
-        assert fails(f"dd if=/dev/zero of={device.device} bs=4k count=1 oflag=direct")
-        assert node.agent.detach(volume_name="image@one")
-    finally:
-        node.close()
-
-
-@pytest.mark.skipif(not ENGINE.exists(), reason="tools/test --only native builds the fio engine")
-def test_the_fio_engine(cluster, image):
-    command = [
-        *(BUILD / "fio/fio", "--name=read", "--rw=read", "--bs=64k", "--output-format=json"),
-        f"--ioengine=external:{ENGINE}",
-        *(f"--cluster={cluster.directory}", "--volume=image@one"),
-    ]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=150, check=False)
-    assert done.returncode == 0, done.stderr
-    assert json.loads(done.stdout)["jobs"][0]["read"]["io_bytes"] == len(image)
 
 
 # --- Bad input ----------------------------------------------------------------------------------

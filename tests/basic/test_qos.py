@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster
@@ -77,18 +76,3 @@ def test_limits_stay_with_the_volume(client: Cluster) -> None:
     assert volumes.resize("limited", "128MiB").qos == QosLimits(iops=200)
     volumes.delete("unlimited")
     snapshots.delete("limited@a")
-
-
-@pytest.mark.long
-def test_limits_are_measured(tmp_path: Path) -> None:
-    options = ("--runs=1", "--seconds=1", "--through=nbd")
-    figures = RunningCluster(tmp_path).curve("bench", "qos", *options)["figures"]
-    assert [each["name"] for each in figures] == [
-        "iops",
-        "bandwidth",
-        "cost",
-        "noisy",
-        "limited",
-        "yield",
-    ]
-    assert all(each["measured"] > 0 < each["baseline"] for each in figures)
