@@ -11,6 +11,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 pytest.register_assert_rewrite("harness")
+pytest_plugins = ["harness.shared_cluster"]
 
 settings.register_profile(
     "curve", deadline=None, suppress_health_check=[HealthCheck.too_slow], database=None

@@ -19,6 +19,7 @@ from curve_py.backup.repository import Repository
 from curve_py.client import AsyncCluster
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ConflictError, CorruptError, CurveIoError, UnavailableError
+from curve_py.local.processes import console_script
 from curve_py.proto import transfer_pb2 as pb
 from metaserver.domain.state_file import restore
 
@@ -315,7 +316,7 @@ async def test_schedules_on_a_dedicated_worker(cluster, client, model, minio, ur
     directory, key = f"file://{tmp_path}/backups", str(tmp_path / "key")
     secret = ClusterDirectory(cluster.directory).secret_file
     command = [
-        "curve-worker",
+        console_script("curve-worker"),
         "--metaservers",
         ",".join(client.metaservers),
         "--secret-file",

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from harness.cluster import RunningCluster, processes_of
+from harness.programs import forking
 from harness.wait import eventually
 
 from curve_py.discovery.directory import ClusterDirectory
@@ -24,7 +25,8 @@ def own() -> Iterator[RunningCluster]:
     running = RunningCluster(Path(tempfile.mkdtemp(prefix="curve-test-")))
     running.store_size = "128MiB"
     try:
-        running.up()
+        with forking.disabled():  # the programs start as they do for a user
+            running.up()
         yield running
         running.curve("down", "--delete")
         assert not running.directory.exists()

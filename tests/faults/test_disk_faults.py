@@ -43,8 +43,6 @@ class Site:
         ]
         self.stores = [each.name for each in described.chunkservers]
         self.path = self.servers.local.directory.data_dir
-        for name in self.metaservers + self.stores:
-            self.servers.configure(name, wal_bytes="64MiB")
 
     def file_system(self, name: str, kind: str = "ext4") -> Path:
         (self.folder / name).mkdir()

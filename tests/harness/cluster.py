@@ -32,6 +32,9 @@ from harness import wait
 from harness.programs.command_line import run_curve
 from harness.wait import eventually
 
+# A new store writes its whole WAL, which by default has at least 256 MiB.
+_SMALL_STORE_BYTES, _SMALL_WAL = 2 << 30, "64MiB"
+
 
 class RunningCluster:
     """One cluster directory and its processes. Creating the object starts nothing."""
@@ -74,7 +77,12 @@ class RunningCluster:
         self, metaservers: int | None = None, chunkservers: int | None = None
     ) -> Description:
         """Writes the configuration files of a new cluster, or of further chunkservers."""
-        return self.local.describe(metaservers, chunkservers, parse_size(self.store_size))
+        known = self.names if self.local.directory.exists else []
+        description = self.local.describe(metaservers, chunkservers, parse_size(self.store_size))
+        for each in description.chunkservers:
+            if each.name not in known and each.store_bytes <= _SMALL_STORE_BYTES:
+                self.configure(each.name, wal_bytes=_SMALL_WAL)
+        return description
 
     def configure(self, name: str, **settings: Any) -> None:
         """Changes a server's settings for its next start. None restores a setting's default."""
@@ -86,10 +94,12 @@ class RunningCluster:
                 text = f"{key} = {json.dumps(value)}\n{text}"
         file.write_text(text)
 
-    def start(self) -> None:
-        """Starts the servers that do not run, and returns when the cluster serves."""
+    def start(self, metaservers: int | None = None, chunkservers: int | None = None) -> None:
+        """Starts the servers that do not run, and returns when the cluster serves. The counts are
+        for a new cluster.
+        """
         if not self.local.directory.exists:
-            self.describe()
+            self.describe(metaservers, chunkservers)
         with self.local.locked():
             description = self.description
             self.local.start_missing(description)

@@ -18,7 +18,6 @@ from curve_py.client import AttachMode
 from harness.cluster import RunningCluster
 from harness.loads.history import NEVER, Operation, check
 from harness.paths import module_command
-from harness.programs.command_line import run_curve
 from harness.wait import eventually
 
 MIB = 1024**2

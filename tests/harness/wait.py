@@ -33,7 +33,7 @@ def eventually(
 
     An exception of a type in `retry_on` means "not yet", and any other ends the wait. `what` and
     the result of `explain()` go into the report. Without `pause_seconds`, the pause between calls
-    grows from 20 to 100 ms, so that a long wait leaves the processor to the servers.
+    grows from 20 to 300 ms, so that a long wait leaves the processor to the servers.
     """
     __tracebackhide__ = True
     began = time.monotonic()
@@ -48,7 +48,7 @@ def eventually(
         waited = time.monotonic() - began
         if waited > seconds:
             raise _timeout(what, seconds, last, explain)
-        time.sleep(pause_seconds or min(max(waited / 20, 0.02), 0.1))
+        time.sleep(pause_seconds or min(max(waited / 10, 0.02), 0.3))
 
 
 async def eventually_async(

@@ -460,4 +460,6 @@ def main(source):
 
 
 if __name__ == "__main__":
+    if "PYTEST_CURRENT_TEST" in os.environ:  # the fork server knows only today's modules
+        importlib.import_module("harness.programs.forking").enable()
     main(Path(sys.argv[1]))

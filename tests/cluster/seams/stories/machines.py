@@ -75,8 +75,7 @@ class Machines(RunningCluster):
         super().__init__(directory, "128MiB", COPYSETS)
         self.ever: dict[str, Machine] = {}  # including the removed ones
         self.local.processes = _GroupedProcesses(self)
-        for each in self.describe(metaserver_count, chunkserver_count).chunkservers:
-            self.configure(each.name, wal_bytes="64MiB")
+        self.describe(metaserver_count, chunkserver_count)
 
     def members(self, role: str = "") -> list[Machine]:
         """Reads the description again, because remedies add and remove servers."""
@@ -112,7 +111,6 @@ class Machines(RunningCluster):
 
     def add_chunkserver(self) -> None:
         added = self.describe(None, len(self.members(CHUNKSERVER)) + 1).chunkservers[-1]
-        self.configure(added.name, wal_bytes="64MiB")
         self.launch(added.name)
 
     # --- Disks ----------------------------------------------------------------------------------
