@@ -39,5 +39,5 @@ def read_incarnation(secret_file: Path) -> Incarnation:
         pass
     raise ConfigError(
         f"{path} is damaged.",
-        'Write {"copied_at_ms": TIME} into it, with the present time in milliseconds since 1970.',
+        "Delete it, and set `copied_at` of each metaserver to the present time.",
     )

@@ -12,7 +12,6 @@ from functools import partial
 from prometheus_client.registry import Collector
 
 from curve_py.access.credential import Credential
-from curve_py.service.incarnation import read_incarnation
 from metaserver.adapters import log_version
 from metaserver.adapters.child_worker import ChildWorker
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
@@ -201,7 +200,7 @@ def assemble(
     clones = Clones(meta, orders, taker)
     child_worker = ChildWorker(staying, credential)
     workers = Workers(replicator, health, child_worker.start if settings.start_worker else None)
-    notes = BackupNotes(replicator, read_incarnation(settings.secret_file))
+    notes = BackupNotes(replicator, settings.incarnation())
     sightings = Sightings(replicator, workers, lambda: notes.incarnation().copied_at_ms)
     security = Security(replicator, health, credential, staying, deliver)
     restore = MetadataRestore(replicator, Surveyor(gateway), security)

@@ -6,9 +6,12 @@ Every key is a TOML key, CURVE_<KEY> and --<key>; docs/reference/settings.md.
 from __future__ import annotations
 
 import os
+from dataclasses import replace
+from datetime import datetime
 
-from pydantic import BaseModel, ConfigDict, Field, field_validator, model_validator
+from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, field_validator, model_validator
 
+from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.addresses import numeric_address
 from curve_py.service.config import (
@@ -22,6 +25,7 @@ from curve_py.service.config import (
     Uuid,
     for_pydantic,
 )
+from curve_py.service.incarnation import Incarnation, read_incarnation
 from metaserver.adapters.roster_file import load_roster
 from metaserver.features.members.commands import METASERVERS_MAX
 from metaserver.features.replicas.duties import RecoverySettings
@@ -78,6 +82,12 @@ class MetaserverSettings(StoreServerSettings):
         False,
         description="Wait for `curve metadata restore`, after all metaservers have lost their "
         "disks. Give it at the first start only, with an empty data_dir.",
+    )
+    copied_at: AwareDatetime | None = Field(
+        None,
+        description="Declares this cluster a copy of another, made at this time, such as "
+        "`2027-01-01T09:30:00Z`. It then leaves the original's backups alone. Give all metaservers "
+        "the same value; see docs/reference/backups.md#copies-of-a-cluster.",
     )
     cluster_id: Uuid = Field(
         b"", description="UUID of the cluster. Only the bootstrap reads it. Default: a new one."
@@ -173,6 +183,14 @@ class MetaserverSettings(StoreServerSettings):
         )
         return RecoverySettings(limits, self.sync_bytes_per_second)
 
+    @field_validator("copied_at")
+    @classmethod
+    def _is_past(cls, time: datetime | None) -> datetime | None:
+        """The cluster keeps the latest time, so a future one could not be corrected."""
+        if time and not 0 < time.timestamp() <= clock.now():
+            raise ValueError("Give the time of the copy, which is between 1970 and now.")
+        return time
+
     @model_validator(mode="after")
     def _is_member(self) -> MetaserverSettings:
         # A cluster that changes by one metaserver at a time also has 2 or 4.
@@ -217,6 +235,12 @@ class MetaserverSettings(StoreServerSettings):
             "--restore": self.restore,
         }
         return next((flag for flag, is_given in given.items() if is_given), "")
+
+    def incarnation(self) -> Incarnation:
+        """Combines `copied_at` with what `curve up` has recorded. Raises ConfigError or OSError."""
+        recorded = read_incarnation(self.secret_file)
+        declared_ms = int(1000 * self.copied_at.timestamp()) if self.copied_at else 0
+        return replace(recorded, copied_at_ms=max(recorded.copied_at_ms, declared_ms))
 
     @property
     def advertised(self) -> str:

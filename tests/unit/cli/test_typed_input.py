@@ -24,6 +24,7 @@ from curve_py.local.elsewhere import find_directory
 from curve_py.local.exports import Export, Exports, parse_nbd_address
 from curve_py.local.processes import console_script
 from curve_py.service.config import load_settings
+from curve_py.service.incarnation import INCARNATION_FILE, Incarnation
 from curve_py.service.secret import create_secret, load_secret
 from curve_py.sizes import parse_sector_size, parse_size
 from metaserver.entrypoints.settings import MetaserverSettings
@@ -169,6 +170,20 @@ def test_every_path_may_begin_at_home(home):
 def test_a_store_in_a_directory_named_tilde_stays_in_use():
     Path("~/store").mkdir(parents=True)
     assert load(ChunkserverSettings).store_path == Path("~/store")
+
+
+def test_a_setting_declares_a_copy_unless_a_later_one_is_recorded(home):
+    assert load(MetaserverSettings).incarnation() == Incarnation()
+    settings = load(MetaserverSettings, "--copied-at=2001-09-09T03:46:40+02:00")
+    for recorded_ms in (1, 2 * 10**12):
+        (home / INCARNATION_FILE).write_text(Incarnation(recorded_ms, 5).encode())
+        assert settings.incarnation() == Incarnation(max(recorded_ms, 10**12), 5)
+
+
+@pytest.mark.parametrize("time", ["2999-01-01T00:00Z", "1960-01-01T00:00Z", "2020-01-01", "now"])
+def test_the_time_of_a_copy_is_past_and_has_a_zone(time):
+    with pytest.raises(ConfigError, match="copied_at"):
+        load(MetaserverSettings, copied_at=time)
 
 
 def test_a_metaserver_resolves_the_names_that_the_native_code_needs():

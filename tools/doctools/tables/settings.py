@@ -6,7 +6,7 @@ import socket
 from collections.abc import Container
 from typing import Any, Literal, get_args, get_origin, get_type_hints
 
-from pydantic import BaseModel
+from pydantic import AwareDatetime, BaseModel
 from pydantic.fields import FieldInfo
 
 from chunkserver.settings import ChunkserverSettings
@@ -27,7 +27,6 @@ from curve_py.service.config import (
     Uuid,
 )
 from curve_py.sizes import format_size
-from curve_py.types import ENV_PREFIX
 from curve_py.worker.settings import WorkerSettings
 from metaserver.entrypoints.settings import MemberSettings, MetaserverSettings
 from node_agent.settings import AgentSettings
@@ -46,6 +45,7 @@ _TYPE_NAMES: tuple[tuple[object, str], ...] = (
     (Uuid, "UUID"),
     (UserPath, "path"),
     (UserPath | None, "path"),
+    (AwareDatetime | None, "time with its zone"),
     (bool, "boolean"),
     (int, "integer"),
     (Count, "integer"),
@@ -78,17 +78,15 @@ def blocks() -> dict[str, str]:
 
 def _table(model: type[BaseModel], left_out: Container[str]) -> str:
     hints = get_type_hints(model, include_extras=True)
-    has_variables = issubclass(model, ServiceSettings)
     rows = []
     for key, field in model.model_fields.items():
         if key in left_out:
             continue
         remedy = "Give its Field a description."
         meaning = described(field.description, f"{model.__name__}.{key}", remedy)
-        variable = [code(ENV_PREFIX + key.upper())] if has_variables else []
         kind, default = _type(hints[key], field), _default(hints[key], field)
-        rows.append((code(key), kind, default, meaning, *variable))
-    return table(("key", "type", "default", "meaning", *["variable"] * has_variables), rows)
+        rows.append((code(key), kind, default, meaning))
+    return table(("key", "type", "default", "meaning"), rows)
 
 
 def _type(hint: Any, field: FieldInfo) -> str:
