@@ -6,10 +6,11 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.words import SkipTrashOption, trash_fields, trashed_sentence
 from curve_py.cli.verb import for_each_name
+from curve_py.cli.volume.claims import confirm_deletion
 from curve_py.client import Cluster
 
 
@@ -21,6 +22,7 @@ def run(
         typer.Option("--force", help="Delete it even while it is in use."),
     ] = False,
     skip_trash: SkipTrashOption = False,
+    yes: YesOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -30,11 +32,12 @@ def run(
     machine that has died counts until its NFS lease has expired.
     """
     with Cluster.connect(dir) as cluster:
-        volume_id = cluster.shares().get(name).volume_id
+        share = cluster.shares().get(name)
+        confirm_deletion(Output(json), name, share.labels, yes=yes)
         expires_at_ms = cluster.shares().delete(name, force=force, skip_trash=skip_trash)
     Output(json).result(
         {"deleted": name, **trash_fields(expires_at_ms)},
-        trashed_sentence("Share", name, volume_id, expires_at_ms)
+        trashed_sentence("Share", name, share.volume_id, expires_at_ms)
         if expires_at_ms
         else f"Share '{name}' is deleted; its space comes back within a minute.",
     )

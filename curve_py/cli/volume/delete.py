@@ -6,10 +6,11 @@ from typing import Annotated
 
 import typer
 
-from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.options import DirOption, JsonOption, YesOption
 from curve_py.cli.output import Output
 from curve_py.cli.trash.words import SkipTrashOption, trash_fields, trashed_sentence
 from curve_py.cli.verb import for_each_name
+from curve_py.cli.volume.claims import confirm_deletion
 from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.local.exports import Exports
@@ -22,6 +23,7 @@ def run(
         bool, typer.Option("--force", help="Delete it even while it is attached.")
     ] = False,
     skip_trash: SkipTrashOption = False,
+    yes: YesOption = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
@@ -32,6 +34,7 @@ def run(
     Exports(ClusterDirectory(dir)).release(name)
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().get(name)
+        confirm_deletion(Output(json), name, volume.labels, yes=yes)
         kept = volume.snapshot_count
         expires_at_ms = cluster.volumes().delete(name, force=force, skip_trash=skip_trash)
     Output(json).result(

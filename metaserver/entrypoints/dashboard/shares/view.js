@@ -5,7 +5,7 @@ import * as api from "../api.js";
 import { size } from "../format.js";
 import { html } from "../libraries.js";
 import { volumeLink } from "../route.js";
-import { Consequence } from "../volumes/forms.js";
+import { Consequence, claimWarning } from "../volumes/forms.js";
 import { Field, Optional, PoolField } from "../widgets/dialog.js";
 import { State } from "../widgets/indicators.js";
 import {
@@ -74,10 +74,11 @@ const access = ({ name, allowed_networks: before }) => ({
 });
 
 /** @type {(share: api.Answer) => Form} */
-const remove = ({ name, pool }) => ({
+const remove = ({ name, pool, labels }) => ({
   needs: "delete_share",
   title: `Delete ${name}`,
   explanation: html`<${Consequence} pool=${pool} />`,
+  fields: claimWarning(labels["kubernetes.claim"]),
   confirmation: name,
   verb: "Delete",
   async submit() {

@@ -75,12 +75,18 @@ export function Consequence({ pool }) {
   return `The volume stays in the trash for ${format.duration(seconds)}, from where it can be restored.`;
 }
 
+/** @param {string | undefined} claim */
+export const claimWarning = (claim) =>
+  claim &&
+  html`<p class="problem warn">It holds the data of the claim ${claim}. Kubernetes does not learn
+    of this deletion, so delete the claim instead if it exists.</p>`;
+
 /** @type {(volume: api.Answer) => Form} */
 export const deleteVolume = ({ name, claim, pool }) => ({
   needs: "delete_volume",
   title: `Delete ${name}`,
   explanation: html`<${Consequence} pool=${pool} /> Its snapshots and clones stay.`,
-  fields: claim && html`<p class="problem warn">It holds the data of the claim ${claim}.</p>`,
+  fields: claimWarning(claim),
   confirmation: name,
   verb: "Delete",
   async submit() {
