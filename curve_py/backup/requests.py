@@ -14,7 +14,7 @@ from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import InvalidError
 from curve_py.proto import meta_pb2
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.types import BACKUPS_KEPT_MAX
+from curve_py.types import BACKUPS_KEPT_MAX, ENCRYPTED_LABEL
 
 
 def backup_target(
@@ -59,6 +59,7 @@ def restore_request(
             stripe_unit_bytes=described.stripe_unit_bytes,
             stripe_count=described.stripe_count,
             sector_bytes=described.sector_bytes,
+            labels=dict(described.labels.items() & {ENCRYPTED_LABEL}),
         ),
         source=pb.LoadSource(
             url=repository.url,

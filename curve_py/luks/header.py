@@ -17,12 +17,11 @@ from curve_py.files import device_sector_bytes
 from curve_py.linux.signatures import foreign_content
 from curve_py.luks.cryptsetup import cryptsetup
 from curve_py.luks.passphrase import Passphrase
-from curve_py.types import SECTOR_BYTES
+from curve_py.types import ENCRYPTED_LABEL, SECTOR_BYTES
 
 HEADER_BYTES = 16 << 20  # cryptsetup's default, and one chunk, so the data stays aligned
 SIGNATURE = "crypto_LUKS"  # as blkid names it
-# The label of a volume that was created to be encrypted. Its backups have it too.
-LABEL, LABEL_VALUE = "encryption", "luks2"
+LABEL, LABEL_VALUE = ENCRYPTED_LABEL
 _MAGIC = b"LUKS\xba\xbe"
 _CIPHER = "aes-xts-plain64"
 _FORMAT_OPTIONS = (

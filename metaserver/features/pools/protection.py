@@ -7,7 +7,7 @@ from collections import Counter
 from curve_py.errors import ConflictError, InvalidError, NoSpaceError
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT
 from curve_py.sizes import format_size
-from curve_py.types import REPLICAS_MAX
+from curve_py.types import POOL_REPLICAS_MAX
 from metaserver.domain.placement import ImpossiblePlacementError, choose_domain, domain_of
 from metaserver.domain.state import MetaState
 from metaserver.features.pools.records import FailureDomain, Pool
@@ -17,9 +17,8 @@ _ACCEPT = "To accept that, give --accept-risk."
 
 
 def check_replica_count(count: int) -> None:
-    # One place is kept for a replica on its way: the old one leaves after the new one votes.
-    if not 1 <= count < REPLICAS_MAX:
-        raise InvalidError(f"The number of replicas is 1 to {REPLICAS_MAX - 1}.")
+    if not 1 <= count <= POOL_REPLICAS_MAX:
+        raise InvalidError(f"The number of replicas is 1 to {POOL_REPLICAS_MAX}.")
 
 
 def implied_domain(state: MetaState, name: str, replica_count: int) -> FailureDomain | None:

@@ -64,7 +64,7 @@ def _volumes() -> Rows:
         ),
         ("Stripe unit", f"a power of two from {block} to {chunk}"),
         ("Stripe count", f"1 to {types.STRIPE_COUNT_MAX:,}"),
-        ("Replicas of a copyset", f"1 to {types.REPLICAS_MAX}"),
+        ("Replicas of a pool", f"1 to {types.POOL_REPLICAS_MAX}"),
         ("Copysets of a pool", f"a power of two, at most {types.COPYSETS_MAX:,}"),
         ("Name of a volume or pool", f"at most {types.NAME_CHARACTERS_MAX} characters"),
         ("Name of a node", f"at most {types.NODE_CHARACTERS_MAX} characters"),

@@ -15,6 +15,7 @@ from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, volume_name
 from metaserver.domain.fencing import without_attachments
+from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.layer_ports import LayerItem
 from metaserver.domain.limits import check_labels, check_name, check_size, possible_size
 from metaserver.domain.log_version import LOG_0_2, since
@@ -77,6 +78,8 @@ def clone_volume(state: MetaState, command: CloneVolume) -> Volume:
     source = state.need_visible_volume(command.source_name, command.source_id)
     source = mirrors.shown_instead(state, source)
     check_intact(source)
+    command = replace(command, labels=labels_of_copy(state, source, command.labels))
+    refuse_invalid(check_labels(command.labels), "The inherited label 'encryption' counts too.")
     if state.find_volume(command.name, 0) is not None:
         raise RefusedError(Reason.EXISTS, f"There is a volume '{command.name}' already.")
     if command.size_bytes:

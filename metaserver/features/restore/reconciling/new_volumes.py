@@ -12,6 +12,7 @@ from dataclasses import asdict, replace
 from curve_py.rules.placement import CHUNK_BYTES, region_of
 from curve_py.sizes import format_size
 from curve_py.types import SECTOR_BYTES
+from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.reach import copyset_count, reached_copysets, region_count
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
@@ -136,6 +137,7 @@ class NewVolumes:
             pool_id=survey.pool_of(volume_id),
             size_bytes=ancestor.size_bytes if ancestor else 0,
             sector_bytes=ancestor.sector_bytes if ancestor else SECTOR_BYTES,
+            labels=labels_of_copy(state, ancestor) if ancestor else (),
             created_at_ms=self._at_ms,
             version=0,
             next_epoch=1,

@@ -16,6 +16,7 @@ from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name
 from metaserver.domain.export_fencing import end_export
 from metaserver.domain.fencing import without_attachments
+from metaserver.domain.labels import labels_of_copy
 from metaserver.domain.limits import check_labels, check_name
 from metaserver.domain.log_version import LOG_0_2, LOG_0_3, since
 from metaserver.domain.reach import remove_volume
@@ -158,7 +159,7 @@ def begin_snapshots(state: MetaState, command: BeginSnapshots) -> SnapshotsTaken
             replace(
                 snapshot,
                 name=f"{volume.name}@{f'.{snapshot.volume_id}' if command.hidden else new.name}",
-                labels=command.labels,
+                labels=labels_of_copy(state, volume, command.labels),
                 snapshot=facts,
                 hidden=command.hidden,
                 copy_of=volume.copy_of,

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from curve_py.types import ENCRYPTED_LABEL
 from metaserver.domain import fates
 from metaserver.domain.command import Command, handles
 from metaserver.domain.log_version import LOG_0_3, since
@@ -14,8 +15,6 @@ from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME
 from metaserver.features.volumes.records import Volume, VolumeContent, check_not_standby, freeing
-
-_ENCRYPTED_LABEL = ("encryption", "luks2")  # curve_py/luks/header.py
 
 
 @since(LOG_0_3)
@@ -40,7 +39,7 @@ def set_sector_size(state: MetaState, command: SetSectorSize) -> Volume:
     state.check_not_exported(volume)
     if volume.volume_id in state.shares:
         _refuse(volume, "a share", "NFS clients do not see its sectors.")
-    if _ENCRYPTED_LABEL in volume.labels and volume.content is not VolumeContent.NEW:
+    if ENCRYPTED_LABEL in volume.labels and volume.content is not VolumeContent.NEW:
         remedy = "Copy its data into a new encrypted volume with that --sector-size."
         _refuse(volume, "encrypted, and its LUKS2 header has the sector size", remedy)
     if volume.attachments or volume.publications:
