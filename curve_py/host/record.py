@@ -72,7 +72,7 @@ class HostRecord(BaseModel):
         except ValidationError as error:
             raise ConfigError(
                 f"{path} is damaged, or from a newer version: {error.errors()[0]['msg']}.",
-                "Restore it, or go on by files (docs/guides/several-hosts.md). The services do "
+                "Restore it, or go on by files (docs/guides/by-files.md). The services do "
                 "not need it.",
             ) from None
 

@@ -31,7 +31,7 @@ def test_systemd_finds_nothing_wrong(tmp_path):
 
 @pytest.mark.parametrize("program", ["curve-metaserver", "curve-chunkserver", "curve-agent"])
 def test_the_guide_writes_the_file_that_a_unit_reads(program):
-    guide = (ROOT / "docs/guides/several-hosts.md").read_text()
+    guide = (ROOT / "docs/guides/by-files.md").read_text()
     [unit] = [unit for unit in UNITS if unit.name.startswith(program)]
     # No other flag: one that initializes a disk must never be given at every start (R1).
     [config] = re.findall(rf"(?m)^ExecStart=\S+/{program} --config (\S+)$", unit.read_text())

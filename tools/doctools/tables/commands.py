@@ -15,16 +15,18 @@ from doctools.markdown import code, described, prose, table
 
 # The page explains these options once; each command only shows them in its synopsis.
 # The value is part of the key: `curve up` and `curve bench run` reuse two of the names.
-_SHARED = ("--dir D", "--metaservers HOST:PORT,...", "--secret FILE", "--json")
+_CLUSTER = ("--dir D", "--metaservers HOST:PORT,...", "--secret FILE")
+_SHARED = (*_CLUSTER, "--json", "--wide", "--yes|-y")
 
 
 def blocks() -> dict[str, str]:
     commands = dict(_commands(typer.main.get_command(app), "curve"))
-    rows = [
-        (f"[`{name}`](#{name.replace(' ', '-')})", _paragraphs(name, command)[0])
-        for name, command in commands.items()
-    ]
-    texts = {"commands": table(("command", "purpose"), rows)}
+    verbs: dict[str, list[str]] = {}
+    for name in commands:
+        group, _, verb = name.rpartition(" ")
+        verbs.setdefault(group, []).append(f"[{verb}](#{name.replace(' ', '-')})")
+    rows = [(code(group), ", ".join(links)) for group, links in verbs.items()]
+    texts = {"commands": table(("command", "verbs"), rows)}
     for name, command in commands.items():
         texts[name.replace(" ", "/")] = _section(name, command)
     return texts
@@ -47,7 +49,11 @@ def _paragraphs(name: str, command: Any) -> list[str]:
 
 def _section(name: str, command: Any) -> str:
     parameters = [parameter for parameter in command.params if not parameter.hidden]
-    words = [name, *(_usage(parameter).replace(" ", "\0") for parameter in parameters)]
+    usages = [_usage(parameter) for parameter in parameters]
+    cluster = {f"[{option}]" for option in _CLUSTER}
+    if cluster.issubset(usages):
+        usages = [*(usage for usage in usages if usage not in cluster), "[CLUSTER]"]
+    words = [name, *(usage.replace(" ", "\0") for usage in usages)]
     synopsis = textwrap.fill(
         " ".join(words), 110, subsequent_indent="    ", break_on_hyphens=False
     ).replace("\0", " ")
@@ -56,12 +62,13 @@ def _section(name: str, command: Any) -> str:
         textwrap.fill(text, 120, break_on_hyphens=False) for text in _paragraphs(name, command)
     ]
     rows = [
-        (code(_spelling(parameter)), _default(parameter), prose(parameter.help))
+        f"- {code(_spelling(parameter))}{_default(parameter)}: "
+        + " ".join(prose(parameter.help).split())
         for parameter in parameters
         if parameter.help and _spelling(parameter) not in _SHARED
     ]
     if rows:
-        parts.append(table(("argument or option", "default", "meaning"), rows))
+        parts.append("\n".join(rows))
     return "\n\n".join(parts)
 
 
@@ -84,10 +91,10 @@ def _usage(parameter: Any) -> str:
 
 def _default(parameter: Any) -> str:
     value = parameter.default
-    if parameter.required:
-        return "required"
+    if parameter.required or not value:
+        return ""
     if value is True:
-        return code(parameter.opts[0])
-    if isinstance(value, float):
+        value = parameter.opts[0]
+    elif isinstance(value, float):
         value = f"{value:g}"
-    return code(value.value if isinstance(value, Enum) else value) if value else ""
+    return f" (default {code(value.value if isinstance(value, Enum) else value)})"
