@@ -2,7 +2,7 @@
 
 In Markdown it checks relative links with their anchors, and repository paths in code spans and code
 blocks. In every other text file it checks the paths of pages below docs/, such as those in error
-messages. No file may mention the design notes, which are not part of the repository.
+messages.
 """
 
 from __future__ import annotations
@@ -23,13 +23,12 @@ from markdown_it.token import Token
 
 from doctools import ROOT
 
-_PARSER = MarkdownIt("commonmark").enable("table")
-_DESIGN_NOTES = re.compile(r"\bDESIGN\b")
+PARSER = MarkdownIt("commonmark").enable("table")
 _PAGE_IN_CODE = re.compile(r"(?<![\w/.-])(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 _WORD = re.compile(r"[\w./*<>{},#@-]+")
 _PLACEHOLDER = re.compile(r"<\w+>|\{[^}]*\}|\b[A-Z]+\b|\.\.\.")
-# These two files have to spell out what they look for.
-_EXEMPT = ("tools/doctools/links.py", "tests/unit/tools/test_check_links.py")
+# These tests name pages that exist only in their examples.
+_EXEMPT = ("tests/unit/tools/test_check_links.py", "tests/unit/tools/test_site.py")
 
 
 class Repository:
@@ -77,24 +76,27 @@ def _holds_sources(directory: Path) -> bool:
     return not (is_built or is_hidden or directory.name == "__pycache__")
 
 
-def _anchors(text: str) -> set[str]:
-    """The anchors that GitHub gives to the headings of a page."""
-    tokens = _PARSER.parse(text)
+def parse_page(text: str) -> list[Token]:
+    """Each heading has the `id` that GitHub gives it."""
+    tokens = PARSER.parse(text)
     seen: Counter[str] = Counter()
-    anchors = set()
     for opening, inline in pairwise(tokens):
         if opening.type == "heading_open":
             title = "".join(part.content for part in inline.children or ())
             slug = re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
-            anchors.add(f"{slug}-{seen[slug]}" if seen[slug] else slug)
+            opening.attrSet("id", f"{slug}-{seen[slug]}" if seen[slug] else slug)
             seen[slug] += 1
-    return anchors
+    return tokens
+
+
+def _anchors(text: str) -> set[str]:
+    return {str(token.attrs["id"]) for token in parse_page(text) if token.type == "heading_open"}
 
 
 def _tokens(text: str) -> Iterator[tuple[int, Token]]:
     """All tokens, inline ones too, each with the number of its first line."""
     line = 1
-    for block in _PARSER.parse(text):
+    for block in PARSER.parse(text):
         line = block.map[0] + 1 if block.map else line
         yield line, block
         for token in block.children or ():
@@ -154,9 +156,6 @@ def _problems(repository: Repository, path: str) -> Iterator[tuple[int, str]]:
         text = (repository.root / path).read_text("utf-8")
     except (UnicodeDecodeError, FileNotFoundError):  # binary, or a link to nothing
         return
-    for found in _DESIGN_NOTES.finditer(text):
-        line = text.count("\n", 0, found.start()) + 1
-        yield line, "DESIGN.md is not in the repository; state the fact, or name a page in docs/"
     if path.endswith(".md"):
         yield from _page_problems(repository, path, text)
     else:

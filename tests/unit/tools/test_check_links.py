@@ -44,7 +44,6 @@ def test_references_that_resolve_pass(tmp_path: Path) -> None:
         ("docs/b.md", "See `gone.md`.", "1: gone.md does not exist"),
         ("tools/b.py", '\nfail("See docs/gone.md.")', "2: docs/gone.md does not exist"),
         ("tools/b.py", "# docs/a.md#no", "1: docs/a.md has no heading #no"),
-        ("tools/b.h", "// DESIGN.md section 3", "1: DESIGN.md is not in the repository"),
     ],
 )
 def test_a_broken_reference_is_reported(tmp_path: Path, name: str, text: str, report: str) -> None:
