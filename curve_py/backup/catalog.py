@@ -11,7 +11,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from curve_py.backup.damage import Flaws, mark_affected
 from curve_py.backup.documents import Frame
@@ -28,7 +28,7 @@ from curve_py.types import BLOCK_BYTES
 from curve_py.user_files import expand_home
 
 if TYPE_CHECKING:
-    from curve_py.client import Cluster
+    from curve_py.service.meta_client import MetaClient
 
 _MARK_TRIES, _MARK_PAUSE_SECONDS = 10, 0.2
 _UNRECORDED = (
@@ -54,6 +54,13 @@ class BackupInfo:
     of_share: bool = False
     labels: Mapping[str, str] = field(default_factory=dict)
     copied_at_ms: int = 0  # not 0: a copy of the cluster wrote it, which began at this time
+
+
+class Cluster(Protocol):
+    """The part of `curve_py.client.Cluster` that a catalog uses."""
+
+    @property
+    def client(self) -> MetaClient: ...
 
 
 class BackupCatalog:

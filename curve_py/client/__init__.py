@@ -1,4 +1,4 @@
-"""The library: clusters and volumes, plain and for asyncio.
+"""The library: clusters and volumes, blocking and for asyncio.
 
     with Cluster.connect() as cluster:
         cluster.volumes().create("data", "10GiB")
@@ -6,39 +6,20 @@
             volume.write(0, b"x" * 4096)
             volume.flush()
 
-What an open volume promises: an acknowledged write is durable on a majority of its replicas and
-survives any crash of a minority, and of all at once. I/O waits through failures, it does not fail.
-An exclusive attachment that was taken over raises FencedError, for good.
+An acknowledged write is durable on a majority of its replicas, and survives a crash of any or all
+servers. I/O waits through failures. After another client has taken over an exclusive attachment,
+all further I/O of that attachment raises FencedError.
 """
 
-from curve_py.client.access.api import Keys, Security
-from curve_py.client.access.async_api import AsyncKeys, AsyncSecurity
+from importlib import import_module
+from typing import TYPE_CHECKING
+
 from curve_py.client.access.keys import KeyInfo, RevokedKey
-from curve_py.client.async_cluster import AsyncCluster, AsyncVolumes
-from curve_py.client.backups.api import Backups
-from curve_py.client.backups.async_api import AsyncBackups
-from curve_py.client.cluster import Cluster, Volumes
-from curve_py.client.core.async_volume import AsyncVolume
-from curve_py.client.core.volume import Volume
 from curve_py.client.events.operations import Event, EventList
-from curve_py.client.gateways.api import Gateways
-from curve_py.client.gateways.async_api import AsyncGateways
-from curve_py.client.members.api import Metaservers
-from curve_py.client.members.async_api import AsyncMetaservers
 from curve_py.client.members.histories import HistoryChoice
 from curve_py.client.members.operations import ListedMetaserver, MetaserverList
-from curve_py.client.mirrors.api import Mirrors
-from curve_py.client.mirrors.async_api import AsyncMirrors
 from curve_py.client.replicas.losses import Loss
-from curve_py.client.shares.api import Shares
-from curve_py.client.shares.async_api import AsyncShares
-from curve_py.client.snapshots.api import Snapshots
-from curve_py.client.snapshots.async_api import AsyncSnapshots
 from curve_py.client.status.activity import Activity, IoRates, StoreActivity, VolumeActivity
-from curve_py.client.transfers.api import Transfers
-from curve_py.client.transfers.async_api import AsyncTransfers
-from curve_py.client.trash.api import Trash
-from curve_py.client.trash.async_api import AsyncTrash
 from curve_py.client.trash.operations import TrashedVolume
 from curve_py.client.volumes.conditions import VolumeCondition
 from curve_py.nvme import NvmeHost
@@ -78,6 +59,46 @@ from curve_py.records.volumes import AttachmentInfo, AttachMode, VolumeInfo, Vol
 from curve_py.rules.health.features import AwaitedServer, FeatureState
 from curve_py.rules.health.findings import Finding, HealthReport, Severity
 from curve_py.rules.health.remedies import Remedy, RemedyStep
+
+if TYPE_CHECKING:
+    from curve_py.client.access.api import Keys, Security
+    from curve_py.client.access.async_api import AsyncKeys, AsyncSecurity
+    from curve_py.client.async_cluster import AsyncCluster
+    from curve_py.client.backups.api import Backups
+    from curve_py.client.backups.async_api import AsyncBackups
+    from curve_py.client.cluster import Cluster
+    from curve_py.client.core.async_volume import AsyncVolume
+    from curve_py.client.core.volume import Volume
+    from curve_py.client.gateways.api import Gateways
+    from curve_py.client.gateways.async_api import AsyncGateways
+    from curve_py.client.members.api import Metaservers
+    from curve_py.client.members.async_api import AsyncMetaservers
+    from curve_py.client.mirrors.api import Mirrors
+    from curve_py.client.mirrors.async_api import AsyncMirrors
+    from curve_py.client.shares.api import Shares
+    from curve_py.client.shares.async_api import AsyncShares
+    from curve_py.client.snapshots.api import Snapshots
+    from curve_py.client.snapshots.async_api import AsyncSnapshots
+    from curve_py.client.transfers.api import Transfers
+    from curve_py.client.transfers.async_api import AsyncTransfers
+    from curve_py.client.trash.api import Trash
+    from curve_py.client.trash.async_api import AsyncTrash
+    from curve_py.client.volumes.api import Volumes
+    from curve_py.client.volumes.async_api import AsyncVolumes
+else:
+
+    def __getattr__(name: str) -> type:
+        """Imports the blocking or the asyncio classes on first use. Few programs need both."""
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        prefix = "async_" if name.startswith("Async") else ""
+        # A cluster's module imports the classes of all features.
+        module = f".core.{prefix}volume" if name.endswith("Volume") else f".{prefix}cluster"
+        return getattr(import_module(module, __name__), name)
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *__all__})
+
 
 __all__ = [
     "Activity",

@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from typing import Any
 
 from curve_py.backup.parallel import Throttle
-from curve_py.client import Cluster
 from curve_py.errors import CurveError, ErrorKind, InternalError
 from curve_py.host_errors import explain
 from curve_py.jobs.room import Room
@@ -31,8 +30,7 @@ class Job(ABC):
         {ErrorKind.UNAVAILABLE, ErrorKind.BUSY, ErrorKind.TIMEOUT, ErrorKind.FENCED}
     )
 
-    def __init__(self, cluster: Cluster, assignment: pb.TransferAssignment) -> None:
-        self._cluster = cluster
+    def __init__(self, assignment: pb.TransferAssignment) -> None:
         self._assignment = assignment
         self._transfer = assignment.transfer
         self._throttle = Throttle(

@@ -17,17 +17,16 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import chain
+from typing import Protocol
 
 from curve_py.backup.blocks import WINDOW_BYTES, Range, block_runs
 from curve_py.backup.parallel import in_order
 from curve_py.backup.patience import PROOFS
-from curve_py.client import Cluster, Volume
-from curve_py.client.core.full_pool import pool_number
 from curve_py.errors import CurveError, ErrorKind, FencedError, NoSpaceError, UnavailableError
 from curve_py.jobs.job import Job
 from curve_py.jobs.stalls import Turns
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.sources.source import Source
+from curve_py.sources.source import ReservedSource, Source
 from curve_py.types import BLOCK_BYTES
 
 _BACKGROUND_THREADS = 3
@@ -40,24 +39,33 @@ _SMALL_BYTES = 64 * WINDOW_BYTES
 STEPS_MAX = 8  # of all loads of a process, which bounds its memory
 
 
+class Base(Protocol):
+    """The calls of an open volume that a load needs."""
+
+    def write(self, offset: int, buffer: memoryview) -> int: ...
+    def write_zeroes(self, offset: int, size: int) -> None: ...
+    def close(self) -> None: ...
+
+
 class LoadJob(Job):
     def __init__(
         self,
-        cluster: Cluster,
         assignment: pb.TransferAssignment,
         turns: Turns,
-        open_local: Callable[[], Source] | None = None,
+        open_source: Callable[[], Source],
+        open_base: Callable[[], tuple[Base, str]],
     ) -> None:
-        super().__init__(cluster, assignment)
+        """`open_base` attaches the base, and returns it with the number of its pool."""
+        super().__init__(assignment)
         self.passing |= {ErrorKind.CLOSED}  # a fetch may still use what `_detach` has closed
         if not assignment.source.local:
             self.passing = frozenset(ErrorKind) - PROOFS
-        self._turns, self._open_local = turns, open_local
+        self._turns, self._open_source, self._open_base = turns, open_source, open_base
         self._source_need, self._pool_need = assignment.source.url, ""
         self._update(loaded_bytes=assignment.loaded_bytes, done_bytes=assignment.loaded_bytes)
         self._opening = threading.Lock()
         self._source: Source | None = None
-        self._base: Volume | None = None
+        self._base: Base | None = None
         self._release_source: Callable[[], None] = lambda: None
         self._demand_threads = ThreadPoolExecutor(_DEMAND_THREADS)
         self._demand = threading.Condition()  # guards the next two, which hold offsets of windows
@@ -143,7 +151,7 @@ class LoadJob(Job):
         if start < end:
             yield start, end - start
 
-    def _step(self, source: Source, base: Volume, step: Range) -> int:
+    def _step(self, source: Source, base: Base, step: Range) -> int:
         offset, size = step
         self._throttle.admit(size)
         with self._demand:
@@ -155,9 +163,7 @@ class LoadJob(Job):
 
     # --- Both ends ------------------------------------------------------------------------------
 
-    def _copy(
-        self, source: Source, base: Volume, offset: int, size: int, *, is_wanted: bool
-    ) -> None:
+    def _copy(self, source: Source, base: Base, offset: int, size: int, *, is_wanted: bool) -> None:
         """Only a client that waits needs zeros written. The rest becomes zeros at the end."""
         inside = min(size, source.size_bytes - offset)
         with self._watch.waiting_for(self._source_need):
@@ -188,37 +194,19 @@ class LoadJob(Job):
                 raise
             raise UnavailableError(error.message, error.remedy) from None
 
-    def _open(self) -> tuple[Source, Volume]:
-        assignment = self._assignment
+    def _open(self) -> tuple[Source, Base]:
         with self._opening:
             self._throttle.admit()
             if self._source is None:
                 with self._watch.waiting_for(self._source_need):
-                    self._source = self._open_source(assignment.source)
+                    self._source = self._open_source()
+                if isinstance(self._source, ReservedSource):
+                    self._release_source = self._source.release
             if self._base is None:
-                volumes = self._cluster.volumes()
                 with self._as_passing():
-                    self._base = volumes.open(assignment.base_name, holder=assignment.holder)
-                self._pool_need = f"pool {pool_number(self._base.attachment)}"
+                    self._base, pool = self._open_base()
+                self._pool_need = f"pool {pool}"
             return self._source, self._base
-
-    def _open_source(self, source: pb.LoadSource) -> Source:
-        """Each kind is imported when it is needed, because a client waits for its first read."""
-        if self._open_local:
-            return self._open_local()
-        if source.format == "backup":
-            from curve_py.sources.backup import BackupSource
-
-            backup = BackupSource(source, self._transfer, self._cluster.client.call)
-            self._release_source = backup.release
-            return backup
-        if source.format == "snapshot":
-            from curve_py.worker.snapshot_source import SnapshotSource
-
-            return SnapshotSource(self._cluster, int(source.version), self._assignment.holder)
-        from curve_py.sources.images import open_image
-
-        return open_image(source)
 
     def _detach(self) -> None:
         with self._opening, contextlib.ExitStack() as stack:

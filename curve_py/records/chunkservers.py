@@ -47,14 +47,14 @@ class ChunkserverInfo:
     pid: int
     capacity_bytes: int
     used_bytes: int
-    reserved_bytes: int  # set aside for writes that are acknowledged and not yet in their place
+    reserved_bytes: int  # reserved for acknowledged writes that are not flushed yet
     wal_capacity_bytes: int
     wal_used_bytes: int
     replica_count: int
     leader_count: int
     heartbeat_age_ms: int
     life: str  # in_service, draining, removed
-    assigned_count: int  # replicas that are to be there, those on their way included
+    assigned_count: int  # its replicas, including those that are moving to it
     failure: str  # why its store has failed, or ""
     version: str = ""  # "": it was not heard, or the metaservers' leader is version 0.1.0
     io_path: str = ""  # file, block or nvme-passthrough; "": unknown

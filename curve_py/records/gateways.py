@@ -1,7 +1,4 @@
-"""What the cluster says about its NVMe/TCP gateways and their exports, as plain values.
-
-Owns: the translation from protocol messages. No record holds a key. Pure functions, any thread.
-"""
+"""NVMe/TCP gateways and their exports. No record holds a key."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the library says about mirrors. Pure, any thread."""
+"""Mirrors, their volumes and their lag."""
 
 from __future__ import annotations
 

@@ -42,26 +42,26 @@ class CopysetInfo:
 
 @dataclass(frozen=True, slots=True)
 class LostMajority:
-    """A copyset whose majority was on chunkservers that were removed, and that nobody leads yet."""
+    """A copyset whose majority was on chunkservers that were removed, and that has no leader."""
 
     copyset_id: int
     name: str  # pool.index
     lost_store_ids: tuple[str, ...]
     left_store_ids: tuple[str, ...]
-    under_way: bool  # it is to go on with what is left
-    waits_for: str  # what that is held up by
+    under_way: bool  # its forced reconfiguration has been ordered
+    waits_for: str  # what delays that reconfiguration
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveryInfo:
-    """Of all replicas that move."""
+    """The progress of all replica moves together."""
 
     running: int
     queued: int  # kept waiting by the limits
     left_bytes: int
     bytes_per_second: int  # measured over the last half minute
     seconds_left: int | None  # None: not known
-    notes: tuple[str, ...]  # what should be done and cannot be
+    notes: tuple[str, ...]  # the moves that are needed but not possible
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +85,7 @@ class TaskInfo:
     ended_at_ms: int  # 0: it runs
     cancelled: str  # why it was given up
     seconds_left: int | None
-    waits_for: str  # what its step is held up by, or ""
+    waits_for: str  # what delays its step, or ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,8 +1,4 @@
-"""What the cluster says about its shares, as plain values (docs/decisions/0021-shares.md).
-
-Owns: the translation from protocol messages, and the command that mounts a share. Pure functions,
-any thread.
-"""
+"""Shares, their servers and clients, and the command that mounts a share."""
 
 from __future__ import annotations
 

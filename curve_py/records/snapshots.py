@@ -1,7 +1,4 @@
-"""What the cluster says about snapshots and their schedules, as plain values.
-
-Owns: the translation from protocol messages. Pure functions, any thread.
-"""
+"""Snapshots and their schedules."""
 
 from __future__ import annotations
 

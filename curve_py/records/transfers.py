@@ -1,4 +1,4 @@
-"""What the cluster says about backups and loads, as plain values. Pure functions, any thread."""
+"""Backups, loads and the schedules of backups."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ from curve_py.types import SECTOR_BYTES, uuid_text
 
 
 class AttachMode(StrEnum):
-    """What an attachment allows beside itself (R12)."""
+    """Decides which other attachments a volume may have at the same time (R12)."""
 
     EXCLUSIVE = "exclusive"
     SHARED = "shared"
@@ -57,7 +57,7 @@ class AttachmentInfo:
     active: bool  # False while its fence is not applied everywhere
     holder: str
     attached_at_ms: int
-    node_id: str = ""  # of the node whose agent it is
+    node_id: str = ""  # set if a node agent holds the attachment
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +83,7 @@ class VolumeInfo:
     attachments: tuple[AttachmentInfo, ...]
     uuid: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
-    content: str = "unknown"  # new, raw, ext4, xfs; unknown: somebody may have written to it
+    content: str = "unknown"  # new, raw, ext4, xfs; unknown: a client may have written to it
     publications: tuple[PublicationInfo, ...] = ()
     is_share: bool = False
     is_exported: bool = False  # on NVMe/TCP gateways
@@ -95,7 +95,7 @@ class VolumeInfo:
     load_id: int = 0  # not 0: this task has yet to load a part of its content
     qos: QosLimits = NO_LIMITS
     sector_bytes: int = SECTOR_BYTES  # of its devices
-    mirror: str = ""  # that it is in
+    mirror: str = ""  # the mirror that contains the volume
     is_standby: bool = False  # only that mirror may use it
 
 

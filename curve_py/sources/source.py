@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from curve_py.backup.blocks import Range
 
@@ -27,3 +27,11 @@ class Source(Protocol):
         ...
 
     def close(self) -> None: ...
+
+
+@runtime_checkable
+class ReservedSource(Source, Protocol):
+    """A source that stays protected from deletion after `close`, so that its load can resume."""
+
+    def release(self) -> None:
+        """Ends the protection, because no worker will continue the load."""

@@ -47,6 +47,10 @@ class _WatchedSnapshot:
 
 
 class _ClaimingJob(Job):
+    def __init__(self, cluster: Cluster, assignment: transfer_pb2.TransferAssignment) -> None:
+        super().__init__(assignment)
+        self._cluster = cluster
+
     def _repository(self) -> Repository:
         target = self._assignment.target
         guard = partial(self._watch.waiting_for, target.url)

@@ -94,7 +94,8 @@ class MirrorJob(Job):
     passing = frozenset(ErrorKind)
 
     def __init__(self, cluster: Cluster, assignment: TransferAssignment, turns: Turns) -> None:
-        super().__init__(cluster, assignment)
+        super().__init__(assignment)
+        self._cluster = cluster
         self._turns = turns
         self._work = pb.MirrorWork()
         self._site_ids: list[str] = []

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from pydantic import Field
 
+from curve_py.jobs.runner import BACKUPS_MAX
 from curve_py.service.config import Addresses, ServiceSettings
-from curve_py.worker.worker import BACKUPS_MAX
 
 
 class WorkerSettings(ServiceSettings):

@@ -1,122 +1,37 @@
-"""A worker's conversation with the leader: it reports its jobs, and starts and stops them as told.
+"""A worker that accepts every kind of transfer, and limits how many steps of each run at once.
 
-A worker stores nothing, so it may be killed at any time. Its jobs go on while the metaservers are
-away. Thread: the one that calls `run`.
+It imports each kind of job and source on first use, because a client may wait for its first read.
 """
 
 from __future__ import annotations
 
-import contextlib
-import logging
-import os
-import secrets
-import socket
-import threading
-import time
-from collections.abc import Callable
-from typing import NamedTuple
+from functools import partial
 
 from curve_py.client import Cluster
-from curve_py.errors import CurveError
+from curve_py.client.clones.local_load import load_job
 from curve_py.jobs.job import Job
-from curve_py.jobs.loader import STEPS_MAX, LoadJob
+from curve_py.jobs.loader import STEPS_MAX
+from curve_py.jobs.runner import BACKUPS_MAX, JobRunner
 from curve_py.jobs.stalls import Turns
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.sources.source import Source
 
-_log = logging.getLogger(__name__)
-
-BACKUPS_MAX = 2
 _MIRROR_STEPS_MAX = 12  # of all mirrors of a process, which bounds its memory
-_CALL_SECONDS = 3.0
-_RETRY_SECONDS = 0.2
-_LEAVE_SECONDS = 1.0
 
 
-class LocalLoad(NamedTuple):
-    transfer_id: int
-    open_source: Callable[[], Source]
-
-
-class Worker:
-    def __init__(
-        self, cluster: Cluster, backups_max: int = BACKUPS_MAX, local: LocalLoad | None = None
-    ) -> None:
-        """With `local`, it carries out only that load."""
-        self.name = f"{socket.gethostname()} pid {os.getpid()} {secrets.token_hex(2)}"
-        self.problem = "It has not reached the metaservers yet."  # empty: there is none
+class Worker(JobRunner):
+    def __init__(self, cluster: Cluster, backups_max: int = BACKUPS_MAX) -> None:
+        super().__init__(cluster.client, self._create_job, backups_max)
         self._cluster = cluster
-        self._backups_max = backups_max
         # The leader does not count backups that wait, and many of those can resume together.
         self._backup_turns = Turns(backups_max)
         self._load_turns = Turns(STEPS_MAX)
         self._mirror_turns = Turns(_MIRROR_STEPS_MAX)
-        self._local = local
-        self._jobs: dict[int, Job] = {}
-        self._stopping: list[Job] = []
 
-    def run(self, stop: threading.Event, idle_seconds: float = float("inf")) -> None:
-        """Returns when `stop` is set, or after so long without a job."""
-        busy_at = time.monotonic()
-        try:
-            while not stop.is_set() and time.monotonic() < busy_at + idle_seconds:
-                try:
-                    self._obey(self._heartbeat(_CALL_SECONDS))
-                    self.problem = ""
-                except CurveError as error:
-                    if error.message != self.problem:
-                        _log.info("no answer from the metaservers", extra={"error": str(error)})
-                    self.problem = error.message
-                    stop.wait(_RETRY_SECONDS)
-                if self._jobs:
-                    busy_at = time.monotonic()
-        finally:
-            self._leave()
-
-    def _heartbeat(self, seconds: float, *, leaving: bool = False) -> pb.WorkerHeartbeatResponse:
-        request = pb.WorkerHeartbeatRequest(
-            worker=self.name,
-            reports=[job.report() for job in self._jobs.values()],
-            backups_max=self._backups_max,
-            local_transfer_id=self._local.transfer_id if self._local else 0,
-            reads_all_images=True,
-            leaving=leaving,
-        )
-        answer: pb.WorkerHeartbeatResponse
-        answer = self._cluster.client.call("WorkerHeartbeat", request, seconds)
-        return answer
-
-    def _obey(self, orders: pb.WorkerHeartbeatResponse) -> None:
-        self._stopping = [job for job in self._stopping if job.thread.is_alive()]
-        for transfer_id in orders.stop_ids:
-            self._stopping.append(self._jobs.pop(transfer_id))
-            self._stopping[-1].stop(cancelled=transfer_id in orders.cancelled_ids)
-        for assignment in orders.start:
-            transfer = assignment.transfer
-            _log.info("transfer started", extra={"task": transfer.id, "of": transfer.name})
-            self._jobs[transfer.id] = self._new_job(assignment)
-        for transfer_id, each in self._jobs.items():
-            each.room.set(orders.room_bytes.get(transfer_id))
-        for assignment in orders.start:
-            self._jobs[assignment.transfer.id].thread.start()
-        for wanted in orders.wanted:
-            if isinstance(job := self._jobs.get(wanted.transfer_id), LoadJob):
-                job.want(wanted.offset_bytes)
-
-    def _leave(self) -> None:
-        """Lets another worker take over at once."""
-        for job in self._jobs.values():
-            job.stop()
-        deadline = time.monotonic() + _LEAVE_SECONDS
-        for job in (*self._jobs.values(), *self._stopping):
-            job.thread.join(max(0, deadline - time.monotonic()))
-        with contextlib.suppress(CurveError):
-            self._heartbeat(_LEAVE_SECONDS, leaving=True)
-
-    def _new_job(self, assignment: pb.TransferAssignment) -> Job:
+    def _create_job(self, assignment: pb.TransferAssignment) -> Job:
         if assignment.transfer.kind == "load":
-            opener = self._local.open_source if self._local else None
-            return LoadJob(self._cluster, assignment, self._load_turns, opener)
+            open_source = partial(self._open_source, assignment)
+            return load_job(self._cluster, self._load_turns, open_source, assignment)
         if assignment.transfer.kind == "mirror":
             from curve_py.worker.mirrors import MirrorJob
 
@@ -126,3 +41,17 @@ class Worker:
         if assignment.transfer.kind == "metadata":
             return MetadataJob(self._cluster, assignment)
         return BackupJob(self._cluster, assignment, self._backup_turns)
+
+    def _open_source(self, assignment: pb.TransferAssignment) -> Source:
+        source = assignment.source
+        if source.format == "backup":
+            from curve_py.sources.backup import BackupSource
+
+            return BackupSource(source, assignment.transfer, self._cluster.client.call)
+        if source.format == "snapshot":
+            from curve_py.worker.snapshot_source import SnapshotSource
+
+            return SnapshotSource(self._cluster, int(source.version), assignment.holder)
+        from curve_py.sources.images import open_image
+
+        return open_image(source)

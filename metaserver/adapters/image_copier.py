@@ -27,7 +27,7 @@ class ClientImageCopier:
 
     async def copy(self, snapshot_name: str, volume_name: str) -> None:
         # Most metaservers never copy an image, so the client is loaded late, and off the loop.
-        await asyncio.to_thread(importlib.import_module, "curve_py.client")
+        await asyncio.to_thread(importlib.import_module, "curve_py.client.async_cluster")
         from curve_py.client import AsyncCluster, AttachMode
         from curve_py.client.snapshots.diff import RangeScan
 

@@ -1,8 +1,7 @@
 """Keeps a client's credential valid while the cluster's security settings change.
 
 A client with the bare secret trades it for a key just before the cluster ends that secret. A client
-with a key learns each new certificate authority, and stops trusting the old one. In a Pod of the
-chart, a service also logs in again when the cluster no longer knows its key.
+with a key learns each new certificate authority, and stops trusting the old one.
 """
 
 from __future__ import annotations

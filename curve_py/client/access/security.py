@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.client.core.calls import Operation, Pause, feature_call
 from curve_py.errors import ConflictError, CurveTimeoutError
@@ -40,8 +40,8 @@ def wait(
         if is_done(found := (yield from status())):
             return found
         if found.generation != generation:
-            generation, deadline = found.generation, time.monotonic() + patience_seconds
-        elif time.monotonic() > deadline:
+            generation, deadline = found.generation, clock.monotonic() + patience_seconds
+        elif clock.monotonic() > deadline:
             raise CurveTimeoutError(
                 " ".join(["The change is not finished.", *found.waits_for]),
                 "It goes on by itself once that is mended; see `curve security status`. Restart "

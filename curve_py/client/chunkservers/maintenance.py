@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 
+from curve_py import clock
 from curve_py.client.chunkservers import operations as chunkserver_operations
 from curve_py.client.chunkservers.stops import request_stop
 from curve_py.client.core.calls import Operation, Pause, feature_call
@@ -58,7 +58,7 @@ def _check_again(servers: Sequence[ChunkserverInfo]) -> Operation[None]:
 
 
 def _await_hand_over(store_ids: set[str]) -> Operation[list[ChunkserverInfo]]:
-    deadline = time.monotonic() + _HAND_OVER_SECONDS
+    deadline = clock.monotonic() + _HAND_OVER_SECONDS
     while True:
         known = yield from chunkserver_operations.chunkservers()
         servers = [each for each in known if each.store_id in store_ids]
@@ -71,7 +71,7 @@ def _await_hand_over(store_ids: set[str]) -> Operation[list[ChunkserverInfo]]:
         leading = [each for each in servers if each.leader_count or each.state == "unknown"]
         if not leading:
             return servers
-        if time.monotonic() > deadline:
+        if clock.monotonic() > deadline:
             raise CurveTimeoutError(
                 f"Chunkserver {leading[0].data_address} is in maintenance, but still leads "
                 f"{leading[0].leader_count} copysets after {_HAND_OVER_SECONDS:g} s.",

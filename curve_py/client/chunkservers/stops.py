@@ -7,9 +7,9 @@ same rule themselves. They change nothing there, and use only RPCs of version 0.
 from __future__ import annotations
 
 import contextlib
-import time
 from collections.abc import Set
 
+from curve_py import clock
 from curve_py.client.core.calls import Operation, Pause, Rpc
 from curve_py.client.status.health import ask_nodes
 from curve_py.errors import ConflictError, UnsupportedError
@@ -43,19 +43,19 @@ def request_stop(
         hand_over=hand_over,
         stays_open=stays_open,
     )
-    began, granted_at = time.monotonic(), 0.0
+    began, granted_at = clock.monotonic(), 0.0
     while True:
         try:
             try:
                 answer = yield Rpc("RequestStop", request, _CALL_SECONDS)
             except UnsupportedError:
                 return check_stop((yield from gather()), need, stopping, leaving)
-            granted_at = granted_at or time.monotonic()
+            granted_at = granted_at or clock.monotonic()
             # A leadership that does not move costs only an election.
-            if not answer.leader_count or time.monotonic() > granted_at + _HAND_OVER_SECONDS:
+            if not answer.leader_count or clock.monotonic() > granted_at + _HAND_OVER_SECONDS:
                 return None
         except ConflictError:  # a copyset also looks unwell while its leadership moves
-            if time.monotonic() >= max(
+            if clock.monotonic() >= max(
                 began + patience_seconds, granted_at and granted_at + _HAND_OVER_SECONDS
             ):
                 raise
@@ -100,10 +100,10 @@ def gather() -> Operation[Evidence]:
 
 def _fresh_status() -> Operation[pb.ClusterStatus]:
     """Waits until each chunkserver has reported again or counts as down, which takes up to 5 s."""
-    began = time.monotonic()
+    began = clock.monotonic()
     while True:
         yield Pause(_POLL_SECONDS)
-        waited_ms = 1000 * (time.monotonic() - began)
+        waited_ms = 1000 * (clock.monotonic() - began)
         status: pb.ClusterStatus = yield Rpc(
             "GetClusterStatus", pb.GetClusterStatusRequest(), _CALL_SECONDS
         )

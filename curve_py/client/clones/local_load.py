@@ -5,16 +5,38 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from curve_py.access.credential import Credential
-from curve_py.client import Cluster, VolumeInfo
+from curve_py.client.core.connection import Connection, VolumeOpener
+from curve_py.client.core.full_pool import pool_number
+from curve_py.client.transfers.api import Transfers
 from curve_py.errors import CurveError
+from curve_py.jobs.loader import STEPS_MAX, Base, LoadJob
+from curve_py.jobs.runner import JobRunner
+from curve_py.jobs.stalls import Turns
 from curve_py.proto import meta_pb2
+from curve_py.proto.transfer_pb2 import TransferAssignment
 from curve_py.records.transfers import OnProgress
+from curve_py.records.volumes import VolumeInfo
 from curve_py.sources.source import Source
-from curve_py.worker.worker import LocalLoad, Worker
 
 _CLEAN_UP_SECONDS = 5.0
+
+
+def load_job(
+    connection: Connection,
+    turns: Turns,
+    open_source: Callable[[], Source],
+    assignment: TransferAssignment,
+) -> LoadJob:
+    """Returns a job that writes through this connection. Workers create their loads with it too."""
+
+    def open_base() -> tuple[Base, str]:
+        base = VolumeOpener(connection).open(assignment.base_name, holder=assignment.holder)
+        return base, pool_number(base.attachment)
+
+    return LoadJob(assignment, turns, open_source, open_base)
 
 
 def load_here(
@@ -24,27 +46,28 @@ def load_here(
     open_source: Callable[[], Source],
     progress: OnProgress | None,
 ) -> None:
-    """Blocks until the volume is loaded. Otherwise the volume is deleted, unless a client has ever
-    attached it. Raises CurveError.
+    """Blocks until the volume is loaded. If the load fails, the volume is deleted, unless a
+    client has ever attached it. Raises CurveError.
     """
-    with Cluster(metaservers, credential) as cluster:
+    with Connection(metaservers, credential) as connection:
         stop = threading.Event()
-        worker = Worker(cluster, local=LocalLoad(volume.load_id, open_source))
-        thread = threading.Thread(target=worker.run, args=(stop,), daemon=True)
+        new_job = partial(load_job, connection, Turns(STEPS_MAX), open_source)
+        runner = JobRunner(connection.client, new_job, local_transfer_id=volume.load_id)
+        thread = threading.Thread(target=runner.run, args=(stop,), daemon=True)
         thread.start()
         try:
-            cluster.transfers().wait(volume.load_id, progress=progress)
+            Transfers(connection.client).wait(volume.load_id, progress=progress)
         except BaseException:
             with contextlib.suppress(CurveError):
-                _delete_if_untouched(cluster, volume.volume_id)
+                _delete_if_untouched(connection, volume.volume_id)
             raise
         finally:
             stop.set()
             thread.join()
 
 
-def _delete_if_untouched(cluster: Cluster, volume_id: int) -> None:
-    call = cluster.client.call
+def _delete_if_untouched(connection: Connection, volume_id: int) -> None:
+    call = connection.client.call
     now = call("GetVolume", meta_pb2.GetVolumeRequest(volume_id=volume_id), _CLEAN_UP_SECONDS)
     if now.load_id > now.version:  # both come from one counter, and an attach raises the version
         call(

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import time
 from functools import partial
 
+from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Pause, Rpc, feature_call
 from curve_py.errors import CurveTimeoutError, InvalidError
@@ -30,9 +30,9 @@ def clone(source: str, name: str, size: int | str | None, pool: str) -> Operatio
 
 def flatten(name: str, wait: bool, seconds: float | None) -> Operation[VolumeInfo]:
     volume = volume_info((yield from _call("FlattenVolume", pb.FlattenVolumeRequest(name=name))))
-    began, pause = time.monotonic(), _POLL_SECONDS_MIN
+    began, pause = clock.monotonic(), _POLL_SECONDS_MIN
     while wait and volume.flattening:
-        if seconds is not None and time.monotonic() - began >= seconds:
+        if seconds is not None and clock.monotonic() - began >= seconds:
             raise CurveTimeoutError(
                 f"Volume '{name}' is not flattened after {seconds:g} s.",
                 f"The cluster goes on with it. See: curve volume show {name}",

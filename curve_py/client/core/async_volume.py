@@ -21,7 +21,7 @@ from curve_py.errors import NoSpaceError, pool_full_error
 from curve_py.records.volumes import AttachMode
 
 if TYPE_CHECKING:
-    from curve_py.client.async_cluster import AsyncCluster
+    from curve_py.client.core.async_connection import AsyncConnection
 
 
 class AsyncVolume(VolumeBase):
@@ -29,21 +29,21 @@ class AsyncVolume(VolumeBase):
 
     def __init__(
         self,
-        cluster: AsyncCluster,
+        connection: AsyncConnection,
         name: str,
         mode: AttachMode,
         attachment: Attached,
         on_change: Callable[[], None] = lambda: None,
     ) -> None:
-        super().__init__(cluster.node(), name, mode, attachment)
-        self._cluster = cluster
+        super().__init__(connection.node(), name, mode, attachment)
+        self._connection = connection
         self._on_change = on_change
         self._closing: asyncio.Task[None] | None = None
         self._users = 0
         self._idle = asyncio.Event()
         self._idle.set()
         self._watching = asyncio.create_task(
-            watch_map(cluster.client, attachment, self._take_map, self._take_loss)
+            watch_map(connection.client, attachment, self._take_map, self._take_loss)
         )
 
     async def read(self, offset: int, size: int) -> bytes:
@@ -71,7 +71,7 @@ class AsyncVolume(VolumeBase):
         """Waits for all earlier requests, including those of cancelled awaits. A write that has
         returned is already durable.
         """
-        await self._cluster.settle(self._handle)
+        await self._connection.settle(self._handle)
         await self._submit(FLUSH, 0, 0)
 
     async def discard(self, offset: int, size: int) -> None:
@@ -103,13 +103,13 @@ class AsyncVolume(VolumeBase):
         self._users += 1
         self._idle.clear()
         try:
-            await self._cluster.submit(
+            await self._connection.submit(
                 self._handle, operation, offset, size, memory, no_unmap, changed_since
             )
         except NoSpaceError:
             if self._names is None:
                 look_up = full_pool.names(self.attachment, self.name)
-                names = self._names = await run_async(self._cluster.client, look_up)
+                names = self._names = await run_async(self._connection.client, look_up)
             else:
                 names = self._names
             raise pool_full_error(*names) from None
@@ -137,7 +137,7 @@ class AsyncVolume(VolumeBase):
         await self._update_map(fetch_map(self.attachment))
 
     async def _update_map(self, operation: Operation[bytes]) -> None:
-        encoded_map = await run_async(self._cluster.client, operation)
+        encoded_map = await run_async(self._connection.client, operation)
         self._check_usable()
         self._node.update_map(self._handle, encoded_map)
 
@@ -168,9 +168,9 @@ class AsyncVolume(VolumeBase):
         await asyncio.gather(self._watching, return_exceptions=True)
         await asyncio.to_thread(self._node.close_volume, self._handle)
         if not self._lost:
-            await run_async(self._cluster.client, detach(self.attachment))
+            await run_async(self._connection.client, detach(self.attachment))
         self._detached = True
-        self._cluster.forget(self)
+        self._connection.forget(self)
 
     async def __aenter__(self) -> Self:
         return self

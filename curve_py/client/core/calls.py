@@ -10,11 +10,11 @@ An interruption (Ctrl-C, a cancelled await) does not reach the operation, which 
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple, TypeVar
 
+from curve_py import clock
 from curve_py.errors import CurveError, UnsupportedError
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient, MetaClient
 
@@ -106,7 +106,7 @@ def _take(client: MetaClient, step: Step) -> Any:
     if isinstance(step, Rpc):
         return client.call(*step)
     if isinstance(step, Pause):
-        return time.sleep(step.seconds)
+        return clock.sleep(step.seconds)
     if isinstance(step, Blocking):
         return step.work()
 

@@ -8,8 +8,8 @@ devices and exports, whose users get only ENOSPC: it puts the explanation into t
 from __future__ import annotations
 
 import logging
-import time
 
+from curve_py import clock
 from curve_py.client.core.attachment import Attached
 from curve_py.client.core.calls import Operation, Rpc
 from curve_py.errors import CurveError, NoSpaceError, pool_full_error
@@ -71,12 +71,12 @@ class FullPoolWatch:
         """Call it every few seconds with the present count."""
         if errors != self._errors:
             self._errors, self._looks_left = errors, _SUSPECT_LOOKS
-        if not self._looks_left or time.monotonic() < self._quiet_until:
+        if not self._looks_left or clock.monotonic() < self._quiet_until:
             return
         self._looks_left -= 1
         if found := (yield from _error_if_full(attachment)):
             self._found, self._looks_left = found, 0
-            self._quiet_until = time.monotonic() + _REPEAT_SECONDS
+            self._quiet_until = clock.monotonic() + _REPEAT_SECONDS
             _report("writes fail because the pool is full", found)
 
     def last_look(self, attachment: Attached, errors: int) -> Operation[None]:

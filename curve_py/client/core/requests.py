@@ -10,6 +10,8 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.records.volumes import VolumeInfo, volume_info
 from curve_py.types import SMALL_SECTOR_BYTES
 
+SMALL_SECTORS = "sectors of 512 bytes"  # the feature's name in error messages
+
 
 def check_positive(what: str, number: int) -> None:
     """On the wire, 0 selects the default, so a caller's 0 would go unnoticed."""
@@ -20,9 +22,6 @@ def check_positive(what: str, number: int) -> None:
 def check_stripes(stripe_unit_bytes: int, stripe_count: int) -> None:
     check_positive("The stripe count", stripe_count)
     check_positive("The stripe unit", stripe_unit_bytes)
-
-
-SMALL_SECTORS = "sectors of 512 bytes"
 
 
 def check_sectors_known(sector_bytes: int) -> Operation[None]:

@@ -10,10 +10,10 @@ from __future__ import annotations
 import logging
 import struct
 import threading
-import time
 import weakref
 from collections.abc import Callable, Sequence
 
+from curve_py import clock
 from curve_py.access.credential import Credential
 from curve_py.client.core.native import VolumeNode
 from curve_py.errors import ClosedError, CurveError
@@ -92,8 +92,8 @@ class StallReporter:
                 del self._reported[ended]
                 self._send(ended, None)
             for key, stall in stalls.items():
-                if time.monotonic() >= self._reported.get(key, 0.0) + _REPEAT_SECONDS:
-                    self._reported[key] = time.monotonic()
+                if clock.monotonic() >= self._reported.get(key, 0.0) + _REPEAT_SECONDS:
+                    self._reported[key] = clock.monotonic()
                     self._send(key, stall)
         except CurveError as error:  # older metaservers do not know the call
             _log.debug("a stall is not reported", extra={"error": str(error)})

@@ -1,15 +1,11 @@
-"""The operations that manage NVMe/TCP gateways and their exports.
-
-Each one builds the requests and converts the answer into a record. None does any I/O: calls.py runs
-them. The methods of `Gateways` document their meaning.
-"""
+"""The operations that manage NVMe/TCP gateways and their exports."""
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from functools import partial
 
+from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, feature_call
 from curve_py.errors import CurveTimeoutError, InvalidError
@@ -72,9 +68,9 @@ def list_all(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[GatewayList]
 
 
 def wait(name: str, seconds: float) -> Operation[ExportInfo]:
-    deadline = time.monotonic() + seconds
+    deadline = clock.monotonic() + seconds
     while not (found := (yield from get(name, max(0, min(_HOLD_SECONDS, seconds))))).ready:
-        if time.monotonic() >= deadline:
+        if clock.monotonic() >= deadline:
             why = found.problem or "A gateway has not applied the last change."
             raise CurveTimeoutError(
                 f"The export of '{name}' is not ready after {seconds:g} s. {why}",

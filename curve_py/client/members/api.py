@@ -5,15 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from curve_py.client.core.calls import run
+from curve_py.client.members import operations
 from curve_py.client.members.histories import HistoryChoice, choose
 from curve_py.client.members.operations import (
     WAIT_SECONDS,
     MetaserverList,
-    add,
-    list_metaservers,
-    move,
-    remove,
-    wait,
 )
 from curve_py.service.meta_client import MetaClient
 
@@ -30,7 +26,7 @@ class Metaservers:
 
     def list(self) -> MetaserverList:
         """Returns the metaservers, with those that are joining or leaving."""
-        return run(self._client, list_metaservers())
+        return run(self._client, operations.list_metaservers())
 
     def add(
         self,
@@ -43,17 +39,17 @@ class Metaservers:
         """Admits a new metaserver. Start it afterwards with --join, and with the result's `node_id`
         and `members_toml()`. The metaserver `replaces` leaves once the new one has caught up.
         """
-        return run(self._client, add(grpc_address, peer_address, node_id, replaces))
+        return run(self._client, operations.add(grpc_address, peer_address, node_id, replaces))
 
     def remove(self, metaserver: str) -> MetaserverList:
         """Begins to remove a metaserver, or cancels its addition."""
-        return run(self._client, remove(metaserver))
+        return run(self._client, operations.remove(metaserver))
 
     def move(self, hosts: Mapping[str, str]) -> MetaserverList:
         """Records that metaservers have moved: `hosts` has the new IP addresses by the old ones. A
         metaserver that does not answer at its new address yet keeps the old one.
         """
-        return run(self._client, move(hosts))
+        return run(self._client, operations.move(hosts))
 
     def recover(self, *, keep: str = "", accept_loss: bool = False) -> HistoryChoice:
         """Describes the histories of metaservers that contradict each other. With `accept_loss`,
@@ -63,4 +59,4 @@ class Metaservers:
 
     def wait(self, timeout_seconds: float = WAIT_SECONDS) -> MetaserverList:
         """Returns once no metaserver is joining or leaving."""
-        return run(self._client, wait(timeout_seconds))
+        return run(self._client, operations.wait(timeout_seconds))

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import json
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
 
+from curve_py import clock
 from curve_py.addresses import numeric_address, parse_address
 from curve_py.client.core.calls import AskEach, Blocking, Operation, Pause, feature_call
 from curve_py.errors import CurveTimeoutError, InvalidError, NotFoundError
@@ -124,13 +124,13 @@ def move(hosts: Mapping[str, str]) -> Operation[MetaserverList]:
 
 
 def wait(timeout_seconds: float) -> Operation[MetaserverList]:
-    deadline = time.monotonic() + timeout_seconds
+    deadline = clock.monotonic() + timeout_seconds
     while True:
         listed = yield from list_metaservers()
         changing = [f"{m.grpc_address} ({m.state})" for m in listed.members if m.state != "voter"]
         if not changing:
             return listed
-        if not time.monotonic() < deadline:
+        if not clock.monotonic() < deadline:
             raise CurveTimeoutError(
                 f"The change of metaservers is not finished: {', '.join(changing)}.",
                 "It goes on by itself. Check that a new metaserver runs with --join, and that the "

@@ -1,4 +1,4 @@
-"""The operations on mirrors. calls.py runs them, and the methods of `Mirrors` document them.
+"""The operations that set up mirrors and switch them over.
 
 The code for repositories is imported when it is needed, because that is slow.
 """
@@ -6,12 +6,12 @@ The code for repositories is imported when it is needed, because that is slow.
 from __future__ import annotations
 
 import contextlib
-import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Blocking, Operation, Pause, feature_call
 from curve_py.client.core.requests import get_volume
@@ -55,12 +55,12 @@ def _wait(
     progress: OnMirror | None,
 ) -> Operation[MirrorInfo]:
     """Raises the mirror's problem if it has stopped, or has had one for a while."""
-    began = moved_at = time.monotonic()
+    began = moved_at = clock.monotonic()
     done_bytes = 0
     while not is_done(found := (yield from ask())):
         if progress is not None:
             progress(mirror_info(found))
-        now = time.monotonic()
+        now = clock.monotonic()
         if not found.problem or found.done_bytes != done_bytes:
             moved_at, done_bytes = now, found.done_bytes
         if found.state in ("split", "stopped") or now > moved_at + PATIENCE_SECONDS:
@@ -109,10 +109,10 @@ def _setup_request(
 def _create(request: pb.CreateMirrorRequest) -> Operation[MirrorInfo]:
     """Waits until the worker has reached the repository, so that a mistake shows in this call."""
     yield from _call("CreateMirror", request, FENCE_SECONDS)
-    began = time.monotonic()
+    began = clock.monotonic()
 
     def is_seen(mirror: pb.Mirror) -> bool:
-        return bool(mirror.peer_role or mirror.problem) or time.monotonic() > began + FENCE_SECONDS
+        return bool(mirror.peer_role or mirror.problem) or clock.monotonic() > began + FENCE_SECONDS
 
     return (yield from _wait(partial(_get, request.name), is_seen, None))
 

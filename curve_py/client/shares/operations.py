@@ -7,10 +7,10 @@ a volume RPC looks the share up first, so that it never changes a volume that is
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from functools import partial
 
+from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Pause, Rpc, feature_call
 from curve_py.client.core.requests import check_stripes
@@ -65,9 +65,9 @@ def list_shares(seconds: float = DEFAULT_TIMEOUT_SECONDS) -> Operation[ShareList
 
 
 def wait(name: str, seconds: float) -> Operation[ShareInfo]:
-    deadline = time.monotonic() + seconds
+    deadline = clock.monotonic() + seconds
     while not (share := (yield from get(name))).settled:
-        if time.monotonic() >= deadline:
+        if clock.monotonic() >= deadline:
             why = share.problem or share.warning or "Its server has not applied the last change."
             raise CurveTimeoutError(
                 f"Share '{name}' is not ready after {seconds:g} s. {why}",

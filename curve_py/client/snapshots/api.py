@@ -6,23 +6,20 @@ import builtins
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from curve_py.client.core.calls import run
+from curve_py.client.core.connection import Connection, VolumeOpener
 from curve_py.client.snapshots import operations
 from curve_py.client.snapshots.diff import RangeScan, check_opened, look_up
 from curve_py.records.snapshots import ScheduleInfo, SnapshotInfo
 from curve_py.records.volumes import VolumeInfo
 
-if TYPE_CHECKING:
-    from curve_py.client.cluster import Cluster
-
 
 class Snapshots:
     """The snapshots of a cluster and their schedules. Every method blocks and raises CurveError."""
 
-    def __init__(self, cluster: Cluster) -> None:
-        self._cluster = cluster
+    def __init__(self, cluster: Connection) -> None:
+        self._volumes = VolumeOpener(cluster)
         self._client = cluster.client
 
     def create(
@@ -74,14 +71,15 @@ class Snapshots:
         from the 4 KiB sector that contains `offset`. With `base`, another snapshot of the same
         volume, it yields the ranges that may differ between the two.
 
-        The snapshots stay attached until the generator ends or is closed. `progress` gets the
-        offset that the search has reached, and the snapshot's size.
+        The snapshots stay attached until the generator ends or is closed, so an asyncio caller that
+        may stop early uses `contextlib.aclosing`. `progress` gets the offset that the search has
+        reached, and the snapshot's size.
         """
         found = run(self._client, look_up(snapshot, base))
         scan = RangeScan(found[0].size_bytes, offset, *found[1:])
         with ExitStack() as stack:
             for each in reversed(found):  # the attachment of the base keeps it from being deleted
-                volume = stack.enter_context(self._cluster.volumes().open(each.name))
+                volume = stack.enter_context(self._volumes.open(each.name))
                 check_opened(each, volume.attachment.volume_id)
             for window in scan.windows():
                 bitmap = volume.block_status(*window, changed_since=scan.base_of(window))

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 from functools import partial
 
+from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Blocking, Operation, Pause, feature_call
 from curve_py.client.core.requests import check_sectors_known
@@ -24,7 +24,7 @@ _call = partial(feature_call, "backups")
 # --- Transfers ----------------------------------------------------------------------------------
 
 
-def _checked(task_id: int) -> int:
+def _valid_task_id(task_id: int) -> int:
     if not 0 < task_id < 2**63:
         raise InvalidError(f"{task_id} is not the id of a task.", "See: curve task list")
     return task_id
@@ -32,7 +32,7 @@ def _checked(task_id: int) -> int:
 
 def get(task_id: int) -> Operation[TransferInfo]:
     answer = yield from _call(
-        "ListTransfers", pb.ListTransfersRequest(transfer_id=_checked(task_id))
+        "ListTransfers", pb.ListTransfersRequest(transfer_id=_valid_task_id(task_id))
     )
     return transfer_info(answer.transfers[0])
 
@@ -40,12 +40,12 @@ def get(task_id: int) -> Operation[TransferInfo]:
 def wait(
     task_id: int, progress: OnProgress | None, patience_seconds: float
 ) -> Operation[TransferInfo]:
-    began = moved_at = time.monotonic()
+    began = moved_at = clock.monotonic()
     while True:
         transfer = yield from get(task_id)
         if progress is not None:
             progress(transfer)
-        now = time.monotonic()
+        now = clock.monotonic()
         if transfer.state == "done":
             return transfer
         if transfer.state == "cancelled":
@@ -67,7 +67,7 @@ def _error_of(transfer: TransferInfo, more: str) -> CurveError:
 
 
 def cancel(task_id: int) -> Operation[TransferInfo]:
-    request = pb.ChangeTransferRequest(transfer_id=_checked(task_id))
+    request = pb.ChangeTransferRequest(transfer_id=_valid_task_id(task_id))
     return transfer_info((yield from _call("CancelTransfer", request)))
 
 
@@ -129,8 +129,8 @@ def load(
         yield from mark(first)
         if has_ended(then := (yield from get(volume.load_id))):
             yield from mark(then)
-    deadline = time.monotonic() + _START_SECONDS
-    while volume.load_id and not request.source.local and time.monotonic() < deadline:
+    deadline = clock.monotonic() + _START_SECONDS
+    while volume.load_id and not request.source.local and clock.monotonic() < deadline:
         transfer = yield from get(volume.load_id)
         if transfer.state == "failed":
             more = f"Then run `curve task retry {volume.load_id}`, or delete '{volume.name}'."

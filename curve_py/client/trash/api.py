@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from curve_py.client.core.calls import run
-from curve_py.client.trash.operations import TrashedVolume, page, purge, restore
+from curve_py.client.trash import operations
+from curve_py.client.trash.operations import TrashedVolume
 from curve_py.records.volumes import VolumeInfo
 from curve_py.service.meta_client import MetaClient
 
@@ -20,13 +21,13 @@ class Trash:
         """Yields the volumes in the trash of one pool or of all, in the order of their creation."""
         after: int | None = 0
         while after is not None:
-            volumes, after = run(self._client, page(pool, after))
+            volumes, after = run(self._client, operations.page(pool, after))
             yield from volumes
 
     def restore(self, volume: str | int, *, new_name: str = "") -> VolumeInfo:
         """Brings a volume back with its data, id and UUID. `volume` is its name or its id."""
-        return run(self._client, restore(volume, new_name))
+        return run(self._client, operations.restore(volume, new_name))
 
     def purge(self, volume: str | int) -> None:
         """Deletes a volume in the trash for good. `volume` is its name or its id."""
-        run(self._client, purge(volume))
+        run(self._client, operations.purge(volume))

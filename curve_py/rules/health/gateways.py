@@ -6,13 +6,10 @@ Owns: the conditions and the wording of each finding. Does no I/O; any thread.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
+from curve_py.records.gateways import ExportInfo, GatewayList
 from curve_py.rules.health.findings import Finding, finding
 from curve_py.rules.health.remedies import Action, do, if_decided, investigate, run, step
-
-if TYPE_CHECKING:
-    from curve_py.records.gateways import ExportInfo, GatewayList
 
 
 def gateway_findings(listed: GatewayList, *, is_one_machine: bool) -> Iterator[Finding]:

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
+from curve_py.records.security import SecurityStatus
 from curve_py.rules.health.findings import AUTHORITY_WARNING_DAYS, Finding, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate, run
-
-if TYPE_CHECKING:
-    from curve_py.records.security import SecurityStatus
 
 _DAY_MS = 86_400_000
 

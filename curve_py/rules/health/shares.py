@@ -6,13 +6,10 @@ Owns: the conditions and the wording of each finding. Does no I/O; any thread.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
+from curve_py.records.shares import ShareInfo, ShareList, ShareUsage
 from curve_py.rules.health.findings import NEARLY_FULL_PERCENT, Finding, finding
 from curve_py.rules.health.remedies import do, if_decided, investigate
-
-if TYPE_CHECKING:
-    from curve_py.records.shares import ShareInfo, ShareList, ShareUsage
 
 
 def share_findings(listed: ShareList, *, is_one_machine: bool) -> Iterator[Finding]:

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from curve_py import clock
 from curve_py.errors import CurveError
 from curve_py.proto import common_pb2
 from curve_py.proto import meta_pb2 as pb
-
-if TYPE_CHECKING:
-    from curve_py.records.gateways import GatewayList
-    from curve_py.records.security import SecurityStatus
-    from curve_py.records.shares import ShareList
+from curve_py.records.gateways import GatewayList
+from curve_py.records.security import SecurityStatus
+from curve_py.records.shares import ShareList
 
 
 @dataclass(frozen=True, slots=True)

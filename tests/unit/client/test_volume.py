@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from curve_py.client import AsyncCluster, AttachMode, Cluster, async_cluster
-from curve_py.client import cluster as blocking_cluster
+from curve_py.client import AsyncCluster, AttachMode, Cluster
+from curve_py.client.core import async_connection, connection
 from curve_py.client.core.native import READ, WRITE, VolumeNode, start_node
 from curve_py.client.core.volume import Volume
 from curve_py.errors import ClosedError, ConfigError, InvalidError
@@ -39,7 +39,7 @@ def test_nobody_loses_a_volume_that_cannot_be_opened_here(monkeypatch: pytest.Mo
     with Cluster(["127.0.0.1:1"], SECRET) as cluster:
         monkeypatch.setattr(cluster.client, "call", call)
         with monkeypatch.context() as patched:
-            patched.setattr(blocking_cluster, "start_node", no_node)
+            patched.setattr(connection, "start_node", no_node)
             with pytest.raises(ConfigError):
                 cluster.volumes().open("v")
         assert asked == []
@@ -58,7 +58,7 @@ async def test_nor_with_asyncio(monkeypatch: pytest.MonkeyPatch) -> None:
     async with AsyncCluster(["127.0.0.1:1"], SECRET) as cluster:
         monkeypatch.setattr(cluster.client, "call", call)
         with monkeypatch.context() as patched:
-            patched.setattr(async_cluster, "start_node", no_node)
+            patched.setattr(async_connection, "start_node", no_node)
             with pytest.raises(ConfigError):
                 await cluster.volumes().open("v")
         assert asked == []

@@ -1,0 +1,49 @@
+"""The timeouts, retries and version check of calls to the node agent."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import grpc
+
+from curve_py import clock
+from curve_py.client.core.attachment import FENCE_SECONDS
+from curve_py.errors import UnavailableError, UnsupportedError
+from curve_py.proto import agent_pb2 as pb
+from curve_py.service.connection_options import channel_options
+from curve_py.service.rpc_errors import from_rpc_error
+
+# An attach waits for the fence on every copyset (R12), and for the device. The client waits longer
+# than the agent waits for the metaservers, so that it receives the agent's error.
+ATTACH_SECONDS = FENCE_SECONDS + 30.0
+CALL_SECONDS = 30.0
+ROUTE_SECONDS = 60.0  # longer than the agent waits for a share's server
+# An agent that is being replaced returns within this time. Every call is safe to repeat.
+REPLACED_SECONDS = 5.0
+_PAUSE_SECONDS = 0.05
+_NEWER_FIELDS = ("migrate", "persist", "partitions")
+CHANNEL_OPTIONS = channel_options(first_pause_ms=50, pause_ms_max=500)
+
+
+def check_understood(request: pb.AttachDeviceRequest, agent: pb.ListDevicesResponse) -> None:
+    """An older agent would ignore these fields, and might fence the guest that is to migrate."""
+    if agent.version in ("", "0.2.0"):
+        option = next(each for each in _NEWER_FIELDS if getattr(request, each))
+        raise UnsupportedError(
+            f"The node agent is too old for --{option}.", "Restart it with: curve upgrade"
+        )
+
+
+class Attempts:
+    """Decides whether a failed call is repeated, which it is while the agent is being replaced."""
+
+    def __init__(self, socket: Path, seconds: float) -> None:
+        self._socket = socket
+        self._deadline = clock.monotonic() + min(seconds, REPLACED_SECONDS)
+
+    def pause_after(self, error: grpc.RpcError) -> float:
+        """Returns the pause before the next attempt, in seconds, or raises CurveError."""
+        failure = from_rpc_error(error, f"The node agent at {self._socket}")
+        if not isinstance(failure, UnavailableError) or clock.monotonic() > self._deadline:
+            raise failure from None
+        return _PAUSE_SECONDS
