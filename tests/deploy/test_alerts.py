@@ -1,22 +1,22 @@
-"""When the alerts fire, by `promtool test rules`. tools/check-deploy names promtool in $PROMTOOL.
+"""When the alerts fire, by `promtool test rules`.
 
 tests/csi/test_metrics.py checks that the services export every series that a rule selects.
 """
 
-import os
+import json
 import re
 import subprocess
-from pathlib import Path
 
 import pytest
-import yaml
+from harness.chart import CHART, manifests
+from harness.paths import BUILD
 
 from curve_py.rules.health.findings import CODES
 
-ALERTS = Path(__file__).parents[2] / "deploy/helm/curve/files/alerts.yaml"
+ALERTS = CHART / "files/alerts.yaml"
 RULES = {
     rule["alert"]: rule
-    for group in yaml.safe_load(ALERTS.read_text())["groups"]
+    for group in manifests(ALERTS.read_text())[0]["groups"]
     for rule in group["rules"]
 }
 POOL = {"pool": "p"}
@@ -236,17 +236,21 @@ def firing(alert, minutes, labels):
 
 
 def promtool(*arguments):
-    command = [os.environ.get("PROMTOOL", "promtool"), *arguments]
+    command = [BUILD / "bin/promtool", *arguments]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
 @pytest.fixture
 def check(tmp_path):
-    def run(*tests):
-        content = {"rule_files": [str(ALERTS)], "evaluation_interval": "30s"}
+    def run(*tests, only=None, every="30s"):
+        """No rule reads the result of another, so the tests of one alert evaluate `only` that."""
+        rules = tmp_path / "rule.yaml" if only else ALERTS
+        if only:
+            rules.write_text(json.dumps({"groups": [{"name": only, "rules": [RULES[only]]}]}))
+        content = {"rule_files": [str(rules)], "evaluation_interval": every}
         content["tests"] = [{"interval": "30s"} | test for test in tests]
-        (tmp_path / "test.yaml").write_text(yaml.safe_dump(content))
+        (tmp_path / "test.yaml").write_text(json.dumps(content))
         promtool("test", "rules", tmp_path / "test.yaml")
 
     return run
@@ -262,6 +266,7 @@ def test_an_alert_fires_after_its_wait_and_only_for_its_cause(check, alert):
             {"input_series": each, "promql_expr_test": [firing(alert, minutes + 1, None)]}
             for each in harmless
         ),
+        only=alert,
     )
 
 
@@ -276,21 +281,21 @@ def test_every_finding_raises_one_alert_and_no_notice_does(check):
             expected.append({"labels": f'{{job="{job}"}}', "value": 1})
     query = 'count by (job) (ALERTS{alertstate="firing", job!=""})'
     test = {"expr": query, "eval_time": "3h", "exp_samples": expected}
-    check({"input_series": inputs, "promql_expr_test": [test]})
+    check({"input_series": inputs, "promql_expr_test": [test]}, every="30m")  # nothing changes
 
 
 def test_a_change_of_leader_neither_ends_an_alert_nor_doubles_it(check):
     code, alert = "copysets_degraded", "CurveCopysetsDegraded"
     leaders = found(code, "1x40 stale") + found(code, "_x43 1x20", instance="b")
     throughout = [firing(alert, half_minutes / 2, POOL) for half_minutes in range(38, 50)]
-    check({"input_series": leaders, "promql_expr_test": throughout})
+    check({"input_series": leaders, "promql_expr_test": throughout}, only=alert)
 
 
 def test_the_last_sample_of_a_leader_raises_no_alert(check):
     code, alert = "copysets_without_leader", "CurveCopysetsWithoutLeader"
     leaders = found(code, "_ 1 stale")
     never = [firing(alert, half_minutes / 2, None) for half_minutes in range(12)]
-    check({"input_series": leaders, "promql_expr_test": never})
+    check({"input_series": leaders, "promql_expr_test": never}, only=alert)
 
 
 def test_an_alert_says_what_happened_and_what_to_do(check):

@@ -1,4 +1,4 @@
-"""What the chart renders for given values. tools/check-deploy runs this, and names Helm in $HELM.
+"""What the chart renders for given values.
 
 Whatever depends on the objects of a live cluster is tested in tests/kubernetes.
 """
@@ -12,43 +12,16 @@ import tomllib
 from pathlib import Path
 
 import pytest
-import yaml
+from harness.chart import CHART, manifests, pods, render, template
 
 from curve_py.rules.store_memory import memory_needed_bytes
 from curve_py.types import log_bytes
 
-CHART = Path(__file__).parents[2] / "deploy/helm/curve"
 CURVE_AS_DEFAULT = [{"name": "c", "default": True, "fsType": "xfs", "reclaimPolicy": "Delete"}]
 ZONES = [{"name": name, "nodeSelector": {"zone": name}} for name in "abc"]
 GATEWAYS = {"gateways": {"enabled": True}}
 BACKUPS = {"url": "s3://b/p?endpoint=http://s3:9000&region=r"}
 MONITORED = {"podMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}}
-
-
-def template(values, version="1.34.0", chart=CHART, apis=()):
-    command = [os.environ.get("HELM", "helm"), "template", "curve", chart, "-n", "storage"]
-    command += ["--kube-version", version, "--values", "-"]
-    command += [f"--api-versions={api}" for api in apis]
-    return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True)
-
-
-def render(values=None, **options):
-    """The objects by kind and name. That of the Job is without its digest."""
-    done = template(values or {}, **options)
-    assert done.returncode == 0, done.stderr
-    objects = list(filter(None, yaml.load_all(done.stdout, yaml.CSafeLoader)))
-    names = [re.sub("-pool-[0-9a-f]{8}$", "-pool", each["metadata"]["name"]) for each in objects]
-    found = {(each["kind"], name): each for each, name in zip(objects, names, strict=True)}
-    assert len(found) == len(objects)
-    return found
-
-
-def pods(objects):
-    return {
-        name: each["spec"]["template"]["spec"]
-        for (_, name), each in objects.items()
-        if "template" in each.get("spec", {})
-    }
 
 
 def claim_classes(objects):
@@ -280,7 +253,7 @@ def test_every_object_of_a_namespace_names_it():
 
 def test_each_pool_has_a_container_in_a_job_whose_name_follows_the_values():
     pools = {"pools": [{"name": "fast", "diskClass": "nvme"}]}
-    jobs = [render(values)["Job", "curve-pool"] for values in ({}, {}, pools)]
+    jobs = [render(values)["Job", "curve-pool"] for values in ({}, {"pools": []}, pools)]
     assert jobs[0]["metadata"]["name"] == jobs[1]["metadata"]["name"] != jobs[2]["metadata"]["name"]
     _, fast = jobs[2]["spec"]["template"]["spec"]["containers"]
     assert {"--name=fast", "--replicas=3", "--disk-class=nvme"} <= set(fast["args"])
@@ -463,8 +436,8 @@ def test_the_sidecars_may_read_only_the_secrets_that_are_listed():
     def readable(*secrets):
         return {
             each["metadata"].get("namespace"): (rule["verbs"], rule.get("resourceNames"))
-            for each in yaml.safe_load_all(template({"backups": {"classSecrets": secrets}}).stdout)
-            if each and "-csi-" in each["metadata"]["name"]
+            for each in manifests(template({"backups": {"classSecrets": secrets}}).stdout)
+            if "-csi-" in each["metadata"]["name"]
             for rule in each.get("rules", [])
             if "secrets" in rule["resources"]
         }
@@ -489,7 +462,7 @@ def test_the_alerts_are_those_of_the_file_for_the_job_of_the_release(job, expect
     objects = render({"monitoring": values} | ports)
     monitor, rule = objects["PodMonitor", "curve"], objects["PrometheusRule", "curve"]
     source = (CHART / "files/alerts.yaml").read_text()
-    assert rule["spec"] == yaml.safe_load(source.replace('job=~"curve.*"', f'job="{expected}"'))
+    assert [rule["spec"]] == manifests(source.replace('job=~"curve.*"', f'job="{expected}"'))
     for name, alert in alerts(rule["spec"]).items():
         for matchers in re.findall(r"\b(?:up|curve_\w+)\b(\{.*?\})?", alert["expr"], re.S):
             assert f'job="{expected}"' in matchers, name
@@ -533,7 +506,7 @@ def test_the_grafana_dashboard_is_an_optional_labelled_config_map(labels):
 def test_an_alert_can_be_left_out():
     values = {"prometheusRule": {"enabled": True, "disabledAlerts": ["CurveReplicasShareServer"]}}
     kept = alerts(render({"monitoring": values})["PrometheusRule", "curve"]["spec"])
-    every = alerts(yaml.safe_load((CHART / "files/alerts.yaml").read_text()))
+    every = alerts(*manifests((CHART / "files/alerts.yaml").read_text()))
     assert every.keys() - kept.keys() == {"CurveReplicasShareServer"}
 
 

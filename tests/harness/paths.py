@@ -8,6 +8,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
 ROOT = TESTS.parent
+BUILD = Path(os.environ.get("CURVE_BUILD", ROOT / "build")).absolute()
 
 
 def python_path() -> str:

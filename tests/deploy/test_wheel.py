@@ -1,10 +1,14 @@
-"""A wheel that is installed outside the checkout runs a volume and the benchmark."""
+"""The files that the image copies give a wheel, which runs a volume and the benchmark.
+
+The image itself is not built here, because its base would have to come from a registry.
+"""
 
 from __future__ import annotations
 
 import importlib.metadata
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -16,13 +20,12 @@ from pathlib import Path
 import httpx
 import pytest
 from harness.cluster import processes_of
+from harness.paths import ROOT
 from packaging.requirements import Requirement
 
-# Only a checkout that was never built compiles here, which takes some minutes.
+# The build takes some minutes unless ccache has the objects.
 pytestmark = pytest.mark.timeout(1800)
 
-ROOT = Path(__file__).parents[2]
-BUILD = Path(os.environ.get("CURVE_BUILD", ROOT / "build")).absolute()
 PIP = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check"]
 USE_A_VOLUME = """
 import sys, curve_py.client
@@ -40,6 +43,19 @@ rw=randrw
 bs=4k
 iodepth=4
 """
+
+
+def build_wheel(directory):
+    recipe = (ROOT / "deploy/image/Dockerfile").read_text()
+    names = " ".join(re.findall(r"(?m)^COPY ([^-].*) \S+$", recipe)).split()
+    subprocess.run(["cp", "-r", "--parents", *names, directory], cwd=ROOT, check=True)
+    # The options are those of install_package in tools/lib.sh, so that ccache serves both builds.
+    settings = ("build-dir=build-package", "cmake.define.CURVE_WERROR=ON")
+    options = [f"--config-settings={setting}" for setting in settings]
+    command = [*PIP, "wheel", "--no-deps", "--no-build-isolation", *options, "."]
+    subprocess.run(command, cwd=directory, env={"CC": "gcc", "CXX": "g++"} | os.environ, check=True)
+    [wheel] = directory.glob("curve-*.whl")
+    return wheel
 
 
 def link_dependencies(name, site_packages):
@@ -91,12 +107,7 @@ class Installation:
 def installed(module_directory):
     """With a running cluster."""
     home = module_directory("wheel")
-    # The options are those of install_package in tools/lib.sh, whose objects are thus reused.
-    settings = (f"build-dir={BUILD}-package", "cmake.define.CURVE_WERROR=ON")
-    options = [f"--config-settings={setting}" for setting in settings]
-    command = [*PIP, "wheel", "--no-deps", "--no-build-isolation", *options, "-w", home, ROOT]
-    subprocess.run(command, check=True)
-    [wheel] = home.glob("curve-*.whl")
+    wheel = build_wheel(module_directory("image-files"))
     venv.create(home / "venv", symlinks=True)
     site_packages = sysconfig.get_path("purelib", "venv", {"base": home / "venv"})
     link_dependencies("curve", Path(site_packages))
@@ -132,7 +143,6 @@ def test_the_suites_are_installed(installed):
 
 
 @pytest.mark.parametrize(("path", "jobs"), [("nbd", 1), ("device", 2)])
-@pytest.mark.long
 def test_the_benchmark_runs_with_the_fio_of_the_distribution(installed, path, jobs):
     done = installed.bench(f"{SUITE}numjobs={jobs}\n", "--json", "a.json", "--html", "a.html")
     assert f"(path: {path})" in done.stdout
