@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from harness.chart import CHART, manifests, pods, render, template
+from harness.releases import RELEASES
 
 from curve_py.rules.store_memory import memory_needed_bytes
 from curve_py.types import log_bytes
@@ -146,7 +147,7 @@ def test_given_resources_win_over_the_size_of_the_store(resources, memory):
     assert (rendered.get("requests") or {}).get("memory") == memory
 
 
-@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0"])
+@pytest.mark.parametrize("version", RELEASES)
 def test_the_values_of_a_release_are_enough(tmp_path, version):
     chart = shutil.copytree(CHART, tmp_path / "chart")
     shutil.copy(Path(__file__).with_name(f"values-{version}.yaml"), chart / "values.yaml")
@@ -158,7 +159,7 @@ def test_the_values_of_a_release_are_enough(tmp_path, version):
     automatic = large | {"resources": {"requests": {"memory": "auto"}}}
     memory = chunkserver_resources(large)["requests"]["memory"]
     released = chunkserver_resources(large, chart=chart)["requests"]
-    assert released["memory"] == ("512Mi" if version < "0.3.0" else memory)
+    assert released["memory"] == ("512Mi" if version in ("0.1.0", "0.2.0") else memory)
     requests = chunkserver_resources(automatic, chart=chart)["requests"]
     assert requests == {"cpu": released["cpu"], "memory": memory}
     key = ("Deployment", "curve-share-server")

@@ -22,6 +22,7 @@ from harness.kubernetes.workload import (
     wait_until_replaced,
     wait_until_whole,
 )
+from harness.releases import RELEASES
 
 EVERYTHING = "metaserver,chunkserver,agent,csi-node"
 PROFILE = "curve/seccomp-io-uring.json"
@@ -104,7 +105,7 @@ def test_three_zones_are_upgraded_one_at_a_time_under_verified_io(empty_bed, tmp
     workload.start(bed.nodes[2])
 
 
-@pytest.mark.parametrize("version", ["0.2.0", "0.3.0"])
+@pytest.mark.parametrize("version", list(RELEASES)[1:])
 def test_the_defaults_of_a_release_are_upgraded_under_verified_io(empty_bed, version):
     bed = empty_bed
     options = ("-n", NAMESPACE, f"--set=image.repository={bed.image_repository}")

@@ -16,11 +16,11 @@ from harness.kubernetes.bed import buildah, oci, programs
 from harness.kubernetes.bed.cache import CHECKOUT, cached, file_digest
 from harness.kubernetes.bed.commands import run
 from harness.kubernetes.bed.oci import Image
+from harness.releases import RELEASES
 
 REPOSITORY = "registry.test/curve"
 PAUSE = "registry.test/pause:1"
 BUSYBOX = "docker.io/library/busybox:1.37"
-RELEASED_COMMITS = {"0.1.0": "0366fcb", "0.2.0": "cb46f4d", "0.3.0": "69fb298"}
 CHART = Path("deploy/helm/curve")
 STAND_INS = CHECKOUT / "tests/kubernetes/stand_ins"
 
@@ -95,7 +95,7 @@ def released_curve(version: str) -> Image:
 
 
 def released_source(version: str) -> Path:
-    commit = RELEASED_COMMITS[version]
+    commit = RELEASES[version]
 
     def export(directory: Path) -> None:
         with tempfile.NamedTemporaryFile() as archive:

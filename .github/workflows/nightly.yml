@@ -1,0 +1,27 @@
+# `tools/test --all`, with a job for each slow stage, because GitHub ends a job after six hours.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "23 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  system:
+    uses: ./.github/workflows/run.yml
+    with:
+      command: .ci/run
+      artifact: results
+
+  slow:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [sanitize, fuzz, tsan, seeds, mutants, models, long, vm, aarch64, kubernetes]
+    uses: ./.github/workflows/run.yml
+    with:
+      command: tools/test --only ${{ matrix.stage }}
+      artifact: results-${{ matrix.stage }}
