@@ -38,6 +38,7 @@ format_is_current() {
 
 stage_lint() {
   install_conda_program biome biome=2.4.10
+  install_conda_program actionlint actionlint=1.7.12
   check "ruff: rules" "$bin/ruff" check --quiet --output-format=concise .
   check "ruff: format" "$bin/ruff" format --quiet --check .
   check "mypy" "$bin/mypy"
@@ -46,9 +47,12 @@ stage_lint() {
   check "clang-format" format_is_current
   check "clang-tidy and shellcheck on new files" tools/check-new-files
   check "biome" "$CURVE_BUILD/bin/biome" ci --error-on-warnings --colors=off
+  check "actionlint" "$CURVE_BUILD/bin/actionlint" -no-color
+  check "generated asyncio classes" "$bin/python" tools/gen-async --check
   check "generated messages" "$bin/python" tools/gen-proto --check
   check "reference tables" "$bin/python" tools/gen-docs --check
   check "links" "$bin/python" tools/check-links
+  check "the manual's site" "$bin/mkdocs" build --strict --quiet --site-dir "$CURVE_BUILD/site"
   [ ! -e "$results/lint-failed" ]
 }
 
@@ -196,6 +200,7 @@ run_pytest() {
   local status=0 mark=$1-$$-$RANDOM left scratch
   trap 'end_leftovers "$mark"' TERM INT
   scratch=$(mktemp -d "${TMPDIR:-/tmp}/curve-test.XXXXXX")
+  unset PYTHONDONTWRITEBYTECODE # or each worker would compile every test again
   # PYTHONSAFEPATH: `python -m` takes the installed package too, not the checkout that it stands in.
   # XDG_RUNTIME_DIR: where the tests' clusters agree on ports (curve_py/local/ports.py).
   CURVE_TEST_RUN=$mark CURVE_BUILD=$CURVE_BUILD PATH=$bin:$PATH PYTHONSAFEPATH=1 \
@@ -229,6 +234,7 @@ install_programs_for() {
   install_minio
   [[ $* != *unit* ]] || install_seaweedfs
   [[ $* != *cluster* ]] || install_chromium
+  [[ $* != *@(unit|cluster)* ]] || tools/install-deps systemd
   [[ $* != *deploy* ]] || install_helm
   [[ $* != *@(csi|deploy)* ]] || install_promtool
   if [[ $* == *csi* ]]; then
@@ -253,7 +259,7 @@ stage_python_system() {
 
 # Here every server is executed and does its own imports, as it does for users.
 stage_long() {
-  local status=0 folders=(unit cluster csi faults)
+  local status=0 folders=(basic unit cluster csi faults deploy)
   tools/install-deps openjdk-17-jre-headless
   install_conda_program postgres postgresql=17
   install_programs_for "${folders[@]}"

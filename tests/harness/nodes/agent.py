@@ -20,6 +20,7 @@ from curve_py.client.agent import AgentClient
 from curve_py.errors import CurveError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.types import uuid_bytes
+from harness.programs.forking import children_of
 from harness.wait import eventually
 
 WAIT_SECONDS = 60.0
@@ -96,8 +97,7 @@ class Node:
 
     @property
     def worker(self) -> int:
-        children = Path(f"/proc/{self.holder.pid}/task/{self.holder.pid}/children").read_text()
-        return int(children.split()[0]) if children.split() else 0
+        return next(iter(children_of(self.holder.pid)), 0)
 
     def kill_worker(self) -> None:
         """SIGKILL; returns when the successor has taken up every device."""

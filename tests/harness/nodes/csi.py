@@ -31,6 +31,7 @@ from csi_driver.proto.csi_pb2_grpc import (
 from curve_py.client.agent import AgentClient
 from curve_py.proto import agent_pb2
 from harness.cluster import RunningCluster
+from harness.programs.forking import children_of
 from harness.wait import eventually
 
 GIB = 1 << 30
@@ -222,9 +223,7 @@ class CsiNode:
     @property
     def agent_worker(self) -> int:
         """The process that serves the devices, a child of what keeps them alive; 0: none."""
-        holder = self._processes["agent"].pid
-        children = Path(f"/proc/{holder}/task/{holder}/children").read_text().split()
-        return int(children[0]) if children else 0
+        return next(iter(children_of(self._processes["agent"].pid)), 0)
 
     def halt_agent(self) -> None:
         """Its worker stands still when this returns. The signal alone does not see to that: one

@@ -84,6 +84,9 @@ def _time_limit(command, seconds):
     def expire(*_):
         raise subprocess.TimeoutExpired(command, seconds)
 
+    if signal.getitimer(signal.ITIMER_REAL)[0]:  # the test has set a limit of its own
+        yield
+        return
     handler = signal.signal(signal.SIGALRM, expire)
     signal.setitimer(signal.ITIMER_REAL, seconds)
     try:

@@ -28,7 +28,7 @@ from pathlib import Path
 from harness.programs import forking
 from harness.programs.forking import libc
 
-_PACKAGES = ("curve_py", "metaserver", "chunkserver", "csi_driver")
+_PACKAGES = ("curve_py", "metaserver", "chunkserver", "csi_driver", "node_agent")
 # Few forks need these, and each import makes every fork dearer.
 _LEFT_OUT = ("curve_py.bench", "curve_py.cli.bench", "csi_driver.operator")
 # These start other programs of Curve, so each gets a fork server as its own child.
@@ -37,8 +37,10 @@ _PARENTS = {
     "csi_driver.share_server.script",
     "curve_py.cli.main",
     "metaserver.entrypoints.script",
+    "node_agent.script",
 }
 _PR_SET_NAME, _PR_SET_MM, _PR_SET_MM_MAP = 15, 35, 14
+_CLONE_NEWNS, _MS_REC, _MS_PRIVATE = 0x20000, 0x4000, 0x40000
 _REQUEST_BYTES_MAX = 1 << 18
 _DESCRIPTORS_MAX = 64
 _ALL_DESCRIPTORS = 2**31 - 1
@@ -60,32 +62,40 @@ def _import_everything():
 
 
 def _serve(connection):
-    """Never returns. Answers each request with a process id, or with 0 if it cannot be met."""
+    """Never returns. The new process answers with its id, or not at all if the kernel refuses."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    with contextlib.suppress(ConnectionError):
-        while (request := socket.recv_fds(connection, _REQUEST_BYTES_MAX, _DESCRIPTORS_MAX))[0]:
-            start, descriptors = pickle.loads(request[0]), request[1]
-            reading, writing = os.pipe()
-            if (middle := os.fork()) == 0:
-                try:
-                    if os.fork() == 0:
-                        connection.close()
-                        _become(start, descriptors, writing)
-                finally:
-                    os._exit(1)
-            for each in (*descriptors, writing):
-                os.close(each)
-            os.waitpid(middle, 0)
-            connection.send(os.read(reading, 32) or b"0")
-            os.close(reading)
+    while (request := socket.recv_fds(connection, _REQUEST_BYTES_MAX, _DESCRIPTORS_MAX))[0]:
+        start, descriptors = pickle.loads(request[0]), request[1]
+        if (middle := os.fork()) == 0:
+            try:
+                if os.fork() == 0:
+                    connection.close()
+                    _become(start, *descriptors)
+            finally:
+                os._exit(1)
+        os.waitpid(middle, 0)  # the answer must not end before the client is the parent
+        for each in descriptors:
+            os.close(each)
     os._exit(0)
 
 
-def _become(start, descriptors, answer):
-    """Does to this process what `subprocess` and a new interpreter would, and runs the program."""
-    for kind, wanted in zip(forking.NAMESPACES, descriptors[len(start.descriptors) :], strict=True):
+def _enter(surroundings, namespaces):
+    for kind, wanted in zip(forking.NAMESPACES, namespaces, strict=True):
         if not os.path.samestat(os.fstat(wanted), os.stat(f"/proc/self/ns/{kind}")):
             _check(libc.setns(wanted, 0))
+    if surroundings.has_private_mounts:
+        _check(libc.unshare(_CLONE_NEWNS))
+        _check(libc.mount(None, b"/", None, _MS_REC | _MS_PRIVATE, None))
+    if surroundings.group_id is not None:
+        os.setgid(surroundings.group_id)
+    os.environ.clear()
+    os.environ.update(surroundings.environment)
+    time.tzset()
+
+
+def _become(start, answer, network, mounts, *descriptors):
+    """Does to this process what `subprocess` and a new interpreter would, and runs the program."""
+    _enter(start.surroundings, (network, mounts))
     if start.process_group is None:
         os.setsid()
     else:
@@ -93,11 +103,8 @@ def _become(start, descriptors, answer):
     for kind, limit in zip(forking.LIMITS, start.limits, strict=True):
         resource.setrlimit(kind, limit)
     os.umask(start.umask)
-    os.environ.clear()
-    os.environ.update(start.environment)
-    time.tzset()
     last = max(start.descriptors) + 1
-    _keep_only({**dict(zip(start.descriptors, descriptors, strict=False)), last: answer})
+    _keep_only({**dict(zip(start.descriptors, descriptors, strict=True)), last: answer})
     if start.module in _PARENTS:
         _start_own_server()
     os.chdir(start.directory)
@@ -136,7 +143,7 @@ def _start_own_server():
 
 def _show_in_proc(start):
     """The product finds its processes by their command lines, and tools/test by their variables."""
-    variables = [f"{key}={value}" for key, value in start.environment.items()]
+    variables = [f"{key}={value}" for key, value in os.environ.items()]
     areas = []
     for words in (start.command, variables):
         text = b"".join(os.fsencode(word) + b"\0" for word in words)

@@ -25,9 +25,9 @@ from pathlib import Path
 
 from harness.paths import TESTS, module_command
 
-# The node agent is missing on purpose: its tests are about its processes and their memory.
 SCRIPTS = {
     "curve": "curve_py.cli.main",
+    "curve-agent": "node_agent.script",
     "curve-chunkserver": "chunkserver.script",
     "curve-csi": "csi_driver.script",
     "curve-exporter": "curve_py.export.script",
@@ -42,10 +42,12 @@ MODULES = {
     "curve_py.cli.main",
     "curve_py.worker.child",
     "harness.loads.load_client",
+    "node_agent.worker",
 }
 NAMESPACES = ("net", "mnt")
 LIMITS = [getattr(resource, name) for name in dir(resource) if name.startswith("RLIMIT_")]
 
+_SERVER = "harness.programs.fork_server"
 _PR_SET_CHILD_SUBREAPER = 36
 _READ_AT_START = re.compile(r"PYTHON(?!SAFEPATH|PATH)|LD_|LANG|LC_|GRPC_|OPENSSL_|MALLOC_")
 _PRIVILEGES = re.compile(r"^(?:[UG]id|Cap\w+|Seccomp\w*|Cpus_allowed):.*", re.MULTILINE)
@@ -57,14 +59,26 @@ _signature = inspect.signature(_execute)
 
 
 @dataclass
+class Surroundings:
+    """What a prefix such as `env` or `nsenter` can change for a program."""
+
+    environment: dict[str, str]
+    namespaces: dict[str, str]  # paths, by kind
+    has_private_mounts: bool = False
+    group_id: int | None = None
+
+
+@dataclass
 class Start:
-    """A request to the fork server. It comes with `descriptors`, and then those of NAMESPACES."""
+    """A request to the fork server. It comes with these descriptors: a pipe for the answer, the
+    network and mount namespaces, and those that the new process keeps.
+    """
 
     command: list[str]  # as /proc shows it
     module: str
     script: str  # empty for `python -m`
     arguments: list[str]
-    environment: dict[str, str]
+    surroundings: Surroundings
     directory: str
     descriptors: list[int]  # their numbers in the new process
     process_group: int | None  # None asks for a new session
@@ -89,6 +103,16 @@ def disabled():
         subprocess.Popen._execute_child = before
 
 
+def children_of(pid):
+    """The children of a process's main thread, without its fork server."""
+    found = []
+    for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if _SERVER.encode() not in Path(f"/proc/{child}/cmdline").read_bytes():
+                found.append(int(child))
+    return found
+
+
 class _Client:
     def __init__(self, connection):
         if connection is not None:
@@ -102,7 +126,7 @@ class _Client:
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         with theirs:
             self._server = subprocess.Popen(
-                module_command("harness.programs.fork_server"),
+                module_command(_SERVER),
                 stdin=theirs,
                 stdout=subprocess.DEVNULL,
                 env=self._environment,
@@ -126,8 +150,8 @@ class _Client:
         variables = os.environ if given["env"] is None else given["env"]
         environment = {os.fsdecode(key): os.fsdecode(value) for key, value in variables.items()}
         namespaces = {kind: f"/proc/thread-self/ns/{kind}" for kind in NAMESPACES}
-        words = _unwrap([os.fsdecode(word) for word in given["args"]], environment, namespaces)
-        program = _program(words)
+        surroundings = Surroundings(environment, namespaces)
+        program = _program(_unwrap([os.fsdecode(word) for word in given["args"]], surroundings))
         if program is None or _inherited(environment) != self._inherited:
             return 0
         standard = enumerate(given[key] for key in ("p2cread", "c2pwrite", "errwrite"))
@@ -137,7 +161,7 @@ class _Client:
         umask = int(re.search(r"Umask:\s+(\d+)", _own("status"))[1], 8)
         start = Start(
             *program,
-            environment=environment,
+            surroundings=surroundings,
             directory=os.path.abspath(given["cwd"] or "."),
             descriptors=list(descriptors),
             process_group=None if given["start_new_session"] else group,
@@ -146,14 +170,19 @@ class _Client:
         )
         with self._lock, contextlib.ExitStack() as stack:
             entered = [stack.enter_context(open(path)).fileno() for path in namespaces.values()]
-            return self._ask(start, [*descriptors.values(), *entered])
+            return self._ask(pickle.dumps(start), [*entered, *descriptors.values()])
 
-    def _ask(self, start, descriptors):
+    def _ask(self, request, descriptors):
         # The fork server makes the new process an orphan, which the kernel gives to this one.
         libc.prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+        reading, writing = os.pipe()
         try:
-            socket.send_fds(self._connection, [pickle.dumps(start)], descriptors)
-            return int(self._connection.recv(32))
+            with open(reading) as answer:
+                with open(writing, "w"):
+                    socket.send_fds(
+                        self._connection, [request], [writing, *descriptors]
+                    )
+                return int(answer.read() or 0)
         finally:
             libc.prctl(_PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
 
@@ -173,12 +202,13 @@ def _inherited(environment):
     )
 
 
-def _unwrap(words, environment, namespaces):
-    """Applies the harness's usual prefixes to the two mappings, and returns the other words."""
+def _unwrap(words, surroundings):
+    """Applies the harness's usual prefixes to `surroundings`, and returns the other words."""
+    namespaces = surroundings.namespaces
     while True:
         match words:
             case ["env", setting, *rest] if re.match(r"\w+=", setting):
-                environment.update([setting.split("=", 1)])
+                surroundings.environment.update([setting.split("=", 1)])
                 words = ["env", *rest]
             case ["env", *rest]:
                 words = rest
@@ -188,6 +218,10 @@ def _unwrap(words, environment, namespaces):
                 for kind in NAMESPACES:
                     namespaces[kind] = f"/proc/{target.removeprefix('--target=')}/ns/{kind}"
                 words = rest
+            case ["unshare", "--mount", "--propagation", "private", *rest]:
+                surroundings.has_private_mounts, words = True, rest
+            case ["setpriv", group, "--keep-groups", *rest] if group.startswith("--regid="):
+                surroundings.group_id, words = int(group.removeprefix("--regid=")), rest
             case _:
                 return words
 
