@@ -18,7 +18,7 @@ def url(tmp_path):
 def test_a_drill_a_planned_switch_and_back_by_commands(sites, url):
     a, b = sites
     a.volumes.create("data", "8MiB", sector_size=512)
-    a.volumes.create("wal", 4 * MIB + 4096)
+    a.volumes.create("wal", 4 * MIB + 4096, labels={"encryption": "luks2"})
     a.write("data", size=8 * MIB)
     a.write("wal", 4 * MIB - 4096, 8192)
     said = a.run("mirror", "enable", "data", "wal", "--name", "db", "--to", url, json=False)
@@ -30,6 +30,8 @@ def test_a_drill_a_planned_switch_and_back_by_commands(sites, url):
     assert b.volumes.get("data").sector_bytes == 512
     assert b.curve("mirror", "drill", "db")["names"] == ["data-drill", "wal-drill"]
     assert b.read("wal-drill") == a.read("wal")
+    labels = [b.volumes.get(name).labels for name in ("wal", "wal-drill", "data-drill")]
+    assert [each.get("encryption") for each in labels] == ["luks2", "luks2", None]
     b.write("data-drill")
 
     with a.volumes.open("data") as volume:

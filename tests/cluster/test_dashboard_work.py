@@ -15,12 +15,14 @@ from harness.clients.browser import (
     follow,
     needs_chromium,
     signed_in,
+    submit,
 )
 from harness.keyed_cluster import keyed_cluster
 from harness.mirror_sites import Site, sync
 from playwright.sync_api import expect
 
 from curve_py.errors import CorruptError
+from curve_py.proto.share_pb2 import CreateShareRequest
 from curve_py.service.tokens import issue_token
 
 pytestmark = needs_chromium
@@ -167,6 +169,23 @@ def test_pools_shares_and_the_trash(page, cluster):
     act(page, "Restore small", "back")
     act(page, "Purge files", "files")
     assert (root.volumes().get("back").size_bytes, list(root.trash().list())) == (MIB, [])
+
+
+def test_the_dialogs_that_delete_name_the_claim(page, cluster):
+    labels = {"kubernetes.claim": "shop/db"}
+    cluster.root.volumes().create("claimed", MIB, labels=labels)
+    request = CreateShareRequest(name="homes", size_bytes=512 * MIB, labels=labels)
+    cluster.root.client.call("CreateShare", request)
+    for links, action, name in (
+        (["Volumes", "claimed"], "Delete", "claimed"),
+        (["Shares"], "Delete homes", "homes"),
+    ):
+        for link in links:
+            follow(page, link)
+        button(page, action).click()
+        expect(page.locator("dialog")).to_contain_text("the claim shop/db")
+        submit(page, name)
+        expect(page.locator("dialog")).to_have_count(0)
 
 
 def test_maintenance_and_drain(page, cluster):

@@ -13,6 +13,7 @@ from harness.wait import eventually
 from curve_py.access.key import Role
 from curve_py.access.remedies import can_run
 from curve_py.cli.main import main
+from curve_py.proto.share_pb2 import CreateShareRequest
 
 MIB = 1 << 20
 PVC = "pvc-0f8fad5b-d9cb-469f-a165-70867728950e"
@@ -133,6 +134,39 @@ def test_rollback_and_purge_ask_on_a_terminal(cluster, curve, on_terminal):
     curve("volume delete asked")
     curve("trash purge asked", 1)
     assert "[y/N]" not in curve("trash purge asked --yes")
+
+
+@pytest.mark.parametrize("noun", ["volume", "share"])
+def test_a_deletion_names_the_claim_and_asks_on_a_terminal(cluster, curve, on_terminal, noun):
+    labels = {"kubernetes.claim": "shop/db"}
+    for name in ("scripted", "answered", "confirmed"):
+        if noun == "volume":
+            cluster.root.volumes().create(name, MIB, labels=labels)
+        else:
+            request = CreateShareRequest(name=name, size_bytes=512 * MIB, labels=labels)
+            cluster.root.client.call("CreateShare", request)
+    delete = f"{noun} delete --skip-trash"
+    assert "claim shop/db" in curve(f"{delete} scripted")
+    press = on_terminal()
+    press("\ny\n")
+    assert "claim shop/db" in curve(f"{delete} answered", 1)
+    assert "[y/N]" in curve(f"{delete} answered")
+    assert "[y/N]" not in curve(f"{delete} confirmed --yes")
+
+
+def test_copies_of_an_encrypted_volume_keep_its_label(cluster, curve, tmp_path):
+    curve("volume create luks 1MiB --encrypted --label owner=ada")
+    curve("snapshot create luks@1")
+    curve(f"backup create luks@1 --to file://{tmp_path}/backups")
+    curve(f"backup restore luks@1 luks-restored --from file://{tmp_path}/backups --wait")
+    curve("volume clone luks luks-cloned")
+    curve("volume clone luks@1 luks-moved --pool own")
+    curve("snapshot rollback luks@1")
+    volumes = cluster.root.volumes()
+    assert volumes.get("luks").labels == {"encryption": "luks2", "owner": "ada"}
+    for name in ("luks-restored", "luks-cloned", "luks-moved", "luks@1"):
+        assert volumes.get(name).labels == {"encryption": "luks2"}, name
+    curve("volume delete luks luks-restored luks-cloned luks-moved --skip-trash")
 
 
 def test_stored_text_does_not_control_the_terminal(cluster, curve):

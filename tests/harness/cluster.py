@@ -126,6 +126,7 @@ class RunningCluster:
                 stderr=log,
                 cwd="/",
                 env=clean_environment(),
+                start_new_session=True,  # as `curve up` does; Linux shares the CPU by session
             )
         self.local.processes.record(name, process.pid, log_bytes)
         return process

@@ -13,6 +13,7 @@ import tomllib
 
 import pytest
 from harness.paths import ROOT
+from harness.releases import RELEASES
 from harness.wait import eventually
 
 from curve_py.version import VERSION
@@ -148,7 +149,7 @@ def test_a_mounted_volume_outlasts_restarts_an_upgrade_and_the_removal(three, de
     assert one.run("systemctl show --value -p NFileDescriptorStore curve-agent") == "0\n"
 
 
-@pytest.mark.parametrize("version", ["0.2.0", "0.3.0"])
+@pytest.mark.parametrize("version", list(RELEASES)[1:])
 def test_hosts_of_a_release_move_to_the_package(three, debs, version):
     built = subprocess.check_output([ROOT / "tools/build-release", version], text=True)
     writer = form_cluster(three, f"{built.strip()}/curve")

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from cluster.released.additions import SCATTERED, serving_image
 from harness.cluster import RunningCluster, processes_of
+from harness.releases import RELEASES
 
 from curve_py.bench.systems import CurveSystem
 from curve_py.client import Cluster
@@ -19,11 +20,11 @@ from curve_py.errors import ConflictError
 from metaserver.domain.state_file import restore
 
 KIB, MIB = 1 << 10, 1 << 20
+WITH_LAYERS = list(RELEASES)[1:]
 # The volume that gets the discards has a snapshot in 0.2.0, so each of them is a hole.
 UNFLUSHED = {
     "0.1.0": {"write", "zero", "fence", "delete_volume"},
-    "0.2.0": {"write", "hole", "fence", "delete_volume", "cut", "branch"},
-    "0.3.0": {"write", "hole", "fence", "delete_volume", "cut", "branch"},
+    **{each: {"write", "hole", "fence", "delete_volume", "cut", "branch"} for each in WITH_LAYERS},
 }
 
 
@@ -223,7 +224,9 @@ def check_additions_of_0_3(old, cluster):
     assert owned == {"", "clone-logged"}
 
 
-@pytest.mark.parametrize(("old", "guards"), [("0.2.0", False), ("0.3.0", True)], indirect=["old"])
+@pytest.mark.parametrize(
+    ("old", "guards"), [(each, each != "0.2.0") for each in WITH_LAYERS], indirect=["old"]
+)
 def test_a_killed_strict_cluster_with_layers_and_a_load_goes_on(old, guards, tmp_path, monkeypatch):
     monkeypatch.setenv("no_proxy", "*")
     listed, expected = prepare(old, tmp_path)

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from harness.paths import python_path
+from harness.releases import RELEASES
 
 HERE = Path(__file__).parent
 
@@ -44,7 +45,7 @@ def test_the_released_surface_is_still_there():
         check=False,
     )
     assert done.returncode == 0, done.stderr
-    for version in ("0.1.0", "0.2.0", "0.3.0"):
+    for version in RELEASES:
         found = breaks(parse((HERE / f"surface-{version}.txt").read_text()), parse(done.stdout))
         assert not found, "\n".join([f"since {version}:", *found])
 

@@ -179,9 +179,7 @@ class _Client:
         try:
             with open(reading) as answer:
                 with open(writing, "w"):
-                    socket.send_fds(
-                        self._connection, [request], [writing, *descriptors]
-                    )
+                    socket.send_fds(self._connection, [request], [writing, *descriptors])
                 return int(answer.read() or 0)
         finally:
             libc.prctl(_PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
