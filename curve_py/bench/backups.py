@@ -18,7 +18,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
-from typing import Any
 
 from boto3.exceptions import S3UploadFailedError
 
@@ -30,6 +29,7 @@ from curve_py.bench.failover import wait_caught_up
 from curve_py.bench.observer import Observer
 from curve_py.bench.systems import CurveSystem
 from curve_py.bench.temporary import temporary_cluster
+from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster
 from curve_py.errors import CorruptError, HostExhaustedError, UnavailableError
 from curve_py.local.processes import console_script
@@ -61,30 +61,21 @@ class Samples:
     warm_seconds: list[float] = field(default_factory=list)
 
 
-def figures(small: Samples, large: Samples) -> list[dict[str, Any]]:
-    """The results and their verdicts, as in the JSON of the command."""
+def figures(small: Samples, large: Samples) -> list[Figure]:
     cold = max(median(each.cold_seconds) for each in (small, large))
     warm = max(median(each.warm_seconds) for each in (small, large))
     sent = max(each.incremental_bytes / each.changed_bytes for each in (small, large))
     rate = median(small.upload_seconds) / median(small.backup_seconds)
     backup_growth = large.backup_memory_bytes / small.backup_memory_bytes
     load_growth = large.load_memory_bytes / small.load_memory_bytes
-    rows = (
-        ("first_read_cold", "first read, no worker yet", "s", cold, 2),
-        ("first_read_warm", "first read, worker running", "s", warm, 2),
-        ("incremental", "sent for 1 % of the blocks", "x", sent, 2),
-        ("throughput", "backup beside a plain upload", "x", rate, 0.8),
-        ("backup_memory", "worker's memory, backup", "x", backup_growth, 1.25),
-        ("load_memory", "worker's memory, restore", "x", load_growth, 1.25),
-    )
-    return [_figure(*row) for row in rows]
-
-
-def _figure(name: str, title: str, unit: str, value: float, limit: float) -> dict[str, Any]:
-    figure = {"name": name, "title": title, "unit": unit, "value": value}
-    if name == "throughput":
-        return figure | {"goal": limit, "reached": value >= limit}
-    return figure | {"must": limit, "kept": value <= limit}
+    return [
+        Target("first_read_cold", "first read, no worker yet", "s", 2).judge(cold),
+        Target("first_read_warm", "first read, worker running", "s", 2).judge(warm),
+        Target("incremental", "sent for 1 % of the blocks", must=2).judge(sent),
+        Target("throughput", "backup beside a plain upload", goal=0.8, at_most=False).judge(rate),
+        Target("backup_memory", "worker's memory, backup", must=1.25).judge(backup_growth),
+        Target("load_memory", "worker's memory, restore", must=1.25).judge(load_growth),
+    ]
 
 
 def measure(

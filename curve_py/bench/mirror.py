@@ -13,7 +13,6 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from statistics import median_low
-from typing import Any
 
 from curve_py.backup.parallel import in_order
 from curve_py.bench.bucket import temporary_bucket
@@ -21,6 +20,7 @@ from curve_py.bench.counting_relay import CountingRelay, counting_relay
 from curve_py.bench.failover import wait_caught_up
 from curve_py.bench.observer import Observer
 from curve_py.bench.temporary import check_space, temporary_cluster
+from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster, Volume
 from curve_py.errors import CorruptError, CurveTimeoutError
 from curve_py.proto.mirror_pb2 import MirrorRequest
@@ -46,23 +46,21 @@ class Samples:
     promotion_seconds: dict[str, float] = field(default_factory=dict)
 
 
-def figures(samples: Samples) -> list[dict[str, Any]]:
-    """The results and their verdicts, as in the JSON of the command."""
+def figures(samples: Samples) -> list[Figure]:
     early = median_low(samples.requests[2:][:_COMPARED_ROUNDS])
     late, rounds = median_low(samples.requests[-_COMPARED_ROUNDS:]), len(samples.requests)
     lag = max(samples.lag_seconds) / EVERY_SECONDS_MIN
     sent = max(samples.sent_bytes) / samples.changed_bytes
-    rows = [
-        ("lag", "highest lag, in intervals", "x", lag, 2),
-        ("sent", "sent beside the changed blocks, worst round", "x", sent, 1.5),
-        ("requests", f"requests of round {rounds} ({late}) and 5 ({early})", "x", late / early, 1),
+    requests = Target("requests", f"requests of round {rounds} ({late}) and 5 ({early})", must=1)
+    return [
+        Target("lag", "highest lag, in intervals", must=2).judge(lag),
+        Target("sent", "sent beside the changed blocks, worst round", must=1.5).judge(sent),
+        requests.judge(late / early),
         *(
-            (f"promotion_{name}".replace(" ", "_"), f"promotion, {name}", "s", seconds, 5)
-            for name, seconds in samples.promotion_seconds.items()
+            Target(f"promotion_{name}".replace(" ", "_"), f"promotion, {name}", "s", 5).judge(taken)
+            for name, taken in samples.promotion_seconds.items()
         ),
     ]
-    keys = "name", "title", "unit", "value", "must"
-    return [dict(zip(keys, row, strict=True), kept=row[3] <= row[4]) for row in rows]
 
 
 def measure(observer: Observer, size_bytes: int, intervals: int, rounds: int) -> Samples:

@@ -6,11 +6,10 @@ docs/reference/benchmarks.md defines the figures.
 
 from __future__ import annotations
 
-import statistics
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 
 from curve_py.bench import fio
 from curve_py.bench.failover import wait_caught_up
@@ -18,6 +17,7 @@ from curve_py.bench.observer import Observer
 from curve_py.bench.suites import IoPath, Job
 from curve_py.bench.systems import CurveSystem
 from curve_py.bench.temporary import temporary_cluster
+from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster
 from curve_py.errors import CurveTimeoutError
 from curve_py.qos import BANDWIDTH_MAX, IOPS_MAX, NO_LIMITS, QosLimits
@@ -28,7 +28,7 @@ _STORE_BYTES = 1024 * _MIB
 _IOPS = QosLimits(iops=1000)
 _BANDWIDTH = QosLimits(bandwidth=20 * _MIB)
 _OUT_OF_REACH = QosLimits(iops=IOPS_MAX, bandwidth=BANDWIDTH_MAX)
-_TOLERANCE = 0.05
+_TOLERANCE_PERCENT = 5
 _NOISE_SPARE_SECONDS = 300.0  # the noise is stopped as soon as the quiet run has ended
 _POLL_SECONDS = 0.05
 
@@ -39,33 +39,6 @@ _READS = Job("reads", options={"rw": "randread", "bs": "4k", **_DEEP})
 _STREAM = Job("stream", options={"rw": "read", "bs": "64k", **_DEEP, "iodepth": "4"})
 _NOISE = Job("noise", options={"rw": "randwrite", "bs": "64k", "iodepth": "64"})
 _QUIET = Job("quiet", options={"rw": "randwrite", "bs": "4k", "iodepth": "1"})
-
-
-@dataclass(frozen=True, slots=True)
-class Figure:
-    """The median of `runs`, beside the limit or the median that it is compared with."""
-
-    name: str
-    title: str
-    unit: str
-    measured: float
-    baseline: float
-    kept: bool | None  # whether it meets its limit or goal; None if it has neither
-    runs: tuple[float, ...]
-    baseline_runs: tuple[float, ...] = ()
-
-
-def accuracy(name: str, title: str, unit: str, runs: Sequence[float], limit: float) -> Figure:
-    measured = statistics.median(runs)
-    kept = abs(measured - limit) <= _TOLERANCE * limit
-    return Figure(name, title, unit, measured, limit, kept, tuple(runs))
-
-
-def _comparison(
-    name: str, title: str, unit: str, runs: Sequence[float], baseline: Sequence[float]
-) -> Figure:
-    measured, usual = statistics.median(runs), statistics.median(baseline)
-    return Figure(name, title, unit, measured, usual, None, tuple(runs), tuple(baseline))
 
 
 def measure(observer: Observer, path: IoPath, runs: int, seconds: float) -> list[Figure]:
@@ -103,15 +76,15 @@ def measure(observer: Observer, path: IoPath, runs: int, seconds: float) -> list
             unshared.append(loads.run(_NOISE)["mib_per_second"])
             with loads.noise(NO_LIMITS, _QUIET):
                 shared.append(loads.run(_NOISE)["mib_per_second"])
+    writes = Target("iops", "4k writes / their limit", "% off", _TOLERANCE_PERCENT)
+    reads = Target("bandwidth", "64k reads / their limit", "% off", _TOLERANCE_PERCENT)
     return [
-        accuracy("iops", "4k writes / their limit", "IOPS", iops, _IOPS.iops),
-        accuracy(
-            "bandwidth", "64k reads / their limit", "MiB/s", bandwidth, _BANDWIDTH.bandwidth / _MIB
-        ),
-        _comparison("cost", "4k reads, limit out of reach / none", "IOPS", unreached, unlimited),
-        _comparison("noisy", "p99 beside unlimited noise / alone", "us", noisy, alone),
-        _comparison("limited", "p99 beside limited noise / alone", "us", limited, alone),
-        _comparison("yield", "noise beside a quiet volume / alone", "MiB/s", shared, unshared),
+        writes.compare("IOPS", iops, _IOPS.iops),
+        reads.compare("MiB/s", bandwidth, _BANDWIDTH.bandwidth / _MIB),
+        Target("cost", "4k reads, limit out of reach / none").compare("IOPS", unreached, unlimited),
+        Target("noisy", "p99 beside unlimited noise / alone").compare("us", noisy, alone),
+        Target("limited", "p99 beside limited noise / alone").compare("us", limited, alone),
+        Target("yield", "noise beside a quiet volume / alone").compare("MiB/s", shared, unshared),
     ]
 
 

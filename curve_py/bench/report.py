@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from curve_py.bench.suites import BACKFILLED, FLOOR, SIDES, STOLEN, IoPath, Limit
+from curve_py.bench.verdict import VERDICT_COLUMNS, Verdict
 from curve_py.errors import InvalidError, NotFoundError
 
 VERSION = 1
@@ -30,21 +31,6 @@ class Sample:
     events: list[tuple[float, str]] = field(default_factory=list)  # seconds, what happened
     budget: dict[str, float] = field(default_factory=dict)  # class of work: us per I/O
     device_type: str = ""  # empty if the run used no device of the agent
-
-
-@dataclass(slots=True)
-class Verdict:
-    """A limit and what was found. value is the measure, or the ratio when there is a base."""
-
-    measure: str
-    base: str
-    at_most: bool
-    must: float | None
-    goal: float | None
-    baseline: float | None
-    value: float | None
-    kept: bool | None  # None: not measured
-    reached: bool | None  # the goal
 
 
 @dataclass(slots=True)
@@ -113,23 +99,7 @@ def judge(result: Result, limit: Limit) -> Verdict:
         else:
             baseline = median(result.runs, limit.base)
         value = value / baseline if value is not None and baseline else None
-
-    def holds(bound: float | None) -> bool | None:
-        if value is None or bound is None:
-            return None
-        return value <= bound if limit.at_most else value >= bound
-
-    return Verdict(
-        limit.measure,
-        limit.base,
-        limit.at_most,
-        limit.must,
-        limit.goal,
-        baseline,
-        value,
-        holds(limit.must),
-        holds(limit.goal),
-    )
+    return Verdict.of(limit, value, baseline)
 
 
 def disturbances(results: Sequence[Result]) -> list[str]:
@@ -344,7 +314,7 @@ def baseline_rows(results: Iterable[Result]) -> list[tuple[str, ...]]:
     return rows
 
 
-LIMIT_COLUMNS = ("workload", "measure", "#floor", "#system", "#ratio", "must", "goal", "kept")
+LIMIT_COLUMNS = ("workload", "measure", "#floor", "#system", "#ratio", *VERDICT_COLUMNS)
 
 
 def limit_rows(results: Iterable[Result]) -> list[tuple[str, ...]]:
@@ -353,31 +323,17 @@ def limit_rows(results: Iterable[Result]) -> list[tuple[str, ...]]:
 
 
 def _limit_cells(result: Result, verdict: Verdict) -> tuple[str, ...]:
-    sign = "<=" if verdict.at_most else ">="
     measured = result.median.get(verdict.measure)
     base = verdict.base if verdict.base not in ("", FLOOR) else ""
     unit = verdict.measure
-
-    def bound(value: float | None) -> str:
-        if value is None:
-            return ""
-        return f"{sign} {f'{value:g} x' if verdict.base else format_measure(unit, value)}"
-
     baseline_unit = verdict.base if verdict.base not in SIDES else unit
     baseline = format_measure(baseline_unit, verdict.baseline) if verdict.base else ""
-    kept = {True: "kept", False: "MISSED", None: "not measured"}[verdict.kept]
-    if verdict.must is None:
-        kept = {True: "goal reached", False: "goal not reached", None: "-"}[verdict.reached]
-    elif verdict.reached:
-        kept += ", goal too"
     return (
         verdict.measure,
         baseline + (f" ({base})" if base and baseline not in ("", "-") else ""),
         format_measure(unit, measured),
         f"{verdict.value:.2f}" if verdict.base and verdict.value is not None else "",
-        bound(verdict.must),
-        bound(verdict.goal),
-        kept,
+        *verdict.cells(lambda b: f"{b:g} x" if verdict.base else format_measure(unit, b)),
     )
 
 

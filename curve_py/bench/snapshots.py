@@ -12,9 +12,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass
 from functools import partial
-from typing import Any
 
 from curve_py.bench import fio
 from curve_py.bench.failover import wait_caught_up
@@ -23,6 +21,7 @@ from curve_py.bench.observer import Observer
 from curve_py.bench.suites import IoPath, Job
 from curve_py.bench.systems import CurveSystem
 from curve_py.bench.temporary import temporary_cluster
+from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster, Volume
 from curve_py.errors import CorruptError
 from curve_py.types import BLOCK_BYTES, CHUNK_BYTES, SECTOR_BYTES
@@ -36,54 +35,28 @@ _CLONE_SIZES = (1024**3, 64 * 1024**4)  # the larger volume reaches every copyse
 _FILL_THREADS = 8
 _SPARE_BYTES = 512 * 1024**2
 
-
-@dataclass(frozen=True, slots=True)
-class Target:
-    """A figure and its limits. In `ms` they are upper limits, and as a ratio (`x`) lower ones."""
-
-    name: str
-    title: str
-    unit: str
-    must: float
-    goal: float
-
-    def meets(self, value: float, limit: float) -> bool:
-        return value <= limit if self.unit == "ms" else value >= limit
-
-
 PAUSE = Target("pause", "longest write during a snapshot, beyond the usual", "ms", 100, 20)
 CLONE = Target("clone", "clone, until usable", "ms", 1000, 100)
-WRITES = Target("writes", "4k writes right after a snapshot", "x", 0.7, 0.95)
-READS = Target("reads", f"4k reads through {LAYERS} layers", "x", 0.8, 0.95)
+WRITES = Target("writes", "4k writes right after a snapshot", "x", 0.7, 0.95, at_most=False)
+READS = Target("reads", f"4k reads through {LAYERS} layers", "x", 0.8, 0.95, at_most=False)
 
 Pairs = list[tuple[float, float]]  # for each run: with snapshots, and without
 
 
-def figure(target: Target, pairs: Pairs) -> dict[str, Any]:
-    """The medians of the runs and their verdict, as in the JSON of the command."""
+def figure(target: Target, pairs: Pairs) -> Figure:
+    """The medians of the runs and their verdict."""
     measured, baseline = (statistics.median(side) for side in zip(*pairs, strict=True))
     if target is PAUSE:
         value = max(0.0, measured - baseline)
     else:
         value = measured if target is CLONE else measured / baseline
-    return {
-        "name": target.name,
-        "title": target.title,
-        "unit": target.unit,
-        "value": value,
-        "must": target.must,
-        "goal": target.goal,
-        "kept": target.meets(value, target.must),
-        "reached": target.meets(value, target.goal),
-        "measured": measured,
-        "baseline": baseline,
-        "runs": [{"measured": first, "baseline": second} for first, second in pairs],
-    }
+    runs = [{"measured": first, "baseline": second} for first, second in pairs]
+    return target.judge(value, measured=measured, baseline=baseline, runs=runs)
 
 
 def measure(
     observer: Observer, path: IoPath, volume_bytes: int, runs: int, seconds: float
-) -> list[dict[str, Any]]:
+) -> list[Figure]:
     """Returns the four figures, from a cluster of its own. Raises CurveError."""
     # Two filled volumes, and each run of writes may give one of them a whole new layer.
     store_bytes = (2 + runs) * volume_bytes * 5 // 4 + _SPARE_BYTES
@@ -102,7 +75,7 @@ def measure(
         reads = [rates.reads() for _ in range(runs)]
         observer.note(WRITES.title)
         writes = [rates.writes(run) for run in range(runs)]
-    slowest_clone = max(by_size, key=lambda each: each["value"])
+    slowest_clone = max(by_size, key=lambda each: each.fields["value"])
     return [figure(PAUSE, pauses), slowest_clone, figure(WRITES, writes), figure(READS, reads)]
 
 

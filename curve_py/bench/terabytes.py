@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import dataclasses
 import tempfile
-from dataclasses import dataclass
 from pathlib import Path
 
 from curve_py.bench import fio
@@ -22,6 +21,7 @@ from curve_py.bench.sparse_store import (
 )
 from curve_py.bench.suites import Job
 from curve_py.bench.temporary import check_memory, check_space
+from curve_py.bench.verdict import Figure, Target
 from curve_py.rules.store_memory import memory_needed_bytes
 from curve_py.sizes import format_size
 from curve_py.types import SECTOR_BYTES
@@ -30,32 +30,17 @@ SMALL_BYTES = 2 * 1024**3
 _TIB = 1024**4
 _MAP_SLOTS_SHARE = 300  # both slots of all pages take less than this part of the volume
 
-
-@dataclass(frozen=True, slots=True)
-class Target:
-    title: str
-    unit: str
-    must: float | None = None
-    goal: float | None = None
-    more_is_better: bool = False
-
-    def meets(self, value: float, limit: float | None) -> bool | None:
-        if limit is None:
-            return None
-        return value >= limit if self.more_is_better else value <= limit
-
-
-TARGETS = {
-    "small_iops": Target("4k writes over 2 GiB", "IOPS"),
-    "iops": Target("4k writes over the whole volume", "IOPS"),
-    "raw_ratio": Target("the same ratio on the bare device", "x"),
-    "ratio": Target("rate beside 2 GiB, corrected", "x", 0.8, 0.95, more_is_better=True),
-    "longest_write_ms": Target("longest write", "ms", 250, 50),
-    "map_sectors": Target("map sectors per write", "", 0.15, 0.05),
-    "longest_turn_ms": Target("longest turn of the loop", "ms", 20, 5),
-    "start_seconds": Target("start, processor time per TiB", "s", 2.5, 1),
-    "discarded_share": Target("discarded after deletion", "x", 0.9, more_is_better=True),
-}
+TARGETS = (
+    Target("small_iops", "4k writes over 2 GiB", "IOPS"),
+    Target("iops", "4k writes over the whole volume", "IOPS"),
+    Target("raw_ratio", "the same ratio on the bare device", "x"),
+    Target("ratio", "rate beside 2 GiB, corrected", "x", 0.8, 0.95, at_most=False),
+    Target("longest_write_ms", "longest write", "ms", 250, 50),
+    Target("map_sectors", "map sectors per write", "", 0.15, 0.05),
+    Target("longest_turn_ms", "longest turn of the loop", "ms", 20, 5),
+    Target("start_seconds", "start, processor time per TiB", "s", 2.5, 1),
+    Target("discarded_share", "discarded after deletion", "x", 0.9, at_most=False),
+)
 
 
 def _random_writes(count: int) -> Job:
@@ -63,8 +48,8 @@ def _random_writes(count: int) -> Job:
     return Job("writes", options=options | {"io_size": str(count * SECTOR_BYTES)})
 
 
-def measure(observer: Observer, volume_bytes: int, writes: int) -> dict[str, float]:
-    """Returns a value for each of TARGETS, from a cluster of its own. Raises CurveError."""
+def measure(observer: Observer, volume_bytes: int, writes: int) -> list[Figure]:
+    """Returns a figure for each of TARGETS, from a cluster of its own. Raises CurveError."""
     size = format_size(volume_bytes)
     _check_machine(volume_bytes, writes)
     job = _random_writes(writes)
@@ -86,7 +71,7 @@ def measure(observer: Observer, volume_bytes: int, writes: int) -> dict[str, flo
     figures["raw_ratio"] = _raw_ratio(reached, job, volume_bytes)
     # A bare device that is faster over the whole volume is no reason to expect that of the store.
     figures["ratio"] = figures["iops"] / figures["small_iops"] / min(figures["raw_ratio"], 1)
-    return {name: figures[name] for name in TARGETS}
+    return [target.judge(figures[target.name], volume_bytes=volume_bytes) for target in TARGETS]
 
 
 def _check_machine(volume_bytes: int, writes: int) -> None:

@@ -8,16 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from statistics import median
 
 from curve_py.access.steps import new_keyring
 from curve_py.bench import fio
 from curve_py.bench.failover import wait_caught_up
 from curve_py.bench.observer import Observer
-from curve_py.bench.qos import Figure
 from curve_py.bench.suites import IoPath, Job
 from curve_py.bench.systems import CurveSystem
 from curve_py.bench.temporary import temporary_cluster
+from curve_py.bench.verdict import Figure, Target
 from curve_py.client import Cluster
 
 RATIO_MIN = 0.8  # the goal for small requests
@@ -46,8 +45,8 @@ def measure(observer: Observer, path: IoPath, runs: int, seconds: float) -> list
             key, unit = ("iops", "IOPS") if shape is _SMALL else ("mib_per_second", "MiB/s")
             pairs = [(run_plain(job)[key], run_tls(job)[key]) for _ in range(runs)]
             plain, tls = zip(*pairs, strict=True)
-            kept = median(tls) >= RATIO_MIN * median(plain) if shape is _SMALL else None
-            figures.append(Figure(name, title, unit, median(tls), median(plain), kept, tls, plain))
+            target = Target(name, title, must=RATIO_MIN if shape is _SMALL else None, at_most=False)
+            figures.append(target.compare(unit, tls, plain))
     return figures
 
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from dataclasses import asdict
 from statistics import median
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from curve_py.bench.ending import ended_in_order
+from curve_py.cli.bench.figures import print_figures
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
@@ -52,30 +53,17 @@ def run(
     output = Output(json)
     small, large = backups.measure(output, url, small_bytes, large_bytes, runs)
     figures = backups.figures(small, large)
-    output.table(
-        {"figures": figures, "small": asdict(small), "large": asdict(large)},
-        (
-            "figure",
-            f"#{format_size(small_bytes)}",
-            f"#{format_size(large_bytes)}",
-            "#result",
-            "limit",
-        ),
-        [_row(figure, small, large) for figure in figures],
-        title=f"Medians of {runs} runs against {url or 'MinIO on this host'}",
+    # This command's JSON leaves out the limit or the goal that a figure does not have.
+    fields = [{k: v for k, v in each.fields.items() if v is not None} for each in figures]
+    print_figures(
+        output,
+        f"Medians of {runs} runs against {url or 'MinIO on this host'}",
+        figures,
+        {"figures": fields, "small": asdict(small), "large": asdict(large)},
+        [f"#{format_size(size)}" for size in (small_bytes, large_bytes)],
+        lambda figure: [_cells(each)[figure.verdict.measure] for each in (small, large)],
+        check=check,
     )
-    if check and not all(figure.get("kept", True) for figure in figures):
-        raise typer.Exit(1)
-
-
-def _row(figure: dict[str, Any], *sizes: Samples) -> tuple[str, ...]:
-    unit = figure["unit"]
-    if "must" in figure:
-        limit = f"must {figure['must']:g} {unit}: {'kept' if figure['kept'] else 'MISSED'}"
-    else:
-        limit = f"goal {figure['goal']:g} {unit}: {'' if figure['reached'] else 'not '}reached"
-    cells = (_cells(samples)[figure["name"]] for samples in sizes)
-    return figure["title"], *cells, f"{figure['value']:.2f} {unit}", limit
 
 
 def _cells(samples: Samples) -> dict[str, str]:

@@ -11,6 +11,7 @@ import typer
 from curve_py.bench.ending import ended_in_order
 from curve_py.bench.failover import SCENARIOS, STORE_BYTES, Bench, figures
 from curve_py.bench.temporary import temporary_cluster
+from curve_py.bench.verdict import KEPT_WORDS
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.discovery.directory import ClusterDirectory
@@ -55,9 +56,7 @@ def run(
                 f"{row['mean_ms']:.2f} ms",
                 row["errors"],
                 row["stale_reads"],
-                f"{row['limit_ms']:.0f} ms: {'kept' if row['kept'] else 'MISSED'}"
-                if row["limit_ms"]
-                else "",
+                f"{row['limit_ms']:.0f} ms: {KEPT_WORDS[row['kept']]}" if row["limit_ms"] else "",
             )
             for row in rows
         ],

@@ -1,15 +1,14 @@
-"""The options and the table of the benchmarks that compare medians with a baseline."""
+"""The options that the benchmarks share, and the table of their figures."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import asdict
+from collections.abc import Callable, Mapping, Sequence
 from typing import Annotated
 
 import typer
 
-from curve_py.bench.qos import Figure
 from curve_py.bench.suites import IoPath
+from curve_py.bench.verdict import VERDICT_COLUMNS, Figure
 from curve_py.cli.options import seconds_option
 from curve_py.cli.output import Output
 
@@ -34,21 +33,36 @@ ThroughOption = Annotated[
 
 
 def print_figures(
-    output: Output, figures: Sequence[Figure], columns: Sequence[str], path: IoPath, seconds: float
+    output: Output,
+    title: str,
+    figures: Sequence[Figure],
+    data: Mapping[str, object],
+    columns: Sequence[str] = (),
+    cells: Callable[[Figure], Sequence[str]] = lambda _: (),
+    *,
+    check: bool,
 ) -> None:
+    """`data` completes the JSON, and `cells` fills the benchmark's own `columns`. With `check`,
+    the command exits with 1 if a figure misses its limit.
+    """
+
+    def row(figure: Figure) -> tuple[str, ...]:
+        value = figure.verdict.value or 0
+        result = f"{value:.{0 if value >= 100 else 2}f} {figure.unit}"
+        verdict = figure.verdict.cells(lambda bound: f"{bound:g} {figure.unit}")
+        return figure.fields["title"], *cells(figure), result, *verdict
+
     output.table(
-        {"path": str(path), "seconds": seconds, "figures": [asdict(each) for each in figures]},
-        columns,
-        [_row(figure) for figure in figures],
-        title=f"Medians of {len(figures[0].runs)} runs; fio through {path}",
+        {"figures": [figure.fields for figure in figures], **data},
+        ("figure", *columns, "#result", *VERDICT_COLUMNS),
+        [row(figure) for figure in figures],
+        title=title,
     )
+    if check and any(figure.verdict.kept is False for figure in figures):
+        raise typer.Exit(1)
 
 
-def _row(figure: Figure) -> tuple[str, ...]:
-    return (
-        figure.title,
-        f"{figure.measured:.1f} {figure.unit}",
-        f"{figure.baseline:.1f} {figure.unit}",
-        f"{figure.measured / figure.baseline:.3f} x",
-        {True: "kept", False: "MISSED", None: ""}[figure.kept],
-    )
+def both_sides(figure: Figure) -> list[str]:
+    """The cells of the two medians. Those behind a figure in "x" are rates."""
+    unit = "IOPS" if figure.fields["unit"] == "x" else figure.fields["unit"]
+    return [f"{figure.fields[side]:.1f} {unit}" for side in ("measured", "baseline")]

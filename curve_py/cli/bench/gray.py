@@ -11,6 +11,7 @@ from curve_py.bench.ending import ended_in_order
 from curve_py.bench.failover import STORE_BYTES
 from curve_py.bench.gray import FAULTS, GrayBench
 from curve_py.bench.temporary import temporary_cluster
+from curve_py.bench.verdict import KEPT_WORDS
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
@@ -49,7 +50,7 @@ def run(
                 f"{row['slow_for_ms']:.0f} ms",
                 row["errors"],
                 row["stale_reads"],
-                f"{row['limit_ms']:.0f} ms: {'kept' if row['kept'] else 'MISSED'}",
+                f"{row['limit_ms']:.0f} ms: {KEPT_WORDS[row['kept']]}",
             )
             for row in rows
         ],

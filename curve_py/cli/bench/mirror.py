@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from curve_py.bench.ending import ended_in_order
+from curve_py.cli.bench.figures import print_figures
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
@@ -35,19 +36,5 @@ def run(
         raise InvalidError(f"The volume needs at least {format_size(mirror.VOLUME_BYTES_MIN)}.")
     output = Output(json)
     samples = mirror.measure(output, size_bytes, intervals, rounds)
-    figures = mirror.figures(samples)
-    output.table(
-        {"figures": figures, "samples": asdict(samples)},
-        ("figure", "#result", "limit"),
-        [
-            (
-                each["title"],
-                f"{each['value']:.2f} {each['unit']}",
-                f"must {each['must']:g} {each['unit']}: {'kept' if each['kept'] else 'MISSED'}",
-            )
-            for each in figures
-        ],
-        title=f"Small: {format_size(size_bytes)}. Large: {format_size(mirror.LARGE_BYTES)}, thin",
-    )
-    if check and not all(each["kept"] for each in figures):
-        raise typer.Exit(1)
+    title = f"Small: {format_size(size_bytes)}. Large: {format_size(mirror.LARGE_BYTES)}, thin"
+    print_figures(output, title, mirror.figures(samples), {"samples": asdict(samples)}, check=check)

@@ -19,6 +19,7 @@ from curve_py.bench.rebuild import (
     run_once,
     summarise,
 )
+from curve_py.bench.verdict import KEPT_WORDS
 from curve_py.cli.bench.figures import RoundTripOption
 from curve_py.cli.options import JsonOption, seconds_option
 from curve_py.cli.output import Output
@@ -72,7 +73,7 @@ def _rows(figures: dict[str, Any]) -> list[tuple[str, str, str]]:
     kept = limits_kept(figures)
 
     def limited(title: str, name: str, figure: str, limit: str) -> tuple[str, str, str]:
-        return title, figure, f"{limit}: {'kept' if kept[name] else 'MISSED'}"
+        return title, figure, f"{limit}: {KEPT_WORDS[kept[name]]}"
 
     return [
         ("noticed after", f"{figures['noticed_seconds']:.1f} s", ""),

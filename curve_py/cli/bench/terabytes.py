@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
 from curve_py.bench.ending import ended_in_order
-from curve_py.bench.terabytes import SMALL_BYTES, TARGETS, measure
+from curve_py.bench.terabytes import SMALL_BYTES, measure
+from curve_py.bench.verdict import Figure
+from curve_py.cli.bench.figures import print_figures
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 from curve_py.errors import InvalidError
@@ -43,19 +45,9 @@ def run(
     """
     sizes = [_volume_bytes(text) for text in volume_size or _SIZES]
     output = Output(json)
-    figures = [
-        _figure(size, name, value)
-        for size in sizes
-        for name, value in measure(output, size, writes).items()
-    ]
-    output.table(
-        {"writes": writes, "figures": figures},
-        ("volume", "figure", "#result", "must", "goal"),
-        [_row(figure) for figure in figures],
-        title=f"One run of {writes} writes at depth 32 for each size",
-    )
-    if check and any(figure["kept"] is False for figure in figures):
-        raise typer.Exit(1)
+    figures = [figure for size in sizes for figure in measure(output, size, writes)]
+    title = f"One run of {writes} writes at depth 32 for each size"
+    print_figures(output, title, figures, {"writes": writes}, ["volume"], _size_cell, check=check)
 
 
 def _volume_bytes(text: str) -> int:
@@ -69,31 +61,5 @@ def _volume_bytes(text: str) -> int:
     return size
 
 
-def _figure(volume_bytes: int, name: str, value: float) -> dict[str, Any]:
-    target = TARGETS[name]
-    return {
-        "volume_bytes": volume_bytes,
-        "name": name,
-        "title": target.title,
-        "unit": target.unit,
-        "value": value,
-        "must": target.must,
-        "goal": target.goal,
-        "kept": target.meets(value, target.must),
-        "reached": target.meets(value, target.goal),
-    }
-
-
-def _row(figure: dict[str, Any]) -> tuple[str, ...]:
-    value = figure["value"]
-    return (
-        format_size(figure["volume_bytes"]),
-        figure["title"],
-        f"{value:.{0 if value >= 10 else 2}f} {figure['unit']}",
-        _verdict(figure["must"], "kept" if figure["kept"] else "MISSED"),
-        _verdict(figure["goal"], "reached" if figure["reached"] else "not reached"),
-    )
-
-
-def _verdict(limit: float | None, word: str) -> str:
-    return "" if limit is None else f"{limit:g}: {word}"
+def _size_cell(figure: Figure) -> list[str]:
+    return [format_size(figure.fields["volume_bytes"])]

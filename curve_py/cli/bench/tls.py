@@ -8,8 +8,14 @@ import typer
 
 from curve_py.bench.ending import ended_in_order
 from curve_py.bench.paths import choose_path
-from curve_py.bench.tls import RATIO_MIN, measure
-from curve_py.cli.bench.figures import RunsOption, SecondsOption, ThroughOption, print_figures
+from curve_py.bench.tls import measure
+from curve_py.cli.bench.figures import (
+    RunsOption,
+    SecondsOption,
+    ThroughOption,
+    both_sides,
+    print_figures,
+)
 from curve_py.cli.options import JsonOption
 from curve_py.cli.output import Output
 
@@ -30,7 +36,6 @@ def run(
     """
     output, path = Output(json), choose_path(through)
     figures = measure(output, path, runs, seconds)
-    columns = ("figure", "#TLS", "#plain", "#ratio", f"at least {RATIO_MIN}")
-    print_figures(output, figures, columns, path, seconds)
-    if check and any(figure.kept is False for figure in figures):
-        raise typer.Exit(1)
+    title = f"Medians of {runs} runs; fio through {path}"
+    data = {"path": str(path), "seconds": seconds}
+    print_figures(output, title, figures, data, ("#TLS", "#plain"), both_sides, check=check)

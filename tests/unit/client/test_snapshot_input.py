@@ -102,5 +102,5 @@ def test_a_long_list_is_one_json_object(capsys, count):
     ],
 )
 def test_verdicts_of_the_benchmark(target, pair, verdict):
-    figure = bench.figure(target, [pair])
+    figure = bench.figure(target, [pair]).fields
     assert (figure["value"], figure["kept"], figure["reached"]) == verdict

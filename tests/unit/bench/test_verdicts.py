@@ -1,0 +1,60 @@
+"""The benchmarks print given measurements with the released JSON fields, and check their limits."""
+
+import json
+
+import pytest
+from typer.testing import CliRunner
+
+from curve_py.bench import backups, mirror, snapshots, terabytes
+from curve_py.bench.verdict import Target
+from curve_py.cli.tree import app
+
+JUDGED = "name title unit value must goal kept reached"
+COMPARED = "name title unit measured baseline kept runs baseline_runs"
+ACCURACY = Target("iops", "writes", "% off", 5)
+SAMPLES = backups.Samples(2**30, 1, 100, 110, 50, 50, 1, [2], [1], [3], [1])
+# By command: what it measures, the fields of its first figure, and the end of that figure's row.
+MISSES = {
+    "snapshots --through=nbd": (
+        [snapshots.figure(snapshots.WRITES, [(60, 100)])],
+        f"{JUDGED} measured baseline runs",
+        "60.0 IOPS 100.0 IOPS 0.60 x >= 0.7 x >= 0.95 x MISSED",
+    ),
+    "terabytes": (
+        [target.judge(300, volume_bytes=2**40) for target in terabytes.TARGETS],
+        f"{JUDGED} volume_bytes",
+        "300 IOPS -",
+    ),
+    "qos --through=nbd": (
+        [ACCURACY.compare("IOPS", [900], 1000)],
+        COMPARED,
+        "900.0 IOPS 1000.0 IOPS 10.00 % off <= 5 % off MISSED",
+    ),
+    "tls --through=nbd": (
+        [Target("reads", "reads", must=0.8, at_most=False).compare("MiB/s", [1, 2, 9], [4])],
+        COMPARED,
+        "2.0 MiB/s 4.0 MiB/s 0.50 x >= 0.8 x MISSED",
+    ),
+    "backups": ([SAMPLES, SAMPLES], "name title unit value must kept", "3.00 s <= 2 s MISSED"),
+    "mirror": (mirror.Samples(1, 9, [10], [9], [7] * 10, {"a": 6}), JUDGED, "1.00 x <= 2 x kept"),
+}
+
+
+@pytest.mark.parametrize("command", MISSES)
+def test_a_missed_limit_is_printed_and_fails_only_the_check(command, monkeypatch):
+    measured, fields, row = MISSES[command]
+    name, *options = command.split()
+    package = "bench" if name in ("backups", "mirror") else "cli.bench"
+    monkeypatch.setattr(f"curve_py.{package}.{name}.measure", lambda *_: measured)
+    monkeypatch.setattr(f"curve_py.cli.bench.{name}.choose_path", str, raising=False)  # runs fio
+    table = CliRunner().invoke(app, ["bench", name, *options], catch_exceptions=False)
+    assert table.exit_code == 0, table.stderr
+    assert row in " ".join(table.stdout.split())
+    checked = CliRunner().invoke(app, ["bench", name, *options, "--check", "--json"])
+    assert checked.exit_code == 1
+    assert json.loads(checked.stdout)["figures"][0].keys() == set(fields.split())
+
+
+@pytest.mark.parametrize(("rate", "kept"), [(949, False), (950, True), (1050, True), (1051, False)])
+def test_a_rate_may_deviate_to_either_side(rate, kept):
+    assert ACCURACY.compare("IOPS", [rate], 1000).verdict.kept is kept
