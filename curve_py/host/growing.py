@@ -22,8 +22,8 @@ from curve_py.host.host import WAIT_SECONDS, Host
 from curve_py.host.partitions import device_bytes, extend_data_partition, sysfs_dir
 from curve_py.host.record import DiskRecord
 from curve_py.host.retiring import settled_stores
-from curve_py.host.settings_files import set_key
 from curve_py.linux.signatures import read_store
+from curve_py.local.settings_files import set_key
 from curve_py.proto.meta_pb2 import STOP_NEED_MAJORITY
 from curve_py.records.chunkservers import store_id_bytes
 from curve_py.sizes import format_size

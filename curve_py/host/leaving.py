@@ -20,7 +20,7 @@ from curve_py.host.disks import live_disks
 from curve_py.host.host import Host, locked, not_joined, open_host
 from curve_py.host.record import HostRecord
 from curve_py.host.services import Services, unit_name
-from curve_py.host.settings_files import set_key
+from curve_py.local.settings_files import set_key
 
 _SERVING_OTHERS = {"gateway": "exports", "share-server": "shares"}
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import ipaddress
+import re
 import shutil
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -26,7 +27,7 @@ from curve_py.host import network
 from curve_py.host.host import WAIT_SECONDS, locked, not_joined
 from curve_py.host.record import HostRecord
 from curve_py.host.services import Services
-from curve_py.host.settings_files import read_settings, rewrite, with_hosts, with_key
+from curve_py.local.settings_files import read_settings, rewrite, with_key
 from curve_py.proto import membership_pb2, meta_pb2
 from curve_py.user_files import read_toml
 from curve_py.volume_map import split_address
@@ -142,6 +143,17 @@ def _answers(cluster: Cluster, address: str) -> bool:
         cluster.client.ask(address, "GetMemberView", membership_pb2.GetMemberViewRequest())
         return True
     return False
+
+
+def with_hosts(text: str, moves: Mapping[str, str]) -> str:
+    """Returns the text with another IP address in each HOST:PORT that `moves` names."""
+    shown = {_as_host(old): _as_host(new) for old, new in moves.items()}
+    pattern = rf"(?<![\w.:-])({'|'.join(map(re.escape, shown))})(?=:\d)"
+    return re.sub(pattern, lambda found: shown[found[1]], text) if shown else text
+
+
+def _as_host(address: str) -> str:
+    return f"[{address}]" if ":" in address else address
 
 
 def _edits(layout: Layout, moves: Mapping[str, str], known: list[str]) -> dict[Path, str]:

@@ -6,21 +6,19 @@ those files. No data is deleted here. May block.
 
 from __future__ import annotations
 
-import json
-import re
 import time
+import tomllib
 from dataclasses import replace
+from pathlib import Path
 
 from curve_py.client.members.api import Metaservers
 from curve_py.client.members.operations import WAIT_SECONDS, MetaserverList
 from curve_py.discovery.directory import ClusterDirectory, Description
 from curve_py.errors import CurveTimeoutError, UnavailableError
-from curve_py.files import write_durably
 from curve_py.local.cluster import LocalCluster
 from curve_py.local.processes import console_script
-
-_MEMBER_TABLE = re.compile(r"\n?^\[\[members\]\].*\n(?:[^\[\n].*\n?|\n(?!\[))*", re.MULTILINE)
-_ADDRESS_LIST = re.compile(r'^metaservers *= *\[(?:"[^"]*"|[\s,])*\]', re.MULTILINE)
+from curve_py.local.settings_files import set_key
+from curve_py.user_files import read_toml
 
 
 class LocalMetaservers:
@@ -30,6 +28,7 @@ class LocalMetaservers:
         self._directory = directory
         self._cluster = LocalCluster(directory)
         self._calls = calls
+        self._configs(directory.load())  # A broken file must fail before the members change.
 
     def add(self, replaces: str = "") -> MetaserverList:
         """Starts a new metaserver, and waits until it votes and `replaces` has left."""
@@ -77,12 +76,13 @@ class LocalMetaservers:
     def _save(self, description: Description, listed: MetaserverList) -> None:
         self._directory.save(description)
         self._cluster.write_configs(description)
-        addresses = f"metaservers = {json.dumps([m.grpc_address for m in listed.members])}"
-        for path in self._directory.path.glob("etc/*.toml"):
-            if path.stem in description.removed:
-                continue
-            before = path.read_text()
-            text, tables = _MEMBER_TABLE.subn("", _ADDRESS_LIST.sub(lambda _: addresses, before))
-            text += listed.members_toml() if tables else ""
-            if text != before:
-                write_durably(path, text)
+        lists = tomllib.loads(listed.members_toml())
+        lists["metaservers"] = [member.grpc_address for member in listed.members]
+        for path, keys in self._configs(description).items():
+            for key in lists.keys() & keys:
+                set_key(path, key, lists[key])
+
+    def _configs(self, description: Description) -> dict[Path, set[str]]:
+        """The settings files in use, each with its top-level keys."""
+        paths = self._directory.path.glob("etc/*.toml")
+        return {p: set(read_toml(p)) for p in paths if p.stem not in description.removed}

@@ -12,12 +12,10 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import re
 import shlex
 import shutil
 import socket
 import time
-import tomllib
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -39,22 +37,14 @@ from curve_py.lists import split_list
 from curve_py.local.ports import free_addresses, is_free
 from curve_py.local.processes import AGENT, SHARE_SERVER, Processes
 from curve_py.local.rekeying import install_keyring, stage_keyring
+from curve_py.local.settings_files import with_strings
 from curve_py.local.share_files import remove_share_server_files
 from curve_py.service.incarnation import INCARNATION_FILE, Incarnation, read_incarnation
-from curve_py.user_files import decode_text, expand_home, read_toml
+from curve_py.user_files import expand_home, read_toml
 from curve_py.volume_map import split_address
 
 _PLACE_KEYS = ("data_dir", "store_path", "wal_device", "data_device", "directory", "socket")
 _FOLDERS = ("etc", "log", "run", "run/exports", "data", AGENT, SHARE_SERVER)
-# A comment, or a string of TOML or JSON in any of its four spellings.
-_TOKEN = re.compile(
-    r"#[^\n]*"
-    r'|"""(?:\\.|[^\\])*?"{3,5}'
-    r"|'''.*?'{3,5}"
-    r'|"(?:\\.|[^"\\\n])*"'
-    r"|'[^'\n]*'",
-    re.DOTALL,
-)
 
 
 def relocate(directory: ClusterDirectory, *, is_moved: bool = False) -> list[str]:
@@ -282,15 +272,8 @@ class _Replacer:
         with contextlib.suppress(ConfigError):
             if isinstance(secret, str) and isinstance(read_file(self.path(secret)), Key):
                 secret = None  # a service with a key must not get the whole keyring
-
-        def replace(token: re.Match[str]) -> str:
-            if token[0].startswith("#"):
-                return token[0]
-            old = tomllib.loads(f"value = {token[0]}")["value"]
-            new = str(self._directory.secret_file) if old == secret else self.value(old)
-            return token[0] if new == old else json.dumps(new, ensure_ascii=False)
-
-        return _TOKEN.sub(replace, decode_text(config.read_bytes()))
+        new_secret = str(self._directory.secret_file)
+        return with_strings(config, lambda old: new_secret if old == secret else self.value(old))
 
     def json(self, file: Path) -> str:
         def replace(fields: dict[str, Any]) -> dict[str, Any]:

@@ -24,9 +24,10 @@ def run(
     description = directory.load()
     with Cluster.connect(dir) as cluster:
         calls = cluster.membership()
+        local = LocalMetaservers(directory, calls)
         node_id = calls.remove(id_of(description, metaserver)).node_id
         if name := name_of(description, node_id):
-            listed = LocalMetaservers(directory, calls).finish()
+            listed = local.finish()
             sentence = f"{name} is removed, and {directory.data_dir(name)} can be deleted."
         else:
             listed = calls.wait()

@@ -7,7 +7,8 @@ import pytest
 
 from curve_py.diagnostics.redaction import Redactor
 from curve_py.errors import ConfigError
-from curve_py.host.settings_files import with_hosts, with_key
+from curve_py.host.moving import with_hosts
+from curve_py.local.settings_files import set_key, with_key, with_strings
 
 
 @pytest.mark.parametrize(
@@ -18,18 +19,43 @@ from curve_py.host.settings_files import with_hosts, with_key
         "  key=5\r",
         "key = [\n  '[::1]:7101', # the first ] one\n  \"b:1\",\n]",
         "# key = 1",
+        '"key" = 1',
+        "text = '''\nkey = 1\n'''\nkey = 1",
     ],
 )
 def test_one_key_changes_and_the_rest_stays(line):
     rest = "other = 1 # why\n[table]\nkey = 2\n"
     edited = with_key(Path("f"), f"{line}\n{rest}", "key", ["a"])
-    assert tomllib.loads(edited) == {"key": ["a"], "other": 1, "table": {"key": 2}}
-    assert edited.endswith(rest)
+    assert tomllib.loads(edited) == tomllib.loads(f"{line}\n{rest}") | {"key": ["a"]}
+    assert set(rest.splitlines()) < set(edited.splitlines())
+    assert ("# mine" in edited) == ("# mine" in line)
 
 
-def test_a_key_that_cannot_be_changed_is_refused():
+def test_a_file_that_only_tomllib_reads_is_refused():
     with pytest.raises(ConfigError, match="cannot change"):
-        with_key(Path("f"), '"key" = 1\n[table]\nkey = 2\n', "key", 3)
+        with_key(Path("f"), f"deep = {'[' * 120}{']' * 120}", "key", 3)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("newline", ["\n", "\r\n"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        'a = 1 # why\n\n[[members]]\nid = "old"\n\n[[members]]\nid = "other"',
+        "a = 1 # why\n  [[ members ]]\n  id = 'old'\n[options]\nb = 2\n[[members]]\nid = 'other'\n",
+        'members = [{id = "old"}, {id = "other"}]\na = 1 # why',
+    ],
+)
+def test_members_change_however_an_editor_has_saved_them(tmp_path, text, newline, encoding):
+    (path := tmp_path / "f.toml").write_text(text, encoding, newline=newline)
+    path.chmod(0o640)
+    expected = tomllib.loads(text.replace("old", "new"))
+    assert tomllib.loads(with_strings(path, lambda value: value.replace("old", "new"))) == expected
+    expected["members"].append({"id": "third", "leaving": True})
+    set_key(path, "members", expected["members"])
+    assert tomllib.loads(path.read_text()) == expected
+    assert "a = 1 # why" in path.read_text()
+    assert path.stat().st_mode & 0o777 == 0o640
 
 
 def test_only_whole_addresses_move():
