@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import binascii
 import random
 import socket
 import subprocess
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import partial
+from functools import lru_cache, partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -22,15 +23,20 @@ from starlette.staticfiles import StaticFiles
 MIB = 1024**2
 
 
+@lru_cache(16)
+def _random_bytes(seed: int, number: int) -> bytes:
+    return random.Random(f"{seed}/{number}").randbytes(3 * MIB // 2)
+
+
 def write_raw(path: Path, mebibytes: int = 12, seed: int = 0) -> bytes:
     """Each 4 MiB have a random MiB, a hole of 2 MiB and a compressible MiB. A sector follows."""
-    generator = random.Random(seed)
     with open(path, "wb") as file:
-        for _ in range(mebibytes // 4):
-            file.write(generator.randbytes(MIB))
+        for number in range(mebibytes // 4):
+            noise = memoryview(_random_bytes(seed, number))
+            file.write(noise[:MIB])
             file.seek(2 * MIB, 1)
-            file.write(generator.randbytes(MIB // 2).hex().encode())
-        file.write(generator.randbytes(512))
+            file.write(binascii.hexlify(noise[MIB:]))
+        file.write(random.Random(seed).randbytes(512))
     return path.read_bytes()
 
 

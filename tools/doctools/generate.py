@@ -20,10 +20,11 @@ from __future__ import annotations
 
 import argparse
 import difflib
+import functools
 import re
 import sys
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from unittest.mock import MagicMock
 
@@ -38,16 +39,16 @@ _LIMIT = re.compile(_LIMIT_BEGIN + r"(\w+)-->[^<\n]*<!--/-->")
 _LIMIT_AT_START = re.compile(r"^[ >]*(?:[-*] +|\d+\. +)?" + _LIMIT_BEGIN, re.MULTILINE)
 
 
-def main() -> int:
+def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="tools/gen-docs", description="Updates the manual.")
     parser.add_argument("--check", action="store_true", help="fail if a page is stale")
     parser.add_argument("--pages", type=Path, metavar="DIRECTORY", help="in place of the manual")
-    given = parser.parse_args()
+    given = parser.parse_args(arguments)
     manual = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
     paths = given.pages.glob("*.md") if given.pages else manual
     pages = {path: path.read_text("utf-8") for path in sorted(paths)}
     try:
-        blocks, limits = _texts_of_checkout()
+        blocks, limits = _blocks_and_limits()
     except UndocumentedError as error:
         print(f"gen-docs: {error}", file=sys.stderr)
         return 1
@@ -59,8 +60,8 @@ def main() -> int:
     return 1 if problems else 0
 
 
-def _texts_of_checkout() -> tuple[dict[str, str], dict[str, str]]:
-    """The blocks and the limits. Imports the checkout, not an installed copy, which may be older.
+def import_from_checkout() -> None:
+    """Imports the checkout, not an installed copy, which may be older.
 
     The tables need declarations only, so placeholders stand for the extension modules, as in
     Sphinx's autodoc_mock_imports.
@@ -69,6 +70,10 @@ def _texts_of_checkout() -> tuple[dict[str, str], dict[str, str]]:
     sys.modules["curve_py._native"] = MagicMock(__file__=str(ROOT / "curve_py/_native/__init__.py"))
     for source in (ROOT / "curve_py/_native").glob("*.pyx"):
         sys.modules[f"curve_py._native.{source.stem}"] = MagicMock()
+
+
+@functools.cache
+def _blocks_and_limits() -> tuple[dict[str, str], dict[str, str]]:
     from doctools import limit_values
     from doctools.tables import (
         alerts,

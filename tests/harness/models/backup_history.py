@@ -13,6 +13,7 @@ from curve_py.backup.repository import Repository
 
 BLOCK, MIB = 64 << 10, 1 << 20
 FAR = SEGMENT_BYTES // BLOCK  # the first block of the second segment
+ZEROS = bytes(BLOCK)
 SIZE = SEGMENT_BYTES + 8 * MIB
 
 
@@ -46,14 +47,14 @@ class Frozen:
     def readinto(self, offset, buffer):
         self.read_bytes += len(buffer)
         for at in range(0, len(buffer), BLOCK):
-            buffer[at : at + BLOCK] = self.blocks.get((offset + at) // BLOCK, bytes(BLOCK))
+            buffer[at : at + BLOCK] = self.blocks.get((offset + at) // BLOCK, ZEROS)
 
 
 class History:
     def __init__(self, path, born=1000):
         """`path` may also be the URL of a bucket."""
         self.path, self.url, self.born = path, str(path), born
-        self.volume = "disk"
+        self.volume, self.pack_bytes = "disk", MIB
         self.repository = Repository(self.url, create=True)
         self.catalog = BackupCatalog(self.url)
         self.snapshots, self.random = [], random.Random(born)
@@ -77,7 +78,7 @@ class History:
         backup, manifest = chains.begin(repository, order, directory)
         if not backup.is_complete:
             throttle, base_id = Throttle(), int(manifest.base.partition("@s")[2] or 0)
-            throttle.step_bytes = MIB
+            throttle.step_bytes = self.pack_bytes
             base = base_id, SIZE
             writer.BackupWriter(repository, backup, manifest, snapshot, base, throttle).run(int)
         return manifest
@@ -90,8 +91,10 @@ class History:
         found = {}
         for offset, size in reader.data_ranges(0):
             data = reader.read(offset, size)
-            found |= {(offset + at) // BLOCK: data[at : at + BLOCK] for at in range(0, size, BLOCK)}
-        is_equal = {b: d for b, d in found.items() if d != bytes(BLOCK)} == snapshot.blocks
+            for at in range(0, size, BLOCK):
+                if not data.startswith(ZEROS, at):
+                    found[(offset + at) // BLOCK] = data[at : at + BLOCK]
+        is_equal = found == snapshot.blocks
         assert is_equal, snapshot.name
 
     def files(self, pattern="*"):

@@ -80,7 +80,8 @@ def test_an_interrupted_backup_is_incomplete_and_resumes(tmp_path, monkeypatch):
         raise UnavailableError("crash")
 
     for step, history, first, _ in at_each_step(tmp_path):
-        snapshot = history.snapshot([*range(48), *range(FAR + 1, FAR + 33)])
+        history.pack_bytes = 2 * BLOCK  # three packs in the first segment, and two in the second
+        snapshot = history.snapshot([0, 1, 16, 17, 32, 40, FAR + 1, FAR + 16, FAR + 17, FAR + 32])
         try:
             history.back_up(snapshot, history.hooked(step, crash))
             break

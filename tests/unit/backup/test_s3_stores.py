@@ -1,5 +1,6 @@
 """The repository in real S3 servers, and behind a proxy that plays other stores and faults."""
 
+import functools
 import json
 import socket
 from contextlib import closing
@@ -7,9 +8,9 @@ from contextlib import closing
 import pytest
 from harness.faulty_proxy import FAULTS, FaultyProxy, s3_error
 from harness.models.backup_history import BLOCK, FAR, History
-from harness.seaweed_server import WEED, Seaweed
+from harness.seaweed_server import Seaweed
 
-from curve_py.backup import patience
+from curve_py.backup import patience, s3
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.documents import SEGMENT_BYTES
 from curve_py.backup.location import parse_location
@@ -27,14 +28,14 @@ from curve_py.proto import transfer_pb2 as pb
 from curve_py.sources.backup import BackupSource
 from curve_py.sources.images import inspect_image, open_image
 
+pytestmark = pytest.mark.system
+
 READS = ("get curve", "list", "get complete", "get index", "get pack")
 WRITES = ("put begun", "put progress", "put pack", "put index", "put complete", "delete progress")
 
 
 @pytest.fixture(scope="module")
 def seaweed(module_directory):
-    if not WEED.exists():
-        pytest.skip("tools/test installs SeaweedFS with micromamba")
     server = Seaweed(module_directory("seaweed"))
     yield server
     server.kill()
@@ -194,6 +195,13 @@ def test_what_a_store_lacks_shows_before_the_first_upload(proxy, kind, fault, er
 # --- Passing errors -----------------------------------------------------------------------------
 
 
+@pytest.fixture
+def one_client(monkeypatch):
+    """Each attempt opens the repository anew, and creating boto3's client costs many requests."""
+    connect = functools.cache(s3.Bucket)
+    monkeypatch.setattr(s3, "Bucket", lambda location, _: connect(location))
+
+
 def until_it_passes(work):
     """As the worker of a load does."""
     for _ in range(9):
@@ -205,6 +213,7 @@ def until_it_passes(work):
 
 
 @pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.usefixtures("one_client")
 def test_no_passing_error_fails_a_load_a_verification_or_a_restore(proxy, fault, tmp_path):
     history = History(proxy.repository)
     history.back_up(snapshot := history.snapshot([3, FAR]))

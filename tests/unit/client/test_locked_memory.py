@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import json
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -33,7 +32,7 @@ print(len(nodes), sum(int(end, 16) - int(start, 16) for start, end in rings) // 
 os._exit(0)
 """
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
+pytestmark = pytest.mark.system  # only root can become another user
 
 
 def start_loops(soft_kib, hard_kib, wanted, prefix=()):

@@ -26,9 +26,17 @@ def has_deadline_loop(node):
     return "sleep(" in text and ("deadline" in text or re.search(r"monotonic\(\) [<>]", text))
 
 
+def statements(node):
+    """Like ast.walk without the expressions, which are most of the nodes."""
+    for field in ("body", "orelse", "finalbody", "handlers", "cases"):
+        for child in getattr(node, field, ()):
+            yield child
+            yield from statements(child)
+
+
 def violations(source):
     found = ["changes sys.path"] * bool(re.search(r"\bsys\.path\b|syspath_prepend", source))
-    for node in ast.walk(ast.parse(source)):
+    for node in statements(ast.parse(source)):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             if WAIT_NAMES.fullmatch(node.name):
                 found.append(f"line {node.lineno} defines a wait")

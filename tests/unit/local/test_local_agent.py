@@ -91,11 +91,10 @@ def test_an_agent_without_rights_is_replaced_by_who_has_them(
     assert (Processes(directory).pid(AGENT) == running) is bool(devices)
 
 
+@pytest.mark.system  # the agent must belong to root
 def test_anothers_agent_is_named_with_its_user_and_the_command(
     directory: ClusterDirectory, running: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    if os.stat(directory.path / "agent").st_uid != 0:
-        pytest.skip("the agent is to be root's")
     monkeypatch.setattr(os, "geteuid", lambda: USER)
     agent = LocalAgent(directory)
     for call in (agent.stop, lambda: agent.client("volume", "detach", "data")):

@@ -166,6 +166,7 @@ def test_nobody_is_told_to_give_up_a_store_that_is_there(directory: ClusterDirec
     assert "--lost" in cluster.ended()["chunkserver-1"].remedy
 
 
+@pytest.mark.system  # only root starts an agent
 def test_an_agent_whose_socket_has_too_long_a_path(tmp_path: Path) -> None:
     directory = ClusterDirectory(tmp_path / ("a" * 100))
     LocalCluster(directory).describe(1, 1, 64 * 1024**2)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -14,7 +13,7 @@ from harness.paths import ROOT
 UNITS = sorted((ROOT / "deploy/systemd").glob("*.service"))
 
 
-@pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="systemd is not installed")
+@pytest.mark.system
 def test_systemd_finds_nothing_wrong(tmp_path):
     """It also checks that each program exists, so the units get this installation's."""
     for unit in UNITS:

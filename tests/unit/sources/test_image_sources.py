@@ -117,7 +117,7 @@ def test_a_file_that_changes_is_a_conflict(tmp_path, name):
             image.read(FAR, 4096)
 
 
-@pytest.mark.skipif(not os.access("/dev/loop-control", os.W_OK), reason="needs loop devices")
+@pytest.mark.system
 def test_a_block_device_is_read(tmp_path):
     content = write_image(tmp_path / "disk.raw")
     attach = ["losetup", "--find", "--show", tmp_path / "disk.raw"]

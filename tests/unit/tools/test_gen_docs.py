@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
 import re
 import shutil
-import subprocess
-import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from harness.paths import ROOT
 
+from doctools import generate
 
-def gen_docs(pages: Path, *flags: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, str(ROOT / "tools/gen-docs"), "--pages", str(pages), *flags]
-    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+def gen_docs(pages: Path, *flags: str) -> SimpleNamespace:
+    """The stage lint runs the script itself."""
+    with contextlib.redirect_stderr(io.StringIO()) as errors:
+        code = generate.main(["--pages", str(pages), *flags])
+    return SimpleNamespace(returncode=code, stderr=errors.getvalue())
 
 
 @pytest.fixture
@@ -25,7 +30,7 @@ def pages(tmp_path: Path) -> Path:
 def test_a_stale_table_fails_the_check_until_it_is_written_again(pages: Path) -> None:
     page = pages / "settings.md"
     current = page.read_text()
-    stale = current.replace("`CURVE_MOVES_MAX`", "`CURVE_MOVES`")
+    stale = current.replace("| `moves_max` |", "| `moves` |")
     page.write_text(stale)
 
     checked = gen_docs(pages, "--check")

@@ -11,7 +11,7 @@ from doctools.tables.chart import CHART
 
 
 def blocks() -> dict[str, str]:
-    groups = yaml.safe_load((CHART / "files/alerts.yaml").read_text("utf-8"))["groups"]
+    groups = yaml.load((CHART / "files/alerts.yaml").read_bytes(), yaml.CSafeLoader)["groups"]
     rows = (
         (
             code(rule["alert"]),

@@ -21,8 +21,8 @@ _DEFAULT_CHARACTERS_MAX = 80
 
 def blocks() -> dict[str, str]:
     text = (CHART / "values.yaml").read_text("utf-8")
-    values = yaml.safe_load(text)
-    rows = _rows(yaml.compose(text), values, "", text.splitlines())
+    values = yaml.load(text, yaml.CSafeLoader)
+    rows = _rows(yaml.compose(text, yaml.CSafeLoader), values, "", text.splitlines())
     classes = [
         (
             code(each["name"]),
