@@ -51,7 +51,7 @@ class Four(RunningCluster):
 def four() -> Iterator[Four]:
     made = Four(Path(tempfile.mkdtemp(prefix="curve-four-")))
     try:
-        made.start(chunkservers=4)
+        made.start(metaservers=1, chunkservers=4)
         made.settled()
         yield made
     finally:

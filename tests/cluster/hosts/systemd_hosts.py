@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import shlex
 import subprocess
 import sys
 import uuid
@@ -15,10 +16,11 @@ from harness.wait import eventually
 from curve_py.linux.programs import run_program
 
 ENVIRONMENT = {
-    "PATH": f"{Path(sys.executable).parent}:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin",
+    "PATH": "/opt/curve-venv/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin",
     "PYTHONPATH": os.environ.get("PYTHONPATH", ""),
     "HOME": "/var/lib/root",
 }
+VERIFIED_IO = shlex.join(["python", "-c", Path(__file__).with_name("verified_io.py").read_text()])
 
 
 def own_cgroup():
@@ -38,7 +40,13 @@ class SystemdHost:
         self._cgroup.mkdir()
         enter = ["sh", "-c", 'echo $$ >"$0" && exec "$@"', self._cgroup / "cgroup.procs"]
         unshare = ["setpriv", "--pdeathsig=KILL", "unshare", "-mpuinC", "--kill-child"]
-        boot = [Path(__file__).with_name("boot-host"), directory, f"host{number}", *disks]
+        boot = [
+            Path(__file__).with_name("boot-host"),
+            directory,
+            f"host{number}",
+            sys.prefix,
+            *disks,
+        ]
         self._process = subprocess.Popen([*enter, *unshare, *boot], stdin=subprocess.DEVNULL)
 
     def connect(self):

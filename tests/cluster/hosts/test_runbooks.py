@@ -9,16 +9,15 @@ from __future__ import annotations
 import json
 import os
 import tarfile
-from pathlib import Path
 
 import pytest
+from cluster.hosts.systemd_hosts import VERIFIED_IO
 from harness.wait import eventually
 
 from curve_py.linux.programs import run_program
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
-VERIFIED_IO = f"python {Path(__file__).with_name('verified_io.py')}"
 REINSTALL = (
     "systemctl stop 'curve-*' && userdel curve && useradd --system another && rm -r /etc/curve "
     "/var/lib/curve-* /etc/systemd/system/curve-* /etc/systemd/system/*.wants/curve-*"

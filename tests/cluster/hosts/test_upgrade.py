@@ -1,9 +1,9 @@
 """`curve upgrade` on hosts with a real systemd. test_packages.py also replaces the package."""
 
 import re
-from pathlib import Path
 
 import pytest
+from cluster.hosts.systemd_hosts import VERIFIED_IO
 
 pytestmark = pytest.mark.timeout(600)
 SERVICES = {"metaserver": "metaserver", "chunkserver-1": "chunkserver@1", "agent": "agent"}
@@ -24,7 +24,7 @@ def test_only_the_services_with_a_replaced_library_restart_and_io_goes_on(hosts)
     # A security update does the same. The host's root is an overlay, so only it sees the change.
     two.run("f=$(readlink -f /usr/lib/*/liburing.so.2) && cp $f $f.new && mv $f.new $f")
 
-    with three.spawn(f"python {Path(__file__).with_name('verified_io.py')}") as load:
+    with three.spawn(VERIFIED_IO) as load:
         assert load.stdout.readline() == "attached\n", load.stderr.read()
         outcome = one.curve("upgrade --timeout 3m")
         errors = load.communicate()[1]

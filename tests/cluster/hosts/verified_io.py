@@ -24,7 +24,7 @@ with Cluster.connect() as cluster, cluster.volumes().open("data") as volume:
 
     if sys.argv[1:] != ["digest"]:
         print("attached", flush=True)
-        while not select.select([0], [], [], 0.01)[0]:
+        while not select.select([0], [], [], 0.05)[0]:
             slot = random.randrange(SLOTS)
             written[slot] = random.randbytes(SECTOR_BYTES)
             volume.write(slot * step, written[slot])
