@@ -7,11 +7,11 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from chunkserver.store_options import StoreOptions
+from curve_py import clock
 from curve_py.proto import common_pb2 as pb
 
 # The store looks only once a minute whether a pass is due, also after a start or a late pass.
@@ -19,16 +19,15 @@ GRACE_SECONDS = 600
 
 
 class ScrubDeadline:
-    def __init__(self, options: Mapping[str, int], now: Callable[[], float] = time.time) -> None:
+    def __init__(self, options: Mapping[str, int]) -> None:
         """`options` are the store options that the settings give."""
         store = StoreOptions.model_validate(options)
         self._interval_seconds = store.scrub_interval_s if store.scrub_bytes_per_second else 0
-        self._now = now
-        self._serving_since = now()
+        self._serving_since = clock.now()
 
     def delay(self, summary: Mapping[str, Any]) -> pb.ScrubDelay | None:
         """None: the scrub is in time or has no schedule. `summary` is as in report.py."""
-        scrub, now = summary.get("scrub", {}), self._now()
+        scrub, now = summary.get("scrub", {}), clock.now()
         if not self._interval_seconds or not scrub.get("started_at_ms"):
             return None
         due = scrub["started_at_ms"] / 1000 + self._interval_seconds

@@ -141,6 +141,7 @@ def basic_duties(replicator: Replicator, gateway: ChunkserverGateway, health: He
     peers, pruning = Peers(replicator, gateway, health), Pruning(replicator, gateway, health)
     deletions = Deletions(replicator, gateway, health, pruning)
     return [
+        health.listening.run,
         peers.be_reached,
         peers.keep_peers,
         Forming(replicator, gateway, peers).run,
@@ -163,15 +164,7 @@ def assemble(
     """Everything above the node, not yet running."""
     ask_log_versions = partial(log_version.ask_members, listed.members, credential)
     replicator = Replicator(node, listed.address_of, ask_log_versions)
-
-    def listened_seconds() -> float:
-        return meta.instances.listened_seconds()
-
-    health = Health(
-        gone_after_seconds=settings.gone_after_seconds,
-        on_news=replicator.watches.notify_news,
-        listened_seconds=listened_seconds,
-    )
+    health = Health(settings.gone_after_seconds, replicator.watches.notify_news)
     marks = StoreMarks(replicator, health, partial(fence_users, replicator, spares_waiting=True))
     gateway = GrpcSurveyGateway(credential, lambda: replicator.state, marks.mark_of)
     features, failover_seconds = (
@@ -213,7 +206,7 @@ def assemble(
         meta.found_cluster,  # first, because it empties `health`
         *membership.all(),
         *features.all(),
-        meta.instances.listen,
+        meta.instances.forget_old,
         *basic_duties(replicator, gateway, health),
         Silences(replicator, health).note,
         marks.commit,

@@ -7,7 +7,6 @@ Thread: the asyncio loop.
 
 from __future__ import annotations
 
-import math
 import random
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
@@ -19,6 +18,7 @@ from curve_py.proto.meta_pb2 import ScrubFindings
 from metaserver.domain.health_view import StoreState
 from metaserver.features.chunkservers.records import Silence
 from metaserver.features.pools.records import Copyset
+from metaserver.service.listening import Listening
 from metaserver.service.stalls import Stalls
 from metaserver.service.sync_orders import SyncOrders
 
@@ -190,22 +190,18 @@ class Health:
 
     def __init__(
         self,
-        now: Callable[[], float] = clock.monotonic,
         gone_after_seconds: float = GONE_AFTER_SECONDS,
         on_news: Callable[[], None] = lambda: None,
-        listened_seconds: Callable[[], float] = lambda: math.inf,
     ) -> None:
         """`on_news` is called when a store begins to be heard, was restarted, says that it failed
-        or got another table of peers; not for what its replicas do. `listened_seconds` is the time
-        since this node's last stall, during which it could not hear any store.
+        or got another table of peers; not for what its replicas do.
         """
-        self._now = now
         self._gone_after_seconds = gone_after_seconds
         self._on_news = on_news
-        self._listened_seconds = listened_seconds
+        self.listening = Listening()
         self._heartbeats: dict[bytes, Heartbeat] = {}
         self._leaders: dict[int, tuple[int, bytes]] = {}
-        self._since = now()
+        self._since = clock.monotonic()
         self._removed: frozenset[bytes] = frozenset()
         self._unanswered: dict[bytes, float] = {}
         self._silent_before: dict[bytes, float] = {}
@@ -219,7 +215,7 @@ class Health:
         self.reverted: dict[bytes, frozenset[int]] = {}
         # Of those copysets, the ones whose users were fenced because the store had gone on.
         self.went_on: dict[bytes, frozenset[int]] = {}
-        self.stalls = Stalls(now)
+        self.stalls = Stalls()
         self.lagging: frozenset[tuple[bytes, int]] = frozenset()  # set by LagWatch
         self.sync_orders = SyncOrders()
         self.disk_classes: dict[bytes, str] = {}  # as reported, which the state may not have yet
@@ -241,7 +237,7 @@ class Health:
         self.disk_classes.clear()
         self.reverted.clear()
         self.went_on.clear()
-        self._since = self._now()
+        self._since = clock.monotonic()
 
     def record(
         self,
@@ -274,7 +270,7 @@ class Health:
         self.went_on.pop(store_id, None)
         self._disk_faults.pop(store_id, None)
         self._heartbeats[store_id] = Heartbeat(
-            self._now(),
+            clock.monotonic(),
             order.number,
             incarnation,
             topology_version,
@@ -303,7 +299,7 @@ class Health:
 
     def note_new_store(self, store_id: bytes) -> None:
         """Its silence counts from now, and not from the election."""
-        self._joined_at = self._joined_at | {store_id: self._now()}  # views share the old one
+        self._joined_at = self._joined_at | {store_id: clock.monotonic()}  # views share the old one
 
     def note_disk_fault(
         self, store_id: bytes, pid: int, hostname: str, fault: pb.DiskFault
@@ -313,7 +309,7 @@ class Health:
         is_other = heartbeat is not None and (heartbeat.pid, heartbeat.hostname) != (pid, hostname)
         if is_other and before is StoreState.UP:
             return  # It is the disk of a copy.
-        self._disk_faults[store_id] = self._now(), fault
+        self._disk_faults[store_id] = clock.monotonic(), fault
         if self.state_of(store_id) is not before:
             self._on_news()
 
@@ -336,7 +332,7 @@ class Health:
         if heartbeat is not None and not heartbeat.incarnation:
             return False  # of one that could not open it
         unheard = self.live().unheard_seconds(store_id)
-        return min(unheard, self._listened_seconds()) <= DOWN_AFTER_SECONDS
+        return min(unheard, self.listening.silent_seconds()) <= DOWN_AFTER_SECONDS
 
     def note_leader(self, copyset_id: int, term: int, store_id: bytes) -> None:
         known = self._leaders.get(copyset_id)
@@ -348,7 +344,7 @@ class Health:
         if answered:
             self._unanswered.pop(store_id, None)
         elif store_id not in self._unanswered:
-            self._unanswered[store_id] = self._now()
+            self._unanswered[store_id] = clock.monotonic()
             self._on_news()
 
     def is_unanswered(self, store_id: bytes) -> bool:
@@ -391,7 +387,7 @@ class Health:
     def age_ms(self, store_id: bytes) -> int:
         """Of the last heartbeat; 0 when there was none."""
         heartbeat = self._heartbeats.get(store_id)
-        return int((self._now() - heartbeat.received_at) * 1000) if heartbeat else 0
+        return int((clock.monotonic() - heartbeat.received_at) * 1000) if heartbeat else 0
 
     def state_of(self, store_id: bytes) -> StoreState:
         return self.live().state_of(store_id)
@@ -401,7 +397,7 @@ class Health:
         know what they would say.
         """
         uncertain = {StoreState.UNKNOWN}
-        if self._listened_seconds() <= DOWN_AFTER_SECONDS:
+        if self.listening.silent_seconds() <= DOWN_AFTER_SECONDS:
             uncertain |= {StoreState.DOWN, StoreState.GONE}
         if any(self.state_of(s) in uncertain for s in store_ids if s not in self._removed):
             raise UnavailableError(
@@ -426,7 +422,7 @@ class Health:
     def live(self) -> Heard:
         """The same without copies: good until the next await."""
         return Heard(
-            self._now(),
+            clock.monotonic(),
             self._since,
             self._gone_after_seconds,
             self._heartbeats,

@@ -4,8 +4,7 @@ Each call of a service names its instance (curve_py/service/instance.py). The in
 leader serves is the *holder*. An instance at another place is a *rival*, and gets the name only
 after the holder has fallen silent. Nothing is replicated: a new leader learns the holders from
 their calls. docs/formats/control-plane.md has the rules and the times.
-
-Invariant: silence counts only while this leader was listening. Thread: the asyncio loop.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -20,12 +19,12 @@ from curve_py.proto import common_pb2 as pb
 from curve_py.proto.meta_pb2 import ServiceCopy
 from curve_py.service.instance import INSTANCE_FILE, Service, boot_id
 from metaserver.service.health import DOWN_AFTER_SECONDS, GONE_AFTER_SECONDS
-from metaserver.service.passes import Pace, repeat
+from metaserver.service.listening import Listening
+from metaserver.service.passes import every
 
 COPY_AFTER_SECONDS = 15.0  # beside the holder; a shorter overlap may be a hand-over
 _LATE_CALL_SECONDS = 1.0  # the last call of a dead holder can arrive after its successor's first
-_TICK_SECONDS = 1.0
-_STALL_SECONDS = 3.0
+_RETRY_SECONDS = 1.0
 _RIVAL_SECONDS = 5.0  # a rival that is silent for so long has stopped
 _HOLD_SECONDS, _HOLD_SECONDS_MAX = 3.0, 10.0
 _NODES_PER_SECOND = 50  # in a larger cluster, the calls of HoldName become rarer
@@ -71,13 +70,10 @@ class _Claims:
 
 
 class Instances:
-    """One per process; `listen` is a duty of the leader."""
+    """One per process; `forget_old` is a duty of the leader."""
 
     def __init__(
-        self,
-        gateway_seconds: float,
-        node_count: Callable[[], int],
-        now: Callable[[], float] = clock.monotonic,
+        self, gateway_seconds: float, node_count: Callable[[], int], listening: Listening
     ) -> None:
         # The silence after which a service with heartbeats of its own has lost its name.
         self._heartbeat_seconds: dict[str, float] = {
@@ -86,45 +82,27 @@ class Instances:
             Service.GATEWAY: gateway_seconds,
         }
         self._node_count = node_count
-        self._clock = now
+        self._listening = listening
         self._boot_id = boot_id()
         self._names: dict[Name, _Claims] = {}
-        self._ticked_at = self._listening_since = self._swept_at = -math.inf
 
-    async def listen(self) -> None:
-
-        async def one_pass() -> Pace:
-            self.tick()
-            return Pace(_TICK_SECONDS)
-
-        try:
-            await repeat(one_pass)
-        finally:
-            self._names.clear()
-            self._ticked_at = -math.inf
-
-    def tick(self) -> float:
-        """Notes that the leader is listening, and returns the time."""
-        now = self._clock()
-        if now - self._ticked_at > _STALL_SECONDS:
-            self._listening_since = now
-        self._ticked_at = now
-        if now - self._swept_at > GONE_AFTER_SECONDS:
-            self._swept_at = now
+    async def forget_old(self) -> None:
+        async def sweep() -> None:
             self._names = {
                 name: claims
                 for name, claims in self._names.items()
                 if self._silent_seconds(claims) < GONE_AFTER_SECONDS
             }
-        return now
 
-    def listened_seconds(self) -> float:
-        """The time since this leader was elected or last stalled."""
-        return self.tick() - self._listening_since
+        try:
+            await every(GONE_AFTER_SECONDS, sweep)
+        finally:
+            self._names.clear()
 
     def judge(self, name: Name, instance: pb.ServiceInstance, address: str) -> Verdict:
         """Takes one call of `instance`, which has come from `address`."""
-        now = self.tick()
+        self._listening.tick()
+        now = clock.monotonic()
         claims = self._names.get(name) or _Claims()
         if len(self._names) < _NAMES_MAX:
             self._names[name] = claims
@@ -142,13 +120,13 @@ class Instances:
                 claims.rivals[instance.process_id] = process, verdict
             return verdict
         claims.holder, claims.is_released = process, False
-        has_listened = now - self._listening_since >= self._patience_seconds(name)
+        has_listened = self._listening.silent_seconds() >= self._patience_seconds(name)
         claims.is_confirmed |= has_listened or standing == pb.STANDING_HOLDER
         return Verdict(pb.STANDING_HOLDER if claims.is_confirmed else standing)
 
     def is_free_for(self, name: Name, instance: pb.ServiceInstance) -> bool:
         """Whether an instance that now has another name can be the successor of that holder."""
-        now = self.tick()
+        now = clock.monotonic()
         process = _Process((instance.boot_id, instance.place), "", now, now)
         claims = self._names.get(name) or _Claims()
         return self._may_hold(name, claims, process, pb.STANDING_REBOOTED)
@@ -161,13 +139,13 @@ class Instances:
     def again_seconds(self, name: Name, verdict: Verdict) -> float:
         """The pause before an instance's next HoldName."""
         if verdict.refusal:
-            return _TICK_SECONDS
+            return _RETRY_SECONDS
         if verdict.standing == pb.STANDING_HOLDER and name.service in self._heartbeat_seconds:
             return _HOLD_SECONDS_MAX
         return self._hold_seconds()
 
     def copies(self) -> Iterator[ServiceCopy]:
-        now = self._clock()
+        now = clock.monotonic()
         for name, claims in self._names.items():
             for rival, verdict in claims.rivals.values():
                 if verdict.is_certain and now - rival.heard_at < _RIVAL_SECONDS:
@@ -194,7 +172,7 @@ class Instances:
 
     def _silent_seconds(self, claims: _Claims) -> float:
         heard_at = claims.holder.heard_at if claims.holder else -math.inf
-        return self._ticked_at - max(heard_at, self._listening_since)
+        return self._listening.silent_seconds(heard_at)
 
     def _hold_seconds(self) -> float:
         return min(max(_HOLD_SECONDS, self._node_count() / _NODES_PER_SECOND), _HOLD_SECONDS_MAX)

@@ -72,7 +72,9 @@ class Metaserver:
         self.replicator = replicator
         self.health = health
         self.features = features
-        self.instances = Instances(gateway_failover_seconds, lambda: len(replicator.state.nodes))
+        self.instances = Instances(
+            gateway_failover_seconds, lambda: len(replicator.state.nodes), health.listening
+        )
         self.gateway = gateway
         self._cluster_id = cluster_id
         self._cluster_name = cluster_name

@@ -1,20 +1,19 @@
 """Which servers of one kind are alive, by their heartbeats: share servers, or gateways.
 
-None of it is replicated: a new leader starts empty. Invariant: silence counts only while the leader
-was listening, so that neither an election nor a stall of the leader makes a server look dead.
-Thread: the asyncio loop.
+None of it is replicated: a new leader starts empty. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from curve_py import clock
+from metaserver.service.listening import Listening
 
 FORGET_SECONDS = 600.0
-STALL_SECONDS = 1.5  # a pass that takes this long means that the leader was not listening
+# The passes tick, because a commit that holds up a pass also holds up the servers' polls.
+_STALL_SECONDS = 1.5
 # A server that could not serve a volume does not get it from another such server for this long.
 _FAILED_SECONDS = 60.0
 
@@ -34,37 +33,30 @@ Beat = TypeVar("Beat", bound=Heartbeat)
 
 
 class ServerHeartbeats(Generic[Beat]):
-    def __init__(self, failover_seconds: float, now: Callable[[], float] = clock.monotonic) -> None:
+    def __init__(self, failover_seconds: float) -> None:
         self.failover_seconds = failover_seconds
-        self._clock = now
         self.reset()
 
     def reset(self) -> None:
         """At the start of a leadership."""
         self.servers: dict[str, Beat] = {}
         self._failed_at: dict[int, dict[str, float]] = {}  # by volume and server
-        self.listen_anew()
-
-    def listen_anew(self) -> None:
-        """After a stall of the leader: all silence so far is forgiven."""
-        self._listening_since = self._pass_at = self._clock()
+        self._listening = Listening(_STALL_SECONDS)
 
     def begin_pass(self) -> None:
-        if self._clock() - self._pass_at > STALL_SECONDS:
-            self.listen_anew()
-        self._pass_at = self._clock()
+        self._listening.tick()
         self.forget_old()
 
     def forget_old(self) -> None:
-        oldest = self._clock() - FORGET_SECONDS
+        oldest = clock.monotonic() - FORGET_SECONDS
         self.servers = {n: each for n, each in self.servers.items() if each.heard_at > oldest}
         self._failed_at = {i: at for i, at in self._failed_at.items() if max(at.values()) > oldest}
 
     def _note_failure(self, volume_id: int, name: str) -> None:
-        self._failed_at.setdefault(volume_id, {})[name] = self._clock()
+        self._failed_at.setdefault(volume_id, {})[name] = clock.monotonic()
 
     def age_seconds(self, heartbeat: Heard) -> float:
-        return self._clock() - heartbeat.heard_at
+        return clock.monotonic() - heartbeat.heard_at
 
     def is_up(self, name: str) -> bool:
         """Whether that server was heard lately. It can be neither up nor silent."""
@@ -83,12 +75,12 @@ class ServerHeartbeats(Generic[Beat]):
         return self._is_silent(self.servers.get(name))
 
     def _is_silent(self, last: Heard | None) -> bool:
-        since = max(self._listening_since, last.heard_at if last else 0.0)
-        return self._clock() - since >= self.failover_seconds
+        heard_at = last.heard_at if last else 0.0
+        return self._listening.silent_seconds(heard_at) >= self.failover_seconds
 
     def has_listened_enough(self) -> bool:
         return self._is_silent(None)
 
     def failed_servers(self, volume_id: int) -> list[str]:
-        oldest = self._clock() - _FAILED_SECONDS
+        oldest = clock.monotonic() - _FAILED_SECONDS
         return [name for name, at in self._failed_at.get(volume_id, {}).items() if at > oldest]

@@ -6,16 +6,14 @@ attachments that exist are recorded, which bounds the memory. Thread: the asynci
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
+from curve_py import clock
 from curve_py.proto import meta_pb2 as pb
 
 _KEPT_SECONDS = 7.0  # three reports
 
 
 class Stalls:
-    def __init__(self, now: Callable[[], float]) -> None:
-        self._now = now
+    def __init__(self) -> None:
         self._reports: dict[tuple[int, int], tuple[float, pb.VolumeStall]] = {}  # oldest first
 
     def note(self, volume_id: int, epoch: int, stall: pb.VolumeStall | None) -> None:
@@ -23,7 +21,7 @@ class Stalls:
         self._reports.pop((volume_id, epoch), None)
         self._expire()
         if stall is not None:
-            self._reports[volume_id, epoch] = self._now(), stall
+            self._reports[volume_id, epoch] = clock.monotonic(), stall
 
     def current(self) -> list[tuple[int, pb.VolumeStall]]:
         """With the id of each volume, the longest first."""
@@ -34,6 +32,6 @@ class Stalls:
     def _expire(self) -> None:
         while self._reports:
             oldest = next(iter(self._reports))
-            if self._reports[oldest][0] > self._now() - _KEPT_SECONDS:
+            if self._reports[oldest][0] > clock.monotonic() - _KEPT_SECONDS:
                 return
             del self._reports[oldest]

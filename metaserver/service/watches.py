@@ -8,57 +8,58 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from metaserver.domain.state import Changes
 
 _NEWS_PAUSE_SECONDS = 0.1
 
 
+class Waiters:
+    """Events by key. They are set in the order of their arrival, so that a seeded test repeats."""
+
+    def __init__(self) -> None:
+        self._events: dict[object, dict[asyncio.Event, None]] = {}
+
+    @contextlib.contextmanager
+    def watch(self, key: object = None) -> Iterator[asyncio.Event]:
+        event, events = asyncio.Event(), self._events.setdefault(key, {})
+        events[event] = None
+        try:
+            yield event
+        finally:
+            del events[event]
+            if not events:
+                del self._events[key]
+
+    def wake(self, keys: Iterable[object] | None = None) -> None:
+        """Without `keys`, this wakes all waiters."""
+        for key in self._events if keys is None else keys:
+            for event in self._events.get(key, ()):
+                event.set()
+
+
 class Watches:
     """Wake-ups by volume, for the servers, and for everything."""
 
     def __init__(self) -> None:
-        self._of_volume: dict[int, set[asyncio.Event]] = {}
-        self._of_all: set[asyncio.Event] = set()
-        self._of_servers: set[asyncio.Event] = set()
+        self._of_volume, self._of_all, self._of_servers = Waiters(), Waiters(), Waiters()
         self._news_pause: asyncio.TimerHandle | None = None
         self._has_news = False  # that came during the pause
 
-    @contextlib.contextmanager
-    def volume(self, volume_id: int) -> Iterator[asyncio.Event]:
+    def volume(self, volume_id: int) -> contextlib.AbstractContextManager[asyncio.Event]:
         """An event that is set when the volume, the topology or the leadership changes."""
-        event = asyncio.Event()
-        events = self._of_volume.setdefault(volume_id, set())
-        events.add(event)
-        try:
-            yield event
-        finally:
-            events.discard(event)
-            if not events and self._of_volume.get(volume_id) is events:
-                del self._of_volume[volume_id]
+        return self._of_volume.watch(volume_id)
 
-    @contextlib.contextmanager
-    def everything(self) -> Iterator[asyncio.Event]:
+    def everything(self) -> contextlib.AbstractContextManager[asyncio.Event]:
         """An event that is set when anything changes."""
-        event = asyncio.Event()
-        self._of_all.add(event)
-        try:
-            yield event
-        finally:
-            self._of_all.discard(event)
+        return self._of_all.watch()
 
-    @contextlib.contextmanager
-    def servers(self) -> Iterator[asyncio.Event]:
+    def servers(self) -> contextlib.AbstractContextManager[asyncio.Event]:
         """As `everything`, but not for changes of volumes. It is for duties that look at every
         chunkserver or copyset, which would otherwise do so several times for each attach.
         """
-        event = asyncio.Event()
-        self._of_servers.add(event)
-        try:
-            yield event
-        finally:
-            self._of_servers.discard(event)
+        return self._of_servers.watch()
 
     async def servers_until(self, condition: Callable[[], object]) -> None:
         """Waits for a condition that only depends on what `servers` reports."""
@@ -71,18 +72,14 @@ class Watches:
         if changes.topology:
             self.notify_all()
             return
-        for volume_id in changes.volumes:
-            for event in self._of_volume.get(volume_id, ()):
-                event.set()
+        self._of_volume.wake(changes.volumes)
         if changes.moves:
             self._notify_servers()
         elif changes.volumes:
             self.notify_everything()
 
     def notify_all(self) -> None:
-        for events in self._of_volume.values():
-            for event in events:
-                event.set()
+        self._of_volume.wake()
         self._notify_servers()
 
     def notify_news(self) -> None:
@@ -101,11 +98,9 @@ class Watches:
             self.notify_news()
 
     def _notify_servers(self) -> None:
-        for event in self._of_servers:
-            event.set()
+        self._of_servers.wake()
         self.notify_everything()
 
     def notify_everything(self) -> None:
         """Those who wait for anything."""
-        for event in self._of_all:
-            event.set()
+        self._of_all.wake()

@@ -57,15 +57,20 @@ async def eventually_async(
     *,
     holds=bool,
     seconds=ASYNC_SECONDS,
-    pause_seconds=0.01,
+    pause_seconds=None,
     retry_on=(),
     explain=None,
 ):
-    """Like `eventually`. `probe` may return an awaitable, which the time limit also cancels."""
+    """Like `eventually`. `probe` may return an awaitable, which the time limit also cancels.
+
+    The times are those of the running loop. The pause grows with the wait, from 10 ms.
+    """
     __tracebackhide__ = True
     import asyncio  # only here, because imports are slow in a guest
 
     last = "none, because the first call did not return"
+    now = asyncio.get_running_loop().time
+    began = now()
     try:
         async with asyncio.timeout(seconds) as limit:
             while True:
@@ -77,7 +82,7 @@ async def eventually_async(
                 else:
                     if holds(last):
                         return last
-                await asyncio.sleep(pause_seconds)
+                await asyncio.sleep(pause_seconds or max((now() - began) / 20, 0.01))
     except TimeoutError:
         if not limit.expired():
             raise

@@ -1,4 +1,4 @@
-"""Fixtures with stand-ins for the native parts (harness/models/native.py)."""
+"""Virtual time (harness/virtual), and stand-ins for the native parts (harness/models/native.py)."""
 
 from __future__ import annotations
 
@@ -12,31 +12,31 @@ import pytest
 from harness.clients.shell import Shell
 from harness.models.metaserver_cluster import SECRET, Cluster
 from harness.models.native import FakeStore, Group, made_group
+from harness.paths import TESTS
+from harness.virtual.loop import VirtualLoop
+from harness.virtual.simulation import simulation
 
 
-@pytest.fixture(scope="session")
-def make_group() -> Callable[[], contextlib.AbstractContextManager[Group]]:
-    return made_group
+def _is_virtual(item):
+    in_metaserver = item.path.is_relative_to(TESTS / "unit" / "metaserver")
+    is_wanted = in_metaserver or item.get_closest_marker("virtual_time")
+    return is_wanted and not item.get_closest_marker("real_time")
+
+
+def pytest_asyncio_loop_factories(item):
+    return {"loop": VirtualLoop if _is_virtual(item) else asyncio.new_event_loop}
+
+
+@pytest.fixture(autouse=True)
+def _simulation(request):
+    with simulation() if _is_virtual(request.node) else contextlib.nullcontext():
+        yield
 
 
 @pytest.fixture
 def group() -> Iterator[Group]:
     with made_group() as made:
         yield made
-
-
-@pytest.fixture(scope="module")
-def hurry() -> Iterator[None]:
-    """Duties of the metaservers that look again soon."""
-    from metaserver.features.replicas import duties as recovery
-    from metaserver.service import passes
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(recovery, "_PASS_SECONDS", 0.02)
-        patch.setattr(recovery, "_POLL_SECONDS", 0.01)
-        patch.setattr(recovery, "_POLL_SECONDS_MAX", 0.05)
-        patch.setattr(passes, "PASS_SECONDS", 0.02)
-        yield
 
 
 @pytest.fixture

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
+from curve_py import clock
 from curve_py.proto import gateway_pb2 as pb
 from metaserver.features.gateways.commands.gateways import Trouble
 from metaserver.features.gateways.records import Export
@@ -46,7 +47,7 @@ class GatewayHeartbeats(ServerHeartbeats[GatewayHeartbeat]):
         if last and last.instance_id == request.instance_id and last.number > request.number:
             return
         self.servers[request.name] = GatewayHeartbeat(
-            self._clock(),
+            clock.monotonic(),
             request.version,
             request.leaving or request.stopped,
             request.instance_id,
@@ -82,7 +83,7 @@ class GatewayHeartbeats(ServerHeartbeats[GatewayHeartbeat]):
 
     def troubles(self, exports: Mapping[int, Export]) -> dict[int, Trouble]:
         """The exports that should get another active gateway, by volume. Call it in every pass."""
-        now, earlier = self._clock(), self._unreached_since
+        now, earlier = clock.monotonic(), self._unreached_since
         self._unreached_since = {}
         found = {}
         for volume_id, export in exports.items():
@@ -98,7 +99,7 @@ class GatewayHeartbeats(ServerHeartbeats[GatewayHeartbeat]):
             elif not report.connected_hosts and self.connected_hosts(export):
                 since = earlier.get(export.generation, now)
                 self._unreached_since[export.generation] = since
-                if now - max(since, self._listening_since) >= self.failover_seconds:
+                if self._listening.silent_seconds(since) >= self.failover_seconds:
                     found[volume_id] = Trouble.UNREACHED
         return found
 

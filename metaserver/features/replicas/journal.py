@@ -7,7 +7,7 @@ of the time left. Kept by the leader only. Must not decide anything. Thread: the
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from curve_py import clock
@@ -51,8 +51,7 @@ class _Sample:
 class Journal:
     """One per process; `reset` when this node begins to lead."""
 
-    def __init__(self, now: Callable[[], float] = clock.monotonic) -> None:
-        self._now = now
+    def __init__(self) -> None:
         self.reset()
 
     def reset(self) -> None:
@@ -83,7 +82,7 @@ class Journal:
         self._plan = made
 
     def _measure(self, moves: Mapping[int, Move], health: HealthView) -> None:
-        now = self._now()
+        now = clock.monotonic()
         current = {move.move_id: move for move in moves.values()}
         for move_id, move in self._moves.items():
             if move_id not in current and move.step is not MoveStep.CANCEL:
@@ -149,7 +148,7 @@ class Journal:
             return None
         since, first = began
         there = self.filled.get(move.copyset_id, 0)
-        seconds = self._now() - since
+        seconds = clock.monotonic() - since
         if there <= first or seconds <= 0:
             return None
         return self._left_bytes(move) * seconds / (there - first)

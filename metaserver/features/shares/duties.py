@@ -37,8 +37,10 @@ from metaserver.features.shares.commands.takeover import (
 )
 from metaserver.features.shares.heartbeats import ShareHeartbeats
 from metaserver.features.shares.records import Share, ShareChanged, ShareStep
+from metaserver.service.listening import TICK_SECONDS
 from metaserver.service.metaserver import Metaserver
-from metaserver.service.passes import Pace, on_change, repeat, until
+from metaserver.service.passes import Pace, repeat, until
+from metaserver.service.watches import Waiters
 
 _log = logging.getLogger(__name__)
 
@@ -56,7 +58,7 @@ class Shares:
         self.heartbeats = ShareHeartbeats(failover_seconds)
         self._meta = metaserver
         self._replicator = metaserver.replicator
-        self._polls: dict[str, set[asyncio.Event]] = {}  # that are being held, by node
+        self._polls = Waiters()  # that are being held, by node
 
     # --- Moving shares --------------------------------------------------------------------------
 
@@ -74,7 +76,7 @@ class Shares:
             seen = shares
             self.heartbeats.begin_pass()
             await asyncio.gather(*starmap(self._replicator.submit, self._decide()))
-            return Pace(_LOOK_SECONDS, _PASS_SECONDS) if shares else on_change()
+            return Pace(_LOOK_SECONDS, _PASS_SECONDS) if shares else Pace(0.0, TICK_SECONDS)
 
         await repeat(one_pass, self._replicator.watches.everything())
 
@@ -285,23 +287,13 @@ class Shares:
         return routes
 
     async def _hold(self, node_id: str, has_news: Callable[[], bool], seconds: float) -> None:
-        woken = asyncio.Event()
-        polls = self._polls.setdefault(node_id, set())
-        polls.add(woken)
-        try:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(seconds):
-                    while not has_news():
-                        await woken.wait()
-                        woken.clear()
-        finally:
-            polls.remove(woken)
-            if not polls:
-                del self._polls[node_id]
+        with self._polls.watch(node_id) as woken, contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                while not has_news():
+                    await woken.wait()
+                    woken.clear()
         self._replicator.require_leader()
 
     def _wake(self, shares: Iterable[Share]) -> None:
         for share in shares:
-            for node_id in {share.server, *(client.node_id for client in share.clients)}:
-                for woken in self._polls.get(node_id, ()):
-                    woken.set()
+            self._polls.wake([share.server, *(client.node_id for client in share.clients)])

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from curve_py import clock
 from curve_py.proto import share_pb2 as pb
 from metaserver.features.shares.records import Share, ShareStep
 from metaserver.features.volumes.records import Volume, freeing
@@ -34,12 +35,12 @@ class ShareHeartbeats(ServerHeartbeats[ServerHeartbeat]):
 
     def forget_old(self) -> None:
         super().forget_old()
-        oldest = self._clock() - FORGET_SECONDS
+        oldest = clock.monotonic() - FORGET_SECONDS
         self._followers = {n: each for n, each in self._followers.items() if each.heard_at > oldest}
 
     def hear_server(self, request: pb.ShareHeartbeatRequest) -> None:
         self.servers[request.node_id] = ServerHeartbeat(
-            self._clock(),
+            clock.monotonic(),
             request.version,
             request.leaving,
             request.address,
@@ -53,7 +54,7 @@ class ShareHeartbeats(ServerHeartbeats[ServerHeartbeat]):
 
     def hear_follower(self, request: pb.FollowSharesRequest) -> None:
         generations = {route.volume_id: route.generation for route in request.applied}
-        self._followers[request.node_id] = _Follower(self._clock(), generations)
+        self._followers[request.node_id] = _Follower(clock.monotonic(), generations)
 
     # --- Questions ------------------------------------------------------------------------------
 

@@ -7,7 +7,6 @@ same content, or a mirror's token shuts one out. Thread: the asyncio loop.
 
 from __future__ import annotations
 
-import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -27,6 +26,7 @@ from metaserver.features.transfers.room import room_bytes
 from metaserver.service.health import Health
 from metaserver.service.passes import Pace, on_change, repeat, wait_for
 from metaserver.service.replicator import Replicator
+from metaserver.service.watches import Waiters
 
 SILENT_SECONDS = 5.0  # after which a worker's transfers go to another
 _UNSERVED_SECONDS = 20.0
@@ -94,7 +94,7 @@ class Workers:
         self._start_worker = start_worker
         self._workers: dict[str, Worker] = {}
         self._runs: dict[int, _Run] = {}
-        self._polls: set[asyncio.Event] = set()
+        self._polls = Waiters()
         self._rooms: dict[int, int] = {}  # by load
         self._rooms_due = 0.0
 
@@ -126,10 +126,6 @@ class Workers:
     def _general_workers(self) -> list[Worker]:
         return [worker for worker in self._workers.values() if not worker.local_transfer_id]
 
-    def _wake_polls(self) -> None:
-        for poll in self._polls:
-            poll.set()
-
     # --- Workers --------------------------------------------------------------------------------
 
     async def prepare(self) -> None:
@@ -151,12 +147,9 @@ class Workers:
         reported = {report.transfer_id for report in reports}
         self._add_work(worker, reported, orders)
         if orders == Orders():
-            self._polls.add(news := asyncio.Event())
             is_busy = reported - {each.transfer_id for each in self._state.mirrors.values()}
-            try:
+            with self._polls.watch() as news:
                 await wait_for(news, _BUSY_POLL_SECONDS if is_busy else _IDLE_POLL_SECONDS)
-            finally:
-                self._polls.remove(news)
             self._add_work(worker, reported, orders)
         return orders
 
@@ -271,7 +264,7 @@ class Workers:
             for offset, size in volume_ranges(chunk, start, length, *layout):
                 windows = range(offset - offset % WINDOW_BYTES, offset + size, WINDOW_BYTES)
                 wanted.update(dict.fromkeys(windows[: _WANTED_MAX - len(wanted)]))
-            self._wake_polls()
+            self._polls.wake()
         if doubtful:
             await self._replicator.read_barrier()
         return sorted(filter(self._has_failed, doubtful))
@@ -302,13 +295,13 @@ class Workers:
 
     async def _find_workers(self) -> None:
         for worker in list(self._workers.values()):
-            if clock.monotonic() > worker.heard_at + SILENT_SECONDS:
+            if self._health.listening.silent_seconds(worker.heard_at) > SILENT_SECONDS:
                 self._forget(worker)
         active = list(self._active())
         self._runs = {transfer.transfer_id: run for transfer, run in active}
         free = [(t, run) for t, run in active if self._is_free(t, run)]
         if any(not transfer.is_local for transfer, _ in free):
-            self._wake_polls()
+            self._polls.wake()
             await self.prepare()
         for transfer, run in free:
             if transfer.is_local and _is_unserved(run):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import time
 from typing import Any
 
 from curve_py.proto import common_pb2 as pb
@@ -74,8 +73,7 @@ class Leader:
         self.node = group.node(b"a" * 16)
         self.chunkservers = Chunkservers()
         self.replicator = Replicator(self.node, {})
-        self.silent_seconds = 0.0
-        self.health = Health(lambda: time.monotonic() + self.silent_seconds)
+        self.health = Health()
         self.replicator.duties = basic_duties(self.replicator, self.chunkservers, self.health)
         self._stop = asyncio.Event()
         self._running: asyncio.Task[None] | None = None

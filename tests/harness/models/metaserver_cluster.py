@@ -1,4 +1,4 @@
-"""Metaservers and chunkserver shells of one loop: real gRPC, stand-ins for native parts."""
+"""Metaservers and chunkserver shells of one loop, with stand-ins for their native parts."""
 
 from __future__ import annotations
 
@@ -7,12 +7,15 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import httpx
+
 from chunkserver.main import serve as serve_chunkserver
 from chunkserver.settings import ChunkserverSettings
 from curve_py.access.credential import Credential
 from curve_py.local.ports import free_addresses
 from curve_py.proto import meta_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
+from harness.virtual import network
 from harness.wait import eventually_async
 from metaserver.entrypoints.main import serve as serve_metaserver
 from metaserver.entrypoints.settings import MetaserverSettings
@@ -36,7 +39,7 @@ class Cluster:
         self.client: AsyncMetaClient
 
     async def start_metaservers(self, count: int, **more: Any) -> None:
-        addresses = free_addresses(2 * count)
+        addresses = (network.current.addresses if network.current else free_addresses)(2 * count)
         ids = [bytes([0xA0 + n]) * 16 for n in range(count)]
         self.addresses, self.http = addresses[:count], addresses[count:]
         members = [
@@ -53,8 +56,6 @@ class Cluster:
                 peer_listen="127.0.0.1:1",
                 http_listen=self.http[number],
                 cluster_id=CLUSTER,
-                share_failover_seconds=2,
-                gateway_failover_seconds=2,
                 **more,
             )
             self._settings.append(settings)
@@ -86,7 +87,7 @@ class Cluster:
             data_listen=f"127.0.0.1:{9000 + number}",
             admin_listen="127.0.0.1:0",
             metaservers=self.addresses,
-            heartbeat_interval_ms=50,
+            heartbeat_interval_ms=1000 if network.current else 50,
             **{"server": f"server-{number}", **settings},
         )
         address = f"127.0.0.1:{9000 + number}"
@@ -115,6 +116,10 @@ class Cluster:
 
     async def call(self, method: str, request: Any, seconds: float = 20) -> Any:
         return await self.client.call(method, request, seconds)
+
+    async def get(self, number: int, path: str) -> httpx.Response:
+        """Asks the HTTP port of a metaserver on the virtual network."""
+        return await network.current.get(self.http[number], path)
 
     async def ready(self, copysets: int = 8) -> None:
         """Three chunkservers and a pool that is formed."""

@@ -76,8 +76,8 @@ class Group:
 class World:
     """Chunkservers and their copysets. Also the gateway to them (ports.ChunkserverGateway)."""
 
-    def __init__(self, stores: list[bytes], seed: int = 1) -> None:
-        self.rng = random.Random(seed)
+    def __init__(self, stores: list[bytes]) -> None:
+        self.rng = random.Random(random.getrandbits(64))
         self.stores = stores
         self.dead: set[bytes] = set()
         self.failed: dict[bytes, str] = {}
@@ -115,7 +115,7 @@ class World:
 
     def repeat(self, order: Callable[[], Coroutine[Any, Any, Any]]) -> None:
         async def come_again() -> None:
-            await asyncio.sleep(self.rng.uniform(0, 0.1))
+            await asyncio.sleep(self.rng.uniform(0, 10))
             with contextlib.suppress(UnreachableError):
                 await order()
 
@@ -421,12 +421,9 @@ class Network:
 class Setup:
     """One metaserver (or several) over a world of chunkservers."""
 
-    def __init__(
-        self, group: Any, count: int, copysets: int, metaservers: int = 1, **limits: Any
-    ) -> None:
+    def __init__(self, group: Any, count: int, copysets: int, metaservers: int = 1) -> None:
         self.group = group
         self.world = World([bytes([n + 1]) * 16 for n in range(count)])
-        self.clock = 0.0
         self.replicators: list[Replicator] = []
         self.recoveries: list[Recovery] = []
         self.healths: list[Health] = []
@@ -440,10 +437,12 @@ class Setup:
         for number in range(metaservers):
             node = group.node(bytes([0xA0 + number]) * 16)
             replicator = Replicator(node, {})
-            health = Health(lambda: self.clock, gone_after_seconds=20.0)
+            health = Health(gone_after_seconds=20.0)
             network: Any = Network(self.world)
             settings = RecoverySettings(
-                Limits(syncs_per_store_max=2, moves_max=8, fill_patience_seconds=15.0, **limits)
+                Limits(
+                    syncs_per_store_max=2, moves_max=8, fill_patience_seconds=15.0, bar_seconds=60.0
+                )
             )
             made = Recovery(replicator, network, health, settings)
 
@@ -517,7 +516,6 @@ class Setup:
 
     async def _beat(self) -> None:
         while True:
-            self.clock += 0.5
             self.world.elect()
             self.world.fill()
             if self.leader.is_serving:
@@ -528,7 +526,7 @@ class Setup:
             for store in self.world.stores:
                 if store not in self.world.dead | self.world.mute:
                     self.hear(store)
-            await asyncio.sleep(0.005)
+            await asyncio.sleep(1.0)
 
     def hear(self, store: bytes) -> None:
         """What differs from what the leader holds, or all if it does not hold that."""
@@ -555,7 +553,7 @@ class Setup:
             assert not self.world.violations, self.world.violations
             return False
 
-        await eventually_async(holds, pause_seconds=0.005, explain=explain)
+        await eventually_async(holds, seconds=1800, pause_seconds=0.25, explain=explain)
 
     async def drain(self, store: bytes, drain: bool = True) -> None:
         request_id = next(self._requests).to_bytes(16, "big")

@@ -1,16 +1,21 @@
 """When a chunkserver reports that its scrub has missed the interval."""
 
 import pytest
+from harness.virtual.clock import EPOCH_SECONDS, advance_to
 
 from chunkserver.scrub_deadline import ScrubDeadline
 
+pytestmark = pytest.mark.virtual_time
+
 WEEK = 7 * 24 * 3600
-BEGAN = 1_800_000_000
+BEGAN = EPOCH_SECONDS
 
 
 def delay(now, *, running=True, finished=0, up_since=0, **options):
     """The times are seconds after the beginning of the last pass."""
-    deadline = ScrubDeadline(options, iter([BEGAN + up_since, BEGAN + now]).__next__)
+    advance_to(up_since)
+    deadline = ScrubDeadline(options)
+    advance_to(now)
     times = {"started_at_ms": 1000 * BEGAN, "finished_at_ms": 1000 * (BEGAN + finished)}
     return deadline.delay({"scrub": times | {"running": running}})
 

@@ -12,6 +12,8 @@ from curve_py.errors import UnsupportedError
 from curve_py.proto import share_pb2 as pb
 from curve_py.records.shares import share_info
 
+pytestmark = pytest.mark.virtual_time
+
 
 async def test_without_a_share_server(shell, monkeypatch):
     monkeypatch.setattr(create, "_HEARTBEAT_SECONDS", 0)

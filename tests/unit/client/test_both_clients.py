@@ -28,6 +28,8 @@ from curve_py.client.agent import AgentClient, AsyncAgentClient
 from curve_py.errors import ClosedError, CurveTimeoutError, InvalidError, NotFoundError
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
 
+pytestmark = pytest.mark.virtual_time
+
 # The node agent and the open volumes use these. They are not part of the library's interface.
 PLUMBING = {
     Cluster: {"client", "forget", "give_up", "remember", "settle", "submit"},
@@ -154,6 +156,7 @@ async def test_the_calls_of_volumes(either):
         await call(volumes.get, "a")
 
 
+@pytest.mark.real_time  # an open volume has threads of its own
 async def test_an_open_volume_follows_its_map_and_its_loss(either):
     client, call = either
     volumes = client.volumes()

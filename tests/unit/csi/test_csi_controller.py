@@ -19,6 +19,8 @@ from curve_py.errors import NoSpaceError
 from curve_py.proto import meta_pb2 as pb
 from curve_py.types import volume_uuid
 
+pytestmark = pytest.mark.virtual_time
+
 KEY = "topology.test/zone"
 GIB = 1 << 30
 Mode = csi.VolumeCapability.AccessMode

@@ -8,8 +8,6 @@ from curve_py.errors import ConflictError, InvalidError, NoPlacementError, NotFo
 from curve_py.proto import meta_pb2 as pb
 from metaserver.adapters import log_version
 
-pytestmark = pytest.mark.usefixtures("hurry")
-
 
 def call(cluster, method, **fields):
     return cluster.call(method, getattr(pb, f"{method}Request")(**fields))

@@ -307,8 +307,7 @@ def test_an_attached_volume_is_deleted_only_by_force(state: MetaState) -> None:
 # --- Determinism (R16) --------------------------------------------------------------------------
 
 
-@st.composite
-def logs(draw: st.DrawFn) -> list[Command]:
+def logs() -> st.SearchStrategy[list[Command]]:
     """Logs with retries, refusals and nonsense in them."""
     names = st.sampled_from(["a", "b", "c", "", "?"])
     ids = st.integers(1, 40).map(lambda n: n.to_bytes(16, "big"))
@@ -375,7 +374,7 @@ def logs(draw: st.DrawFn) -> list[Command]:
     start += [register(store, 7000 + n) for n, store in enumerate(STORES)]
     start += [pool_command(), *(ConfirmFormed(1, store) for store in STORES)]
     start += [register(SPARE, 7003)]
-    return [*start, *draw(st.lists(command, max_size=40))]
+    return st.lists(command, max_size=40).map(lambda commands: start + commands)
 
 
 @given(logs(), st.integers(0, 45))

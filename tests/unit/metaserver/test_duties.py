@@ -7,17 +7,22 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from harness.models.duties import STORES, Leader
+from harness.virtual.clock import advance_to
 from harness.wait import eventually_async
 
+from curve_py.errors import BusyError
 from curve_py.proto import common_pb2 as pb
 from metaserver.domain.ports import Genesis
 from metaserver.features.attachments.records import AttachMode
 from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
 from metaserver.features.volumes.commands.lifecycle import DeleteVolume
 from metaserver.service.health import Health
+from metaserver.service.passes import for_each
+from metaserver.service.watches import Watches
 
 
 @pytest.fixture
@@ -28,23 +33,18 @@ async def leader(group: Any) -> AsyncIterator[Leader]:
     await made.close()
 
 
-async def test_a_leader_that_no_chunkserver_reaches_lets_another_lead(
-    leader: Leader, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("metaserver.features.chunkservers.peers._LOOK_SECONDS", 0.01)
+async def test_a_leader_that_no_chunkserver_reaches_lets_another_lead(leader: Leader) -> None:
     other = leader.group.node(b"b" * 16)
-    leader.silent_seconds = 20.0
-    leader.hear(*STORES)
-    await asyncio.sleep(0.1)
+    for _ in range(20):
+        leader.hear(*STORES)
+        await asyncio.sleep(1)
     assert leader.group.leader is leader.node
-    leader.silent_seconds = 40.0
     await eventually_async(lambda: leader.group.leader is other)
 
 
 def test_it_is_cut_off_if_others_are_well_by_what_few_say() -> None:
     """Its neighbour has its clock, and is all that it hears."""
-    clock = 0.0
-    health = Health(lambda: clock)
+    health = Health()
 
     def hear(store: bytes, peers_answer: bool) -> bool:
         replica = pb.ReplicaReport(copyset_id=1, role=pb.REPLICA_ROLE_LEADER, leader_store_id=store)
@@ -55,7 +55,7 @@ def test_it_is_cut_off_if_others_are_well_by_what_few_say() -> None:
         return health.heard().is_cut_off(frozenset(STORES))
 
     assert not hear(STORES[0], True)  # it has just begun to listen
-    clock = 16.0
+    advance_to(16.0)
     assert hear(STORES[0], True)
     assert not hear(STORES[0], False)  # they are lost, and another metaserver would hear no more
     assert not hear(STORES[1], True)
@@ -174,3 +174,11 @@ async def test_a_removed_chunkserver_gets_no_genesis(
     await leader.pool("default")
     await eventually_async(lambda: leader.replicator.state.pools[1].unformed == STORES[2:])
     assert set(asked) == {*STORES[:2]}
+
+
+async def test_work_that_raises_is_tried_again():
+    work = AsyncMock(side_effect=[BusyError("The queue is full."), KeyError(), True])
+    duty = asyncio.create_task(for_each(Watches(), lambda: [7] * (work.await_count < 3), work, 1))
+    await asyncio.sleep(5)
+    assert (work.await_count, duty.done()) == (3, False)
+    duty.cancel()

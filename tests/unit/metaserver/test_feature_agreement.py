@@ -1,5 +1,7 @@
 """The agreement on features, with real metaservers and chunkserver shells over fake stores."""
 
+import asyncio
+
 import pytest
 from harness.wait import eventually_async
 
@@ -20,7 +22,6 @@ from metaserver.domain.state_file import Capture, restore
 from metaserver.entrypoints import main
 from metaserver.features.chunkservers.commands.lives import RemoveChunkserver
 from metaserver.features.members.records import Agreement
-from metaserver.service import agreements as features
 
 LAYERS = 1
 
@@ -61,7 +62,6 @@ def parts(monkeypatch):
     """The insides of the metaservers, in the order of their starts. The first one leads."""
     made, assemble = [], main.assemble
     monkeypatch.setattr(main, "assemble", lambda *given: made.append(assemble(*given)) or made[-1])
-    monkeypatch.setattr(features, "_RETRY_SECONDS", 0.05)
     return made
 
 
@@ -289,3 +289,12 @@ async def test_a_refused_feature_leaves_the_earlier_ones_off(upgraded):
     with pytest.raises(ConflictError, match="'pruning'"):
         await upgraded.call("EnableFeature", pb.EnableFeatureRequest())
     assert await masks(upgraded) == (0, 0)
+
+
+async def test_a_refusal_names_only_the_first_of_many_obstacles(as_released, parts, cluster):
+    await cluster.start_chunkservers(7)
+    for store in cluster.stores:
+        store.supported = 0
+    await asyncio.sleep(1)
+    with pytest.raises(ConflictError, match=r"`curve status` names \d more"):
+        await parts[0].metaserver.features.require_layers()

@@ -5,7 +5,6 @@ parts.
 from __future__ import annotations
 
 import asyncio
-import time
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +13,7 @@ import pytest
 from harness.models.metaserver_cluster import CLUSTER, Cluster
 from harness.wait import eventually_async
 
+from curve_py import clock
 from curve_py.errors import (
     ConflictError,
     CorruptError,
@@ -27,7 +27,6 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.proto import meta_pb2 as pb
-from curve_py.service import meta_client
 from curve_py.types import volume_uuid
 from metaserver.domain import machine
 from metaserver.domain.cluster import InitCluster
@@ -185,11 +184,10 @@ async def test_a_pool_that_takes_longer_than_a_try_is_placed_once(
     def slow(*arguments: Any) -> Any:
         nonlocal placed
         placed += 1
-        time.sleep(1.0)
+        clock.sleep(12)
         return place(*arguments)
 
     monkeypatch.setattr(pools, "place", slow)
-    monkeypatch.setattr(meta_client, "_SLOW_TRY_SECONDS", 0.3)
     await cluster.ready()
     assert placed == 1
 
@@ -323,16 +321,12 @@ async def test_nobody_is_told_to_give_up_a_metaserver_for_a_newer_snapshot(
     assert refused.value.remedy.startswith(replaced if damaged else newer)
 
 
-async def test_a_full_disk_is_said_and_waited_for(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("metaserver.service.replicator._SNAPSHOT_RETRY_SECONDS", 0.05)
+async def test_a_full_disk_is_said_and_waited_for(cluster: Cluster) -> None:
     await cluster.ready()
-    monkeypatch.setattr("metaserver.service.replicator._HANDING_OVER_SECONDS", 0.05)
     for node in cluster.group.nodes:
         node.full = "Cannot write state-7: No space left on device"
         node.want_snapshot()
-    await asyncio.sleep(0.2)
+    await asyncio.sleep(12)  # the snapshot fails repeatedly
     with pytest.raises(NoSpaceError, match=r"log is full: Cannot write state-7.*Free some space"):
         await cluster.create("refused")
     term = cluster.group.term
@@ -362,7 +356,6 @@ async def test_who_takes_no_orders_leads_no_copyset(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its heartbeats come; an attach that waits for its fences is answered all the same."""
-    monkeypatch.setattr("metaserver.service.health.DEAF_AFTER_SECONDS", 0.5)
     await cluster.ready()
     await cluster.create("a")
     deaf = cluster.stores[0]
@@ -376,7 +369,7 @@ async def test_who_takes_no_orders_leads_no_copyset(
     await cluster.stop(deaf)
     deaf.incarnation += 1
     cluster.start_chunkserver(deaf, admin_advertise="127.0.0.1:1")
-    await cluster.attach("a")
+    await cluster.attach("a", 60)
     assert not any(map(deaf.leads, deaf.formed))
 
     async def is_named() -> bool:
@@ -410,6 +403,7 @@ async def test_lists_come_in_pages(cluster: Cluster) -> None:
     assert names == [f"v{n}" for n in range(7)]
 
 
+@pytest.mark.real_time
 async def test_metrics_and_health(cluster: Cluster) -> None:
     await cluster.ready()
     await cluster.create("a")

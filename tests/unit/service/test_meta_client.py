@@ -20,6 +20,8 @@ from curve_py.proto.meta_pb2_grpc import MetaServiceServicer, add_MetaServiceSer
 from curve_py.service.meta_client import AsyncMetaClient
 from curve_py.service.server import listen, make_server
 
+pytestmark = pytest.mark.virtual_time
+
 SECRET = b"s" * 32
 REFUSALS = [
     UnauthenticatedError("The request was signed 300 s off this server's time."),

@@ -3,6 +3,7 @@
 import shutil
 
 import pytest
+from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
 from curve_py.access.key import Role
@@ -18,14 +19,14 @@ from curve_py.types import new_uuid
 from metaserver.api.copies import name_of
 from metaserver.domain.state import MetaState
 from metaserver.features.access.records import KeyRecord
-from metaserver.service import instances
 from metaserver.service.instances import Instances, Name
+from metaserver.service.listening import Listening
 
 
 class Leader:
     def __init__(self, service):
-        self.now, self.name = 0.0, Name(service, "n")
-        self.instances = Instances(4, lambda: 0, lambda: self.now)
+        self.listening, self.name = Listening(), Name(service, "n")
+        self.instances = Instances(4, lambda: 0, self.listening)
 
     def serves(self, process):
         verdict = self.instances.judge(self.name, process, "10.0.0.1")
@@ -36,8 +37,8 @@ class Leader:
         """Each process calls once a second. Returns the boots of those that were ever served."""
         served = set()
         for _ in range(seconds):
-            self.now += 1
-            self.instances.tick()
+            advance(1)
+            self.listening.tick()
             served |= {each.boot_id for each in processes if self.serves(each)}
         return served
 
@@ -79,7 +80,7 @@ def test_a_copy_stays_out_while_the_original_reboots_and_under_a_new_leader(lead
 
 
 def test_a_stall_of_the_leader_is_no_silence(leader):
-    leader.now += 1000
+    advance(1000)
     assert not leader.serves(process("copy"))
 
 
@@ -149,7 +150,6 @@ async def test_the_mark_of_a_copy_outlasts_its_reboot_but_not_a_new_name(
         await cluster.call("HoldName", HoldNameRequest(header=pb.RequestHeader(instance=original)))
         return "COPY" in (tmp_path / INSTANCE_FILE).read_text()
 
-    monkeypatch.setattr(instances, "COPY_AFTER_SECONDS", 0.01)
     original, copy = Instance(Service.SHARE_SERVER, "n", "here", None).message, start("n")
     assert not await is_marked()
     async with AsyncMetaClient(cluster.addresses, cluster.client.credential) as client:

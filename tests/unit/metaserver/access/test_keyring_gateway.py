@@ -15,6 +15,7 @@ from curve_py.service.server import listen, make_server
 from metaserver.adapters.keyring_gateway import deliver
 
 
+@pytest.mark.real_time
 async def test_a_restarted_server_is_reached_while_another_channel_still_backs_off():
     credential, (address,) = Credential.of(b"s" * 32), free_addresses(1, set())
     server, other = make_server(credential), AsyncSignedChannel(address, credential)

@@ -15,6 +15,7 @@ from metaserver.features.attachments.commands.attaching import AttachVolume
 from metaserver.features.attachments.records import Attached, AttachMode
 from metaserver.features.replicas.commands import PreferLeader
 from metaserver.features.volumes.commands.lifecycle import CreateVolume
+from metaserver.service.health import Health
 from metaserver.service.metaserver import Metaserver
 from metaserver.service.watches import Watches
 
@@ -34,7 +35,7 @@ async def test_a_change_of_the_table_is_encoded_once_and_holds_nobody_up(
     replicator: Any = SimpleNamespace(
         state=state, watches=watches, read_barrier=read_barrier, require_leader=lambda: None
     )
-    metaserver = Metaserver(replicator, SimpleNamespace(), SimpleNamespace(), None, b"c" * 16, "c")  # type: ignore[arg-type]
+    metaserver = Metaserver(replicator, Health(), SimpleNamespace(), None, b"c" * 16, "c")  # type: ignore[arg-type]
     attachments = Attachments(metaserver)
     encoded_copysets = 0
     encode_copyset = volume_map._encode_copyset

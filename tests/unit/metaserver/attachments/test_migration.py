@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 from harness.commands.core import STORES, attach, create, pool_command, register, run
 
+from curve_py import clock
 from curve_py.qos import QosLimits
 from metaserver.domain.results import Refusal
 from metaserver.domain.state import MetaState
@@ -103,5 +104,5 @@ def test_the_earlier_writer_never_trusts_a_lease_again(disk):
 @pytest.mark.parametrize(("age_ms", "names"), [(60_000, []), (3_700_000, ["disk"])])
 def test_a_forgotten_migration_is_reported(disk, age_ms, names):
     disk.attach()
-    disk.attach(migrate=True, at_ms=status.now_ms() - age_ms)
+    disk.attach(migrate=True, at_ms=clock.now_ms() - age_ms)
     assert list(status._long_migrations(disk.state)) == names

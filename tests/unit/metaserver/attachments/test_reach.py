@@ -136,7 +136,7 @@ class Volumes:
 
 
 @pytest.fixture
-async def volumes(group, hurry):
+async def volumes(group):
     setup = Setup(group, 5, COPYSETS, metaservers=2)
     await setup.start()
     yield Volumes(setup)

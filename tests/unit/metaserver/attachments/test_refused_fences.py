@@ -38,7 +38,7 @@ async def test_a_refused_volume_can_be_unpublished_and_detached(cluster: Cluster
 
 
 @pytest.fixture
-async def setup(group: Any, hurry: None) -> AsyncIterator[Setup]:
+async def setup(group: Any) -> AsyncIterator[Setup]:
     made = Setup(group, 5, 16)
     await made.start()
     yield made

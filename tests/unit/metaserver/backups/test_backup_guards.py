@@ -25,6 +25,8 @@ from metaserver.features.backups.notes import BackupNotes
 from metaserver.features.members.records import Agreement
 from metaserver.features.transfers.records import DamagedBackup
 
+pytestmark = pytest.mark.real_time  # repositories are written by threads, and dated by the system
+
 HOUR = 3600
 
 

@@ -1,5 +1,6 @@
 """Maintenance and the deletion of a pool, carried out on model chunkservers."""
 
+import asyncio
 from dataclasses import replace
 
 import pytest
@@ -13,7 +14,6 @@ from metaserver.features.replicas.assess import find_leftovers
 from metaserver.features.replicas.records import Move, MoveReason, MoveStep
 from metaserver.features.status.copyset_condition import count_by_pool, degraded_copysets
 
-pytestmark = pytest.mark.usefixtures("hurry")
 LATER_MS = 1 << 50
 
 
@@ -21,7 +21,7 @@ LATER_MS = 1 << 50
 async def setup(group, caplog):
     setup = Setup(group, 4, 8, metaservers=2)
     await setup.start()
-    await setup.run_until(lambda: setup.clock > 1)
+    await asyncio.sleep(1)
     yield setup
     await setup.close()
     assert not [record.exc_info for record in caplog.get_records("call") if record.exc_info]
@@ -45,8 +45,7 @@ async def test_no_leader_rebuilds_until_the_maintenance_has_expired(setup):
     await maintain(setup, store)
     setup.world.dead.add(store)
     setup.lead(1)
-    thrice_gone = setup.clock + 60
-    await setup.run_until(lambda: setup.clock > thrice_gone)
+    await asyncio.sleep(60)
     assert (setup.state.moves, setup.held(store)) == ({}, 6)
     assert not (await setup.leader.submit(ExpireMaintenance(store, LATER_MS - 1))).changed
     await maintain(setup, store, until_ms=1)

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import time
 from typing import Any
 
 import pytest
 from harness.models.metaserver_cluster import CLUSTER, Cluster
+from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
 from curve_py.errors import (
@@ -141,21 +141,12 @@ async def test_a_removed_chunkserver_is_never_let_in_again(cluster: Cluster) -> 
         await cluster.ended(cluster.stores[0])
 
 
-def shorten_silence(monkeypatch, seconds):
-    """What counts as a stall of the leader shrinks in proportion."""
-    monkeypatch.setattr("metaserver.service.health.DOWN_AFTER_SECONDS", seconds)
-    monkeypatch.setattr("metaserver.service.instances._STALL_SECONDS", 0.6 * seconds)
-    monkeypatch.setattr("metaserver.service.instances._TICK_SECONDS", 0.2 * seconds)
-
-
 def removal_of(store_id):
-    """With so short a silence, the other stores may count as down too, so this needs consent."""
-    return pb.RemoveChunkserverRequest(store_id=store_id, lost=True, accept_loss=True)
+    return pb.RemoveChunkserverRequest(store_id=store_id, lost=True)
 
 
-async def stopped_store(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """One of a cluster in order; half a second later it counts as down."""
-    shorten_silence(monkeypatch, 0.5)
+async def stopped_store(cluster: Cluster) -> Any:
+    """One of a cluster in order; five seconds later it counts as down."""
     await cluster.ready()
     store = cluster.stores[0]
     await cluster.stop(store)
@@ -166,7 +157,7 @@ async def test_a_chunkserver_that_was_removed_meanwhile_does_not_serve_again(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """R1: nor for a moment; and its next start does not need to ask."""
-    store = await stopped_store(cluster, monkeypatch)
+    store = await stopped_store(cluster)
     request = pb.RemoveChunkserverRequest(store_id=store.store_id, lost=True)
 
     async def removed() -> bool:
@@ -189,7 +180,6 @@ async def test_a_store_is_served_at_one_place_at_a_time(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """R1: a copy of it would vote, too. It waits until the other is silent: then it has moved."""
-    shorten_silence(monkeypatch, 1.0)
     await cluster.ready()
     old = cluster.stores[0]
     copy = cluster.make_store(old.store_id, CLUSTER)
@@ -197,9 +187,9 @@ async def test_a_store_is_served_at_one_place_at_a_time(
     monkeypatch.setattr(copy, "start", lambda: served.append(True))
     cluster.stores.append(copy)
     cluster.start_chunkserver(copy)
-    await asyncio.sleep(1.5)
+    await asyncio.sleep(6)
     cluster.group.elect(cluster.group.nodes[1])  # which has heard nobody yet
-    await asyncio.sleep(1.5)
+    await asyncio.sleep(6)
     assert not served
     await cluster.stop(old)
 
@@ -214,9 +204,8 @@ async def test_a_store_is_served_at_one_place_at_a_time(
 
 
 @pytest.mark.parametrize("method", ["RegisterChunkserver", "RemoveChunkserver", "Heartbeat"])
-async def test_a_stall_of_the_leader_is_no_silence_of_a_store(cluster, monkeypatch, method):
+async def test_a_stall_of_the_leader_is_no_silence_of_a_store(cluster, method):
     """R1: the call that claims it has moved, or is lost, overtakes the store's next heartbeat."""
-    shorten_silence(monkeypatch, 1.0)
     await cluster.ready()
     store_id = cluster.stores[0].store_id
     request = {
@@ -232,7 +221,7 @@ async def test_a_stall_of_the_leader_is_no_silence_of_a_store(cluster, monkeypat
         "Heartbeat": pb.HeartbeatRequest(cluster_id=CLUSTER, store_id=store_id, incarnation=0),
     }[method]
     await cluster.stop(cluster.stores[0])
-    time.sleep(1.2)  # noqa: ASYNC251 - the stall
+    advance(6)  # the stall
     with pytest.raises((ExistsError, UnavailableError), match="a moment ago"):
         await cluster.client.ask(cluster.addresses[0], method, request, 20)
 
@@ -251,7 +240,6 @@ async def test_a_copy_that_is_served_already_ends(
     async def unanswered(*_: Any) -> None: ...
 
     monkeypatch.setattr("chunkserver.heartbeat.Heartbeats.enter", unanswered)
-    monkeypatch.setattr("chunkserver.heartbeat._TWICE_SECONDS", 0.3)
     await cluster.ready()
     copy = cluster.make_store(cluster.stores[0].store_id, CLUSTER)
     cluster.stores.append(copy)
@@ -275,11 +263,11 @@ async def test_chunkservers_register_again_with_a_new_leader(cluster: Cluster) -
 
 
 async def test_a_lost_chunkserver_is_removed_by_a_leader_that_has_not_heard_it(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster,
 ) -> None:
     """It does not say that the chunkserver is up, but waits until it knows."""
-    store = await stopped_store(cluster, monkeypatch)
-    await asyncio.sleep(0.6)
+    store = await stopped_store(cluster)
+    await asyncio.sleep(6)
     cluster.group.elect(cluster.group.nodes[1])
     removed = await cluster.call("RemoveChunkserver", removal_of(store.store_id))
     assert removed.life == pb.CHUNKSERVER_LIFE_REMOVED

@@ -1,5 +1,7 @@
 """What the leader makes of a chunkserver's report that its disk is faulty."""
 
+from harness.virtual.clock import advance_to
+
 from curve_py.proto.common_pb2 import DiskFault, StoreReport
 from metaserver.domain.health_view import StoreState
 from metaserver.service.health import Health
@@ -9,15 +11,15 @@ HUNG = DiskFault(kind=DiskFault.KIND_HUNG, path="/dev/sdb")
 
 
 def heard_store():
-    now = [0.0]
-    health = Health(lambda: now[0], gone_after_seconds=60)
+    health = Health(gone_after_seconds=60)
     health.record(STORE, 1, 0, StoreReport(), 7, "host")
-    return health, now
+    return health
 
 
 def test_a_store_is_down_at_once_and_gone_if_the_fault_lasts():
-    health, now = heard_store()
-    for now[0], state in ((1, StoreState.DOWN), (61, StoreState.GONE)):
+    health = heard_store()
+    for seconds, state in ((1, StoreState.DOWN), (61, StoreState.GONE)):
+        advance_to(seconds)
         health.note_disk_fault(STORE, 7, "host", HUNG)
         assert health.state_of(STORE) is state
         assert not health.heard().is_cut_off({STORE})
@@ -26,13 +28,13 @@ def test_a_store_is_down_at_once_and_gone_if_the_fault_lasts():
 
 
 def test_the_fault_of_a_chunkserver_that_has_fallen_silent_expires():
-    health, now = heard_store()
+    health = heard_store()
     health.note_disk_fault(STORE, 7, "host", HUNG)
-    now[0] = 6
+    advance_to(6)
     assert health.live().disk_fault(STORE) is None
 
 
 def test_the_disk_of_a_copy_says_nothing_about_the_original():
-    health, _ = heard_store()
+    health = heard_store()
     health.note_disk_fault(STORE, 8, "host", DiskFault(given_up=True))
     assert health.state_of(STORE) is StoreState.UP

@@ -107,6 +107,7 @@ async def test_replicas_leaders_and_limits(served: Any) -> None:
     assert recorder.orders[-1].syncs_at_once == 4
 
 
+@pytest.mark.real_time
 async def test_nobody_connects_to_where_a_chunkserver_was(served: Any) -> None:
     _, gateway, address = served
     attempts = 0

@@ -10,8 +10,8 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from harness.virtual.clock import advance
 
-from chunkserver import heartbeat
 from chunkserver.heartbeat import Heartbeats
 from curve_py.errors import UnavailableError
 from curve_py.proto import common_pb2
@@ -26,7 +26,6 @@ class Wire:
     """To a leader that may be another by the next message. `fate` says what becomes of each."""
 
     def __init__(self, counts: bool = True) -> None:
-        self.clock = 0.0
         self.counts = counts
         self.crowded = False
         self.news = 0
@@ -34,7 +33,7 @@ class Wire:
         self.late: list[Any] = []
         self.sent: list[Any] = []
         self.fate = lambda: "ok"
-        self.health = Health(lambda: self.clock, on_news=self._on_news)
+        self.health = Health(on_news=self._on_news)
 
     def _on_news(self) -> None:
         self.news += 1
@@ -111,16 +110,15 @@ def there(native: Any) -> dict[int, bytes]:
 
 @pytest.mark.parametrize("seed", range(30))
 async def test_the_leader_holds_what_the_store_said_last_whatever_is_lost(
-    make_store: Any, seed: int, monkeypatch: pytest.MonkeyPatch
+    make_store: Any, seed: int
 ) -> None:
-    monkeypatch.setattr(heartbeat, "_WHOLE_SECONDS", 1e9)  # nothing is healed by the safeguard
     rng = random.Random(seed)
     native, wire = make_store(STORE, b"c" * 16), Wire()
     sender = beats(native, wire)
     said: dict[tuple[int, int], dict[int, bytes]] = {}
     fates = ("ok", "ok", "ok", "lost", "late", "unanswered", "doubled", "elsewhere")
     for _ in range(120):
-        wire.clock += 1
+        advance(0.4)  # it ends before a periodic whole report could hide a mistake
         change(native, rng)
         wire.fate = lambda: rng.choice(fates)
         if rng.random() < 0.05:
@@ -166,7 +164,7 @@ async def test_a_chunkserver_that_reports_seldom_stays_up(make_store: Any) -> No
     sender = beats(make_store(STORE, b"c" * 16), wire, interval_seconds=4.0)
     for _ in range(4):
         await sender.beat()
-        wire.clock += 4.0
+        advance(4.0)
         assert wire.health.state_of(STORE) is StoreState.UP
 
 
@@ -195,15 +193,13 @@ async def test_none_is_left_out_behind_one_that_failed(make_store: Any) -> None:
     assert len(wire.sent) == 3
 
 
-async def test_now_and_then_a_report_is_whole(
-    make_store: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_now_and_then_a_report_is_whole(make_store: Any) -> None:
     native, wire = make_store(STORE, b"c" * 16), Wire()
     native.formed = {1: ([], STORE)}
-    monkeypatch.setattr(heartbeat, "_WHOLE_SECONDS", 0.0)
     sender = beats(native, wire)
     for _ in range(3):
         await sender.beat()
+        advance(60)
     assert [request.report_since for request in wire.sent] == [0, 0, 0]
 
 
@@ -232,7 +228,7 @@ async def test_a_new_leader_gets_a_whole_report_at_once(make_store: Any) -> None
 
 def test_differences_alone_are_no_sign_of_life() -> None:
     """A leader that knows nothing of the store's replicas must not take it to have none."""
-    health = Health(lambda: 0.0)
+    health = Health()
     report = common_pb2.StoreReport()
     assert health.record(STORE, 1, 0, report, 1, "h", ReportOrder(5, 4)) == 0
     assert health.state_of(STORE) is StoreState.UNKNOWN
@@ -255,7 +251,7 @@ async def test_what_is_news_is_told_and_nothing_else(make_store: Any) -> None:
     assert await news() == 1
     native.formed[1] = ([], STORE)
     assert await news() == 0
-    wire.clock += 6  # silent for long enough to count as down
+    advance(6)  # silent for long enough to count as down
     assert await news() == 1
     native.incarnation += 1
     sender = beats(native, wire)

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 from harness.models.metaserver_cluster import Cluster
+from harness.virtual.clock import advance
 
 from curve_py.errors import InvalidError, NotFoundError, UnavailableError
 from curve_py.proto import meta_pb2 as pb
@@ -16,14 +17,10 @@ from curve_py.service import meta_client
 from curve_py.types import uuid_text
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
 from metaserver.domain.ports import UnreachableError
-from metaserver.features.chunkservers import inspections
 
 
 @pytest.fixture
-async def cluster(
-    group: Any, make_store: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> AsyncIterator[Cluster]:
-    monkeypatch.setattr(inspections, "_PAUSE_SECONDS", 0.01)
+async def cluster(group: Any, make_store: Any, tmp_path: Path) -> AsyncIterator[Cluster]:
     made = Cluster(group, make_store, tmp_path)
     await made.start_metaservers(3)
     await made.ready()
@@ -123,21 +120,19 @@ async def test_a_copyset_that_cannot_be_checked_says_why(cluster: Cluster) -> No
         await check(cluster, copyset, "b")
 
 
-def test_a_check_lasts_as_long_as_it_is_served(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_check_lasts_as_long_as_it_is_served() -> None:
     """It is asked anew after a metaserver ended; if none is there it does not wait for a day."""
-    now = 0.0
-    monkeypatch.setattr(meta_client.clock, "monotonic", lambda: now)
     route = meta_client._Route(meta_client.KnownMetaservers(["a:1", "b:1"]))
     attempts = meta_client._Attempts(route, "CheckCopyset", 30.0)
     lost = UnavailableError("a:1 cannot be reached.")
     assert attempts.try_seconds() == 24 * 3600
-    now += 5000  # it was reading all that time
+    advance(5000)  # it was reading all that time
     assert attempts.pause_after("a:1", lost) < 1
     for _ in range(6):
         attempts.try_seconds()
-        now += 4
+        advance(4)
         attempts.pause_after("b:1", lost)
     attempts.try_seconds()
-    now += 7
+    advance(7)
     with pytest.raises(UnavailableError, match="No metaserver served the request within 30 s"):
         attempts.pause_after("a:1", lost)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -89,23 +90,24 @@ def test_devices_that_are_exchanged_are_no_lost_store(settings: ChunkserverSetti
     assert lost.is_named(settings, STORE)
 
 
-def test_a_store_that_is_heard_is_not_lost() -> None:
-    clock = 0.0
-    health = Health(lambda: clock, gone_after_seconds=100)
+async def test_a_store_that_is_heard_is_not_lost() -> None:
+    health = Health(gone_after_seconds=100)
+    listening = asyncio.create_task(health.listening.run())
     with pytest.raises(UnavailableError):  # a new leader may hear it in a moment
         health.check_silent(STORE)
-    clock = 5.5
+    await asyncio.sleep(5.5)
     health.check_silent(STORE)  # nobody has heard it
     health.record(STORE, 4, 0, pb.StoreReport(), 1, "h")
     with pytest.raises(BusyError, match="heard a moment ago"):
         health.check_silent(STORE)
-    clock = 11.0
+    await asyncio.sleep(5.5)
     health.check_silent(STORE)
     failure = "Damage."
     health.record(STORE, 0, 0, pb.StoreReport(failure=failure), 1, "h")
     assert health.state_of(STORE) is StoreState.FAILED
     health.check_silent(STORE)  # told again by the next start
-    clock = 50.0
+    await asyncio.sleep(39)
     assert health.state_of(STORE) is StoreState.FAILED
     health.record(STORE, 5, 0, pb.StoreReport(), 1, "h")  # and yet it starts
     assert health.state_of(STORE) is StoreState.UP
+    listening.cancel()

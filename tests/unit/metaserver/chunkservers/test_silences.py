@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 from harness.models.recovery import Setup
+from harness.virtual.clock import advance_to
 
 from metaserver.domain import machine
 from metaserver.domain.health_view import StoreState
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.state_file import Capture, restore
-from metaserver.features.chunkservers import silences
 from metaserver.features.chunkservers.commands.lives import (
     NoteSilences,
     RegisterChunkserver,
@@ -27,8 +27,7 @@ STORES = [bytes([n]) * 16 for n in range(1, 5)]
 
 
 @pytest.fixture
-async def setup(group: Any, hurry: None, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Setup]:
-    monkeypatch.setattr(silences, "_LOOK_SECONDS", 0.01)
+async def setup(group: Any) -> AsyncIterator[Setup]:
     made = Setup(group, 4, 8, metaservers=2)
     await made.start()
     yield made
@@ -39,32 +38,28 @@ async def test_a_lost_chunkserver_is_replaced_though_no_leader_lasts(setup: Setu
     """Each leads for 15 s; a chunkserver is gone after 20."""
     lost = setup.world.stores[1]
     setup.world.dead.add(lost)
-    async with asyncio.timeout(60):
-        while setup.held(lost):
-            setup.lead(1 - setup.number)
-            await setup.run_until(lambda: setup.leader.is_serving)
-            until = setup.clock + 15.0
-            await setup.run_until(lambda until=until: setup.clock >= until)
+    for _ in range(8):
+        setup.lead(1 - setup.number)
+        await asyncio.sleep(15)
+    assert not setup.held(lost)
     setup.world.dead.clear()
     await setup.run_until(lambda: not setup.state.silences)
 
 
 async def test_a_leader_that_is_cut_off_counts_nothing(setup: Setup) -> None:
     setup.world.mute.update(setup.world.stores)
-    until = setup.clock + 60.0
-    await setup.run_until(lambda: setup.clock >= until)
+    await asyncio.sleep(60.0)
     assert not setup.state.silences
 
 
 def test_what_was_counted_before_counts_when_this_leader_hears_nothing_either() -> None:
-    clock = 0.0
-    health = Health(lambda: clock)
+    health = Health()
     health.reset(silences=[Silence(STORES[0], 595_000)])
     assert health.state_of(STORES[0]) is StoreState.UNKNOWN
-    clock = 9.0
+    advance_to(9.0)
     assert health.state_of(STORES[0]) is StoreState.DOWN  # it may have come back a moment ago
     assert not health.heard().is_cut_off({STORES[0]})
-    clock = 11.0
+    advance_to(11.0)
     assert health.state_of(STORES[0]) is StoreState.GONE
     assert health.state_of(STORES[1]) is StoreState.DOWN
 
@@ -83,10 +78,10 @@ def test_silences_are_a_part_of_the_state_until_the_store_is_heard_or_removed() 
 
 
 def test_the_silence_of_a_new_store_begins_with_its_registration():
-    now, store = [0.0], b"n" * 16
-    health = Health(lambda: now[0], gone_after_seconds=60)
-    now[0] = 1000
+    store = b"n" * 16
+    health = Health(gone_after_seconds=60)
+    advance_to(1000)
     health.note_new_store(store)
     assert health.state_of(store) is StoreState.UNKNOWN
-    now[0] = 1061
+    advance_to(1061)
     assert health.state_of(store) is StoreState.GONE

@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
 from curve_py.errors import ConflictError, InvalidError, NotFoundError
@@ -12,24 +13,20 @@ from metaserver.adapters import log_version
 from metaserver.domain.codec import decode_command
 from metaserver.domain.limits import TURN_SECONDS
 from metaserver.domain.log_version import LOG_0_2, version_of
-from metaserver.features.chunkservers import turns
 from metaserver.features.events.records import EVENTS_PER_KIND_MAX, TURN_BEGIN, Event, EventTable
-
-pytestmark = pytest.mark.usefixtures("hurry")
 
 
 def ask(cluster, **fields):
     return cluster.call("RequestStop", pb.RequestStopRequest(**{"need": pb.STOP_NEED_ALL} | fields))
 
 
-async def test_one_of_many_gets_the_turn_until_it_expires(cluster, monkeypatch):
+async def test_one_of_many_gets_the_turn_until_it_expires(cluster):
     await eventually_async(lambda: any(b"Recorded" in entry for _, entry in cluster.group.log))
     found = await asyncio.gather(*(ask(cluster, holder=x) for x in "abcd"), return_exceptions=True)
     assert sum(isinstance(each, ConflictError) for each in found) == 3
     [written] = (entry for _, entry in cluster.group.log if TURN_BEGIN.encode() in entry)
     assert version_of(decode_command(written)) == LOG_0_2
-    later_ms = turns.clock.now_ms() + 1000 * TURN_SECONDS
-    monkeypatch.setattr(turns.clock, "now_ms", lambda: later_ms)
+    advance(TURN_SECONDS)
     await ask(cluster, holder="next")
 
 

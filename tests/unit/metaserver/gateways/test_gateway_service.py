@@ -6,10 +6,10 @@ import asyncio
 import base64
 import contextlib
 import os
-import urllib.request
 import zlib
 
 import pytest
+from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
 from curve_py import errors
@@ -184,15 +184,12 @@ async def test_health_and_metrics_follow_the_gateways(bed):
         lambda export: export.problem == "Gateway b cannot serve it: It has no memory."
     )
     assert await bed.codes() == ["export_not_served", "gateway_down"]
-    with await asyncio.to_thread(
-        urllib.request.urlopen, f"http://{bed.cluster.http[1]}/metrics"
-    ) as page:
-        assert set((await asyncio.to_thread(page.read)).decode().splitlines()) >= {
-            'curve_gateway_up{gateway="a"} 0.0',
-            'curve_export_serving{volume="v"} 0.0',
-            'curve_export_paths_up{volume="v"} 1.0',
-            'curve_export_failovers_total{volume="v"} 3.0',
-        }
+    assert set((await bed.cluster.get(1, "/metrics")).text.splitlines()) >= {
+        'curve_gateway_up{gateway="a"} 0.0',
+        'curve_export_serving{volume="v"} 0.0',
+        'curve_export_paths_up{volume="v"} 1.0',
+        'curve_export_failovers_total{volume="v"} 3.0',
+    }
     assert await bed.curve.run("gateway remove a") == "Gateway a is removed.\n"
     await bed.until_paths("failed")
 
@@ -266,12 +263,13 @@ async def test_refusals_name_the_cause(bed):
 
 
 def test_troubles_count_only_while_they_last_and_the_leader_listens():
-    now = [100.0]
-    heartbeats = GatewayHeartbeats(4, lambda: now[0])
+    heartbeats = GatewayHeartbeats(4)
     exports = {1: Export(1, paths=(ExportPath("a", 0), ExportPath("b", 1)), active="a")}
 
     def after(seconds, **hosts):
-        now[0] += seconds
+        for _ in range(seconds):
+            advance(1)
+            heartbeats.begin_pass()
         for name, connected in hosts.items():
             reports = [pb.ExportReport(volume_id=1, connected_hosts=connected)]
             heartbeats.hear(heartbeat(name, reports=reports))
@@ -281,7 +279,7 @@ def test_troubles_count_only_while_they_last_and_the_leader_listens():
         assert after(3, a=on_active, b=[HOST]) is None
     assert after(1, a=[], b=[HOST]) is Trouble.UNREACHED
     assert after(4, b=[]) is Trouble.SILENT
-    heartbeats.listen_anew()
+    advance(2)  # a stall
     assert after(3) is None
     heartbeats.hear(heartbeat("a", number=2, leaving=True))
     heartbeats.hear(heartbeat("a", number=1))

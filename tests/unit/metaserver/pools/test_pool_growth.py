@@ -109,7 +109,7 @@ def test_a_pool_that_never_grew_is_stored_as_the_last_release_reads_it():
     assert not [n for n in (b"original_", b"previous_", b"growth", b"reached") if n in stored]
 
 
-async def test_a_store_that_dies_during_growth_holds_up_no_old_volume(group, hurry):
+async def test_a_store_that_dies_during_growth_holds_up_no_old_volume(group):
     setup = Setup(group, 5, 4, metaservers=2)
     await setup.start()
     try:

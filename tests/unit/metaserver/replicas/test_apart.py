@@ -15,7 +15,7 @@ from metaserver.features.replicas.records import MoveReason, MoveStep
 
 
 @pytest.fixture
-async def setup(group: Any, hurry: None) -> AsyncIterator[Setup]:
+async def setup(group: Any) -> AsyncIterator[Setup]:
     made = Setup(group, 8, 128)
     await made.start()
     made.world.apart.add(made.world.stores[1])

@@ -20,7 +20,7 @@ def test_space_that_comes_back_by_itself_is_not_made_once_more() -> None:
     gone = next(c for c in tables.copysets if c not in tables.held[full])
 
     def is_relieved(left_over: bool) -> bool:
-        health = Health(lambda: 0.0)
+        health = Health()
         for store, held in tables.held.items():
             report = pb.StoreReport()
             report.usage.capacity_bytes = 100 * GIB

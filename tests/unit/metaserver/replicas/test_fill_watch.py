@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from harness.virtual.clock import advance
+
 from curve_py.proto import common_pb2 as pb
 from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.records import Chunkserver
@@ -22,8 +24,7 @@ class Watched:
     """Looks once a second at what the leader and the target say."""
 
     def __init__(self, *moves: Move) -> None:
-        self.clock = 0.0
-        self.health = Health(lambda: self.clock, gone_after_seconds=20)
+        self.health = Health(gone_after_seconds=20)
         self.moves = {move.copyset_id: move for move in moves or (MOVE,)}
         self.watch = FillWatch()
         self.leads: list[pb.ReplicaReport] = []
@@ -45,7 +46,7 @@ class Watched:
 
     def look(self, seconds: int = 1, copyset_id: int = COPYSET) -> float:
         for _ in range(seconds):
-            self.clock += 1
+            advance(1)
             if self.leads:
                 self.health.record(LEADER, 1, 0, pb.StoreReport(replicas=self.leads), 1, "h")
             self.health.record(TARGET, 1, 0, pb.StoreReport(replicas=self.holds), 1, "h")

@@ -26,7 +26,7 @@ REPORTS = {
 
 def evidence_of(letters, move=None):
     """A letter per replica: whole, leader, damaged, contradicted, filling, silent, removed."""
-    health, stores = Health(lambda: 0.0), {}
+    health, stores = Health(), {}
     for store_id, letter in zip(STORES, letters, strict=False):
         life = ChunkserverLife.REMOVED if letter == "r" else ChunkserverLife.IN_SERVICE
         stores[store_id] = Chunkserver(store_id, "", "", "", "", "", 0, 0, life)
@@ -75,7 +75,7 @@ def test_a_recovery_waits_for_a_silent_replica():
 
 
 def test_a_store_that_has_lost_a_replica_no_longer_leads_it():
-    health, led = Health(lambda: 0.0), pb.ReplicaReport(copyset_id=COPYSET, **REPORTS["l"])
+    health, led = Health(), pb.ReplicaReport(copyset_id=COPYSET, **REPORTS["l"])
     health.record(STORES[0], 1, 0, pb.StoreReport(replicas=[led]), 0, "")
     assert health.leader_of(COPYSET)
     health.record(STORES[0], 2, 0, pb.StoreReport(), 0, "")

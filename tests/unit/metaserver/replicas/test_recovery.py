@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from harness.models.recovery import Setup
 from harness.models.scheduler import LIMITS, Model
+from harness.virtual.clock import advance, advance_to
 
 from curve_py.proto import common_pb2 as pb
 from metaserver.domain.health_view import HealthView
@@ -26,8 +27,6 @@ from metaserver.features.replicas.records import Move, MoveReason
 from metaserver.features.replicas.scheduler.decisions import Plan
 from metaserver.features.replicas.scheduler.planning import plan
 from metaserver.service.health import Health
-
-pytestmark = pytest.mark.usefixtures("hurry")
 
 
 @pytest.fixture
@@ -79,10 +78,9 @@ async def test_a_chunkserver_that_comes_back_in_time_only_catches_up(make: Any) 
     setup = await make()
     lost = setup.world.stores[1]
     setup.world.dead.add(lost)
-    clock = setup.clock
-    await setup.run_until(lambda: setup.clock > clock + 10)
+    await asyncio.sleep(10)
     setup.world.dead.clear()
-    await setup.run_until(lambda: setup.clock > clock + 40)
+    await asyncio.sleep(40)
     assert not setup.state.moves
     assert not setup.state.finished_moves
 
@@ -190,8 +188,7 @@ async def test_a_drain_gives_up_a_lost_replica_and_not_the_one_in_order(
     move = next(move for move in setup.state.moves.values() if move.listed)
     others = [s for s in setup.state.copysets[move.copyset_id].replicas if s != source]
     world.dead.add(others[0])
-    clock = setup.clock
-    await setup.run_until(lambda: setup.clock > clock + 10)
+    await asyncio.sleep(10)
     if new_leader:
         setup.lead(1)
         await setup.run_until(lambda: setup.leader.is_serving)
@@ -301,9 +298,8 @@ async def test_a_target_that_dies_when_it_votes_does_not_hold_its_move_up(
     world.on_change = change
     await setup.drain(source)
     await setup.run_until(lambda: len(dead) == 1 + heir_dies)
-    clock = setup.clock
     if heir_dies:  # of four voters two are left: it has to come back
-        await setup.run_until(lambda: setup.clock > clock + 10)
+        await asyncio.sleep(10)
         world.dead.discard(dead[1])
     await setup.run_until(
         lambda: not setup.held(source) and not setup.held(dead[0]) and setup.settled()
@@ -395,8 +391,7 @@ async def test_the_last_voter_is_not_asked_to_make_way_for_a_removed_one(make, h
     await (recount(1) if how == "dropped" else setup.drain(group.leader))
     await setup.run_until(lambda: world.dead)
     (last,) = world.dead
-    until = setup.clock + 60
-    await setup.run_until(lambda: setup.clock >= until)
+    await asyncio.sleep(60)
     world.dead, world.loss = set(), 0.0
     await setup.run_until(setup.settled)
     assert group.voters == {last}
@@ -425,7 +420,7 @@ async def test_a_removed_replica_that_is_still_in_the_table_does_not_take_over(m
     for store in group.voters:
         health.note_order(store, answered=False)
     while not health.live().is_deaf(leader):
-        setup.clock += 1.0
+        advance(1.0)
         for store in setup.world.stores:
             setup.hear(store)
     assert (copyset, removed) in health.hand_overs(leader, setup.state.copysets)
@@ -500,8 +495,7 @@ async def test_only_what_a_leader_has_committed_is_left_over(make: Any) -> None:
 
 
 def test_damaged_and_unfilled_replicas_do_not_count_as_healthy() -> None:
-    clock = 0.0
-    health = Health(lambda: clock, gone_after_seconds=20)
+    health = Health(gone_after_seconds=20)
     stores = [bytes([n]) * 16 for n in (1, 2, 3, 4)]
     report = pb.StoreReport()
     report.replicas.add(copyset_id=1, role=pb.REPLICA_ROLE_LEADER, term=3, used_bytes=7)
@@ -519,7 +513,7 @@ def test_damaged_and_unfilled_replicas_do_not_count_as_healthy() -> None:
     assert view.leader == stores[0]
     assert view.healthy == {stores[0]}
     assert view.size_bytes == 7
-    clock = 10.0
+    advance_to(10.0)
     assert assess(tables, health.heard()).copyset(1).leader is None
 
 
@@ -533,7 +527,7 @@ def test_a_removed_chunkserver_is_replaced_in_a_pool_that_was_made_meanwhile() -
     for store in stores[1:]:
         model.run(ConfirmFormed(1, store))
     (copyset_id,) = model.state.copysets
-    health = Health(lambda: 0.0, gone_after_seconds=20)
+    health = Health(gone_after_seconds=20)
     for store in stores[1:]:
         report = pb.StoreReport()
         report.usage.capacity_bytes = 1 << 40
@@ -550,7 +544,7 @@ def test_a_removed_chunkserver_is_replaced_in_a_pool_that_was_made_meanwhile() -
 
 def test_a_leader_that_says_that_it_follows_leads_no_more() -> None:
     """It has lost its majority: nothing is begun there, which would only take places of others."""
-    health = Health(lambda: 0.0, gone_after_seconds=20)
+    health = Health(gone_after_seconds=20)
     store = bytes([1]) * 16
     report = pb.StoreReport()
     report.replicas.add(copyset_id=1, role=pb.REPLICA_ROLE_LEADER, term=3)
@@ -581,16 +575,18 @@ async def test_what_stands_still_is_not_looked_at_again_and_every_change_is(
         return look(*arguments)
 
     monkeypatch.setattr(recovery, "plan", counted)
-    monkeypatch.setattr(recovery, "_STILL_SECONDS", 1e9)
     setup = await make()
     await setup.run_until(setup.settled)
 
     async def stands() -> None:
-        """Until it has come to rest, and then for many passes."""
-        before = -1
-        while looks != before:
-            before, clock = looks, setup.clock
-            await setup.run_until(lambda clock=clock: setup.clock > clock + 100)
+        """Returns a minute after the last look, when the periodic one is still a minute away."""
+        before, quiet_seconds = looks, 0
+        for _ in range(600):
+            await asyncio.sleep(1)
+            before, quiet_seconds = looks, (quiet_seconds + 1) * (looks == before)
+            if quiet_seconds == 60:
+                return
+        pytest.fail("the scheduler keeps looking")
 
     await stands()
     for change in (
@@ -600,12 +596,12 @@ async def test_what_stands_still_is_not_looked_at_again_and_every_change_is(
     ):
         before = looks
         change()
-        await setup.run_until(lambda before=before: looks > before)
+        await asyncio.sleep(10)
+        assert looks > before
         await stands()
         assert not setup.state.moves
     assert setup.held(setup.world.stores[0]) == 0
     before = looks
-    monkeypatch.setattr(recovery, "_STILL_SECONDS", 5.0)
     await setup.run_until(lambda: looks > before + 1)
 
 
@@ -613,8 +609,7 @@ async def test_what_stands_still_is_not_looked_at_again_and_every_change_is(
 
 
 def test_the_estimate_is_measured_and_honest() -> None:
-    clock = 0.0
-    journal = Journal(lambda: clock)
+    journal = Journal()
     move = Move(9, 1, b"a", b"b", MoveReason.REPLACE, "why", 1000, 0)
     queued = Plan((), ("note",), 1, 1000)
 
@@ -624,14 +619,14 @@ def test_the_estimate_is_measured_and_honest() -> None:
     look(0)
     assert journal.progress().seconds_left is None  # nothing was measured yet
     assert journal.seconds_left(move) is None
-    clock = 10.0
+    advance_to(10.0)
     look(500)
     progress = journal.progress()
     assert (progress.running, progress.queued, progress.left_bytes) == (1, 1, 1500)
     assert progress.bytes_per_second == 50
     assert progress.seconds_left == 30
     assert journal.seconds_left(move) == 10
-    clock = 20.0
+    advance_to(20.0)
     journal.note(1, queued, {}, {}, HealthView())
     assert journal.progress().left_bytes == 1000
     assert journal.progress().notes == ("note",)

@@ -19,7 +19,7 @@ from metaserver.features.chunkservers.commands.lives import DrainChunkserver, Re
 from metaserver.features.chunkservers.records import ChunkserverLife
 from metaserver.features.pools.commands import ConfirmFormed
 from metaserver.features.pools.records import FailureDomain
-from metaserver.features.replicas.commands import CancelMove
+from metaserver.features.replicas.commands import CancelMove, PreferLeader
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.board import Board
 from metaserver.features.replicas.scheduler.decisions import Limits, Plan
@@ -532,3 +532,23 @@ def test_it_always_comes_to_rest(drawn: tuple[Model, list[tuple[str, int]], int]
         assert members <= set(usable)
         if not model.lazy:
             assert board.spread_of(members) >= board.widest_spread(pool.replica_count)
+
+
+def test_a_drain_waits_for_the_only_other_store_of_its_zone():
+    model = Model()
+    drained, *_ = map(model.add, "abc")
+    model.pool(copysets=1)
+    heir, _ = map(model.add, "ab")
+    model.lose(heir, StoreState.DOWN)
+    model.run(DrainChunkserver(b"d" * 16, drained, True))
+    waiting = model.plan()
+    assert not starts(waiting)
+    assert "waits for a chunkserver in a zone without a replica" in waiting.notes[0]
+    model.conditions[heir] = StoreState.UP
+    assert [(move.source, move.target) for move in starts(model.plan())] == [(drained, heir)]
+
+
+def test_a_repeated_choice_of_the_leader_changes_nothing():
+    model = cluster(3, copysets=1)
+    (copyset,) = model.state.copysets.values()
+    assert not model.run(PreferLeader(copyset.copyset_id, copyset.preferred_leader)).changed

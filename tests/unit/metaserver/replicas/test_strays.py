@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -15,7 +16,7 @@ from metaserver.features.replicas.records import MoveReason
 
 
 @pytest.fixture
-async def setup(group: Any, hurry: None) -> AsyncIterator[Setup]:
+async def setup(group: Any) -> AsyncIterator[Setup]:
     made = Setup(group, 4, 8)
     await made.start()
     yield made
@@ -45,8 +46,7 @@ async def test_not_who_is_on_its_way_nor_who_votes(setup: Setup) -> None:
     move = StartMove(copyset_id, source, store, MoveReason.BALANCE, "", 5, 7)
     await setup.leader.submit(move)
     await setup.run_until(lambda: store in setup.world.groups[copyset_id].learners)
-    until = setup.clock + 5.0
-    await setup.run_until(lambda: setup.clock > until)
+    await asyncio.sleep(5.0)
     assert store in setup.world.groups[copyset_id].learners
 
     def is_stray() -> bool:
@@ -58,6 +58,5 @@ async def test_not_who_is_on_its_way_nor_who_votes(setup: Setup) -> None:
     setup.world.groups[copyset_id].filled.add(store)
     setup.world.groups[copyset_id].learners.remove(store)
     setup.world.groups[copyset_id].voters.add(store)
-    until = setup.clock + 1.0
-    await setup.run_until(lambda: setup.clock > until)
+    await asyncio.sleep(1.0)
     assert not is_stray()

@@ -18,7 +18,7 @@ from metaserver.features.volumes.commands.lifecycle import CreateVolume
 
 
 @pytest.fixture
-async def setup(group: Any, hurry: None) -> AsyncIterator[Setup]:
+async def setup(group: Any) -> AsyncIterator[Setup]:
     made = Setup(group, 5, 16, metaservers=2)
     await made.start()
     await made.leader.submit(CreateVolume(b"v" * 16, 1, "v", "default", 1 << 30, 65536, 1))

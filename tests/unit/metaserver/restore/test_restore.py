@@ -11,10 +11,11 @@ import pytest
 from curve_py.errors import ConflictError
 from curve_py.proto.common_pb2 import StoreReport
 from curve_py.rules.placement import copyset_index
-from curve_py.types import CHUNK_BYTES, REGION_CHUNKS
+from curve_py.types import CHUNK_BYTES, ENCRYPTED_LABEL, REGION_CHUNKS
 from metaserver.domain import fates, machine
 from metaserver.domain.cluster import InitCluster
 from metaserver.domain.codec import encode_command
+from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.ports import CopysetOutcome, UnreachableError
 from metaserver.domain.results import Refusal, RefusedError
 from metaserver.domain.state import MetaState
@@ -306,6 +307,15 @@ def test_a_later_snapshot_clone_or_rollback_that_reached_one_copyset(scene):
     assert state.lineage.child_count(2) == 2
 
 
+def test_recovered_copies_of_an_encrypted_volume_have_its_label(scene):
+    scene.backup.raise_log_version(LOG_0_4)
+    scene.backup.put_volume(replace(scene.backup.volumes[1], labels=(ENCRYPTED_LABEL,)))
+    scene.cut(home(PLACE), 2, 100)
+    scene.branch(home(PLACE), 3, 1, 101)
+    volumes = scene.restored()[0].volumes
+    assert volumes[2].labels == volumes[3].labels == (ENCRYPTED_LABEL,)
+
+
 def test_a_deleted_snapshot_that_two_volumes_share_stays_in_the_tree(scene):
     scene.cut(home(PLACE), 0, 100)
     scene.branch(home(PLACE), 3, 1, 101)
@@ -504,8 +514,7 @@ def test_a_pool_counts_as_deleted_only_if_all_stores_lack_it(scene):
     assert scene.restored()[0].find_volume("a", 0)
 
 
-async def test_what_is_left_of_a_deleted_pool_is_not_recovered(scene, monkeypatch):
-    monkeypatch.setattr(surveyor, "_GATHER_SECONDS", 0)
+async def test_what_is_left_of_a_deleted_pool_is_not_recovered(scene):
     scene.do(DeleteVolume(b"", "a", 0, False))
     scene.do(DeletePool(b"", 1, "default"))
     seen = SeenStore(scene.backup.chunkservers[A], {FIRST: SeenReplica()})
@@ -515,8 +524,7 @@ async def test_what_is_left_of_a_deleted_pool_is_not_recovered(scene, monkeypatc
     assert (list(survey.stores), survey.holders) == ([A], {})
 
 
-async def test_a_leader_change_during_a_survey_raises_the_error_that_is_retried(scene, monkeypatch):
-    monkeypatch.setattr(surveyor, "_GATHER_SECONDS", 0)
+async def test_a_leader_change_during_a_survey_raises_the_error_that_is_retried(scene):
     seen = SeenStore(scene.backup.chunkservers[A], {FIRST: SeenReplica(voters=(A,))})
     gateway = AsyncMock()
     gateway.describe_store.return_value = seen

@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
 from curve_py.errors import ConflictError, FencedError, InvalidError, NotFoundError
@@ -188,12 +189,21 @@ async def test_addresses_are_checked_and_normalized(cluster):
 
 
 def test_silence_counts_only_while_the_leader_listens():
-    now = [100.0]
-    heartbeats = ShareHeartbeats(4, lambda: now[0])
+    heartbeats = ShareHeartbeats(4)
     heartbeats.hear_server(pb.ShareHeartbeatRequest(node_id="n1"))
-    now[0] += 30
-    heartbeats.listen_anew()
+    heartbeats.begin_pass()
+    advance(30)
     assert not heartbeats.is_server_silent("n1")
     assert heartbeats.available_servers() == []
-    now[0] += 4
+    for _ in range(4):
+        heartbeats.begin_pass()
+        assert not heartbeats.is_server_silent("n1")
+        advance(1)
     assert heartbeats.is_server_silent("n1")
+
+
+async def test_servers_are_counted_without_gaps_while_there_is_no_share(cluster):
+    await asyncio.sleep(5)
+    for _ in range(6):
+        assert "\ncurve_share_servers_up 0.0" in (await cluster.get(0, "/metrics")).text
+        await asyncio.sleep(2)

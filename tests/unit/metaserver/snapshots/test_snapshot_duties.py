@@ -38,7 +38,6 @@ from metaserver.features.volumes.commands.lifecycle import ResizeVolume
 from metaserver.service.metaserver import Metaserver
 
 HOLD, CUT, BRANCH = LayerStep.HOLD, LayerStep.CUT, LayerStep.BRANCH
-pytestmark = pytest.mark.usefixtures("hurry")
 
 
 class Layers:
@@ -206,9 +205,7 @@ async def test_a_hidden_snapshot_stays_only_while_it_can_serve_more_clones(leade
     await eventually_async(lambda: not leader.state.snapshots.hidden)
 
 
-async def test_a_failing_schedule_is_reported_and_recovers(leader, monkeypatch):
-    monkeypatch.setattr(schedules, "_RUN_SECONDS", 0.2)
-    monkeypatch.setattr(schedules, "_RETRY_SECONDS_MAX", 0.05)
+async def test_a_failing_schedule_is_reported_and_recovers(leader):
     leader.chunkservers.ill = {1}
     long_ago = UpdateSchedules(b"", 1, "a", 0, (Schedule("yearly", 365 * 86400, 2),))
     await leader.meta.change(long_ago)
@@ -217,7 +214,7 @@ async def test_a_failing_schedule_is_reported_and_recovers(leader, monkeypatch):
     assert (found.code, found.subject) == ("schedule_failing", "a")
     assert "no leader" in found.message
     leader.chunkservers.ill = set()
-    await eventually_async(lambda: not leader.state.snapshots.failing)
+    await eventually_async(lambda: not leader.state.snapshots.failing, seconds=120)
     (snapshot_id,) = leader.state.snapshots.listed_ids
     assert leader.state.volumes[snapshot_id].name.startswith("a@yearly-20")
 

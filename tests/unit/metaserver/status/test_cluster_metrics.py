@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-import httpx
 import pytest
 from harness.models.scheduler import GIB
 from harness.models.scheduler import cluster as model_of
+from harness.virtual.clock import advance
 from harness.wait import eventually_async
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -18,7 +18,6 @@ from metaserver.features.replicas.journal import Progress
 from metaserver.features.status import cluster_metrics
 from metaserver.features.status.pool_space import space_by_pool
 from metaserver.features.volumes.commands.lifecycle import CreateVolume
-from metaserver.service import health as health_module
 from metaserver.service.health import Health
 
 
@@ -37,8 +36,7 @@ class Reports:
     def __init__(self):
         self.model = model_of(3, copysets=8)
         self.stores = list(self.model.state.chunkservers)
-        self.seconds = 0.0
-        self.health = Health(lambda: self.seconds)
+        self.health = Health()
         self.send(0, 1, 2)
 
     def send(self, *numbers, failure="", findings=None, memory=None, **usage):
@@ -69,10 +67,10 @@ def test_copysets_and_chunkservers_are_counted_by_their_condition(reports):
     copysets = [f"pool_copysets_{each}" for each in ("degraded", "at_risk", "without_leader")]
     states = [f"cluster_chunkservers:{each}" for each in ("up", "down", "gone", "failed")]
     assert reports.values("pool_copysets", *copysets, *states) == [8, 0, 0, 0, 3, 0, 0, 0]
-    reports.seconds += 6
+    advance(6)
     reports.send(0, 1)
     assert reports.values(*copysets, *states) == [8, 8, 0, 2, 1, 0, 0]
-    reports.seconds += 600
+    advance(600)
     reports.send(1)
     reports.send(0, failure="The disk is dead.")
     assert reports.values(*copysets, *states) == [8, 8, 8, 1, 0, 1, 1]
@@ -85,7 +83,7 @@ def test_a_pool_is_as_full_as_its_fullest_store_and_refuses_writes_without_a_maj
     assert reports.values(*names) == [0.98, 1, 0, 5]
     reports.send(1, used_bytes=99 * GIB, full=True)
     assert reports.values(*names) == [0.99, 2, 8, 0]
-    reports.seconds += 601
+    advance(601)
     reports.send(0, headroom_bytes=GIB)
     assert reports.values(*names) == [0.08, 0, 0, GIB], "stores that are gone do not count"
 
@@ -110,7 +108,7 @@ def test_running_chunkservers_that_share_too_little_memory_are_counted(reports):
     assert reports.values(name) == [0]
     reports.send(0, 1, memory=pb.StoreMemory(used_bytes=5 * GIB, limits=[host]))
     assert reports.values(name) == [2]
-    reports.seconds += 6
+    advance(6)
     reports.send(0, memory=pb.StoreMemory(used_bytes=5 * GIB, limits=[host]))
     assert reports.values(name) == [0]
 
@@ -128,33 +126,27 @@ def test_findings_recovery_and_shared_servers(reports):
     assert reports.values("pool_copysets_sharing_server", "pool_copysets_sharing_zone") == [8, 0]
 
 
-async def test_only_a_leader_that_has_listened_serves_them(cluster, monkeypatch):
-    monkeypatch.setattr(cluster_metrics, "OWN_SILENCE_SECONDS", 3600)
+async def test_only_a_leader_that_has_listened_serves_them(cluster):
     await cluster.ready()
-    async with httpx.AsyncClient(timeout=120) as http:
 
-        async def scrape(number):
-            answer = await http.get(f"http://{cluster.http[number]}/metrics")
-            return by_name(text_string_to_metric_families(answer.text))
+    async def scrape(number):
+        answer = await cluster.get(number, "/metrics")
+        return by_name(text_string_to_metric_families(answer.text))
 
-        async def shows(number, name, value):
-            return (await scrape(number)).get(name) == value
+    async def shows(number, name, value):
+        return (await scrape(number)).get(name) == value
 
-        async def is_silent(number):
-            return not any(
-                n.startswith(("cluster", "pool", "recovery")) for n in await scrape(number)
-            )
+    async def is_silent(number):
+        return not any(n.startswith(("cluster", "pool", "recovery")) for n in await scrape(number))
 
-        await eventually_async(lambda: shows(0, "pool_copysets_degraded:default", 0))
+    await eventually_async(lambda: shows(0, "pool_copysets_degraded:default", 0), pause_seconds=1)
+    assert await is_silent(1)
+    await cluster.stop(cluster.stores[2])
+    for leader in (1, 0):  # the second has the heartbeats of its earlier leadership
+        cluster.group.elect(cluster.group.nodes[leader])
+        await eventually_async(lambda leader=leader: shows(leader, "metaserver_serving", 1))
+        await eventually_async(lambda leader=leader: shows(1 - leader, "metaserver_serving", 0))
+        assert await is_silent(0)
         assert await is_silent(1)
-        await cluster.stop(cluster.stores[2])
-        for leader in (1, 0):  # the second has the heartbeats of its earlier leadership
-            cluster.group.elect(cluster.group.nodes[leader])
-            await eventually_async(lambda leader=leader: shows(leader, "metaserver_serving", 1))
-            await eventually_async(lambda leader=leader: shows(1 - leader, "metaserver_serving", 0))
-            assert await is_silent(0)
-            assert await is_silent(1)
-        monkeypatch.setattr(health_module, "DOWN_AFTER_SECONDS", 0.5)
-        monkeypatch.setattr(cluster_metrics, "OWN_SILENCE_SECONDS", 0.5)
-        await eventually_async(lambda: shows(0, "cluster_chunkservers:down", 1))
-        await eventually_async(lambda: shows(0, "pool_copysets_degraded:default", 8))
+    await eventually_async(lambda: shows(0, "cluster_chunkservers:down", 1), pause_seconds=3)
+    await eventually_async(lambda: shows(0, "pool_copysets_degraded:default", 8))

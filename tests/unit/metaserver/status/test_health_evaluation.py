@@ -3,7 +3,6 @@
 from copy import deepcopy
 from dataclasses import replace
 
-import httpx
 import pytest
 from harness.models.native import FakeStore
 from harness.wait import eventually_async
@@ -14,14 +13,8 @@ from curve_py.client.status import health
 from curve_py.proto import meta_pb2 as pb
 from curve_py.rules.health.diagnosis import unknown
 from curve_py.rules.health.findings import report_of
-from metaserver.features.status import evaluation, health_metrics, lag_watch
+from metaserver.features.status import evaluation, health_metrics
 from metaserver.features.status.lag_watch import Followers, Position
-
-
-@pytest.fixture(autouse=True)
-def quickly(monkeypatch):
-    monkeypatch.setattr(health_metrics, "EVALUATION_SECONDS", 0.2)
-    monkeypatch.setattr(lag_watch, "_LOOK_SECONDS", 0.1)
 
 
 @pytest.fixture(autouse=True)
@@ -39,20 +32,21 @@ async def until_well(cluster):
     await eventually_async(lambda: codes(cluster), holds=lambda found: not found)
 
 
-async def until_exported(cluster, number, expected):
+async def until_exported(cluster, number, expected, seconds=30):
     """`expected` has the verdict under (), and the findings by their labels, without notices."""
-    async with httpx.AsyncClient(timeout=120) as http:
 
-        async def scrape():
-            page = (await http.get(f"http://{cluster.http[number]}/metrics")).text
-            return {
-                tuple(sample.labels.values()): sample.value
-                for family in text_string_to_metric_families(page)
-                for sample in family.samples
-                if family.name.startswith("curve_health") and sample.labels.get("severity") != "OK"
-            }
+    async def scrape():
+        page = (await cluster.get(number, "/metrics")).text
+        return {
+            tuple(sample.labels.values()): sample.value
+            for family in text_string_to_metric_families(page)
+            for sample in family.samples
+            if family.name.startswith("curve_health") and sample.labels.get("severity") != "OK"
+        }
 
-        await eventually_async(scrape, holds=lambda found: found == expected)
+    await eventually_async(
+        scrape, holds=lambda found: found == expected, seconds=seconds, pause_seconds=3
+    )
 
 
 async def test_only_the_present_leader_exports_findings_and_only_fresh_ones(cluster, monkeypatch):
@@ -61,14 +55,12 @@ async def test_only_the_present_leader_exports_findings_and_only_fresh_ones(clus
     await cluster.stop(2)
     down = {(): 1, ("metaserver_down", "WARN", cluster.addresses[2]): 1}
     await until_exported(cluster, 0, down)
-    monkeypatch.setattr(health_metrics, "STALE_SECONDS", 3600)
     cluster.group.elect(cluster.group.nodes[1])
     await until_exported(cluster, 1, down)
-    await until_exported(cluster, 0, {})
+    await until_exported(cluster, 0, {}, seconds=1)
     with monkeypatch.context() as broken:
         broken.setattr(evaluation, "diagnose", lambda _: 1 / 0)
-        broken.setattr(health_metrics, "STALE_SECONDS", 1)
-        await until_exported(cluster, 1, {})
+        await until_exported(cluster, 1, {}, 2 * health_metrics.STALE_SECONDS)
         assert await codes(cluster) == {"health_unknown"}
     await until_exported(cluster, 1, down)
 
@@ -80,9 +72,7 @@ async def test_the_first_request_after_a_stop_is_not_ok(cluster):
     assert "chunkserver_down" in await codes(cluster)
 
 
-async def test_a_follower_that_only_its_leader_misses_is_named(cluster, monkeypatch):
-    monkeypatch.setattr(lag_watch, "LAGGING_SECONDS", 0.2)
-    monkeypatch.setattr(lag_watch, "UNREACHED_SECONDS", 0.2)
+async def test_a_follower_that_only_its_leader_misses_is_named(cluster):
     await cluster.ready()
     leader = next(each for each in cluster.stores if any(map(each.leads, each.formed)))
     follower = next(each for each in cluster.stores if each is not leader)
@@ -92,7 +82,9 @@ async def test_a_follower_that_only_its_leader_misses_is_named(cluster, monkeypa
     leader.status = lambda: deepcopy(status)
     for code in ("chunkserver_cut_off", "replicas_lagging"):
         expected = {code, "copysets_degraded", "copysets_at_risk"}
-        await eventually_async(lambda: codes(cluster), holds=expected.__eq__)
+        await eventually_async(
+            lambda: codes(cluster), holds=expected.__eq__, seconds=300, pause_seconds=5
+        )
         peer.update(active=True, lag_entries=2)
     peer.update(lag_entries=0)
     await until_well(cluster)

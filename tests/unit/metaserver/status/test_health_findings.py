@@ -1,10 +1,9 @@
 """The findings of `curve health` for states that are slow to reach with real servers."""
 
-import time
-
 import pytest
 
 from chunkserver.scrub_findings import ScrubFindings
+from curve_py import clock
 from curve_py.client.core.calls import AskEach, Pause
 from curve_py.client.status import health
 from curve_py.errors import UnavailableError
@@ -177,7 +176,7 @@ def test_only_a_promised_failure_domain_is_missed():
 
 def test_recovery_is_stalled_by_an_obstacle_or_an_old_idle_move():
     status = healthy()
-    assert codes(status, idle_tasks=[pb.Task(started_at_ms=int(1000 * time.time()))]) == []
+    assert codes(status, idle_tasks=[pb.Task(started_at_ms=clock.now_ms())]) == []
     assert codes(status, idle_tasks=[pb.Task(started_at_ms=1)]) == ["recovery_stalled"]
     status.recovery.notes.append("Copyset 1.0: there is no other chunkserver.")
     assert codes(status) == ["recovery_stalled"]

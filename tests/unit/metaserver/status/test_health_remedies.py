@@ -3,11 +3,11 @@
 import ast
 import re
 import shlex
-import time
 from pathlib import Path
 
 import pytest
 import typer
+from harness.virtual.clock import EPOCH_SECONDS
 
 from curve_py.cli.tree import app
 from curve_py.errors import UnauthenticatedError, UnavailableError
@@ -25,7 +25,7 @@ from curve_py.rules.health.survey import Survey
 from doctools import commands
 
 ROOT = typer.main.get_command(app)
-NOW_MS = int(1000 * time.time())
+NOW_MS = 1000 * EPOCH_SECONDS
 SILENT = UnavailableError("No answer.")
 DOWN = pb.CHUNKSERVER_STATE_DOWN
 STORES = [

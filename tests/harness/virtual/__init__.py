@@ -1,0 +1,1 @@
+"""Runs the control plane without real time, sockets or chance (docs/development.md)."""
