@@ -45,10 +45,13 @@ def pytest_itemcollected(item):
         item.add_marker(pytest.mark.system)
 
 
-def pytest_sessionstart():
+def pytest_collection_finish(session):
+    """The guests and the Kubernetes bed start their few programs as users do."""
     from harness.programs import forking
 
-    forking.enable()
+    beds = ("tests/aarch64/", "tests/kubernetes/", "tests/vm/")
+    if not any(item.nodeid.startswith(beds) for item in session.items):
+        forking.enable()
 
 
 @pytest.fixture(autouse=True)

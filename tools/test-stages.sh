@@ -107,7 +107,7 @@ same_runs() {
 stage_tsan() {
   build_native "$CURVE_BUILD/tsan" -DCURVE_SANITIZE=thread -DCURVE_FIO_SOURCE=
   # This sanitizer takes a child with the same memory (native/export/apart.h) for a fork.
-  run_ctest "$CURVE_BUILD/tsan" tsan --exclude-regex '^(raft_mutants_test|loop_device_test)'
+  run_ctest "$CURVE_BUILD/tsan" tsan --exclude-regex '^raft_mutants_test|\.LoopDevice'
   run_sim "$CURVE_BUILD/tsan" "${SIM_SEEDS_SANITIZED:-10}"
 }
 
