@@ -58,18 +58,18 @@ def build_wheel(directory):
     return wheel
 
 
-def link_dependencies(name, site_packages):
-    """Links what `name` declares from the tests' environment, so that the test needs no network.
+def link_dependencies(package, site_packages):
+    """Links what `package` requires from the tests' environment, so that the test needs no network.
     A package that Curve imports without declaring it stays missing.
     """
-    for requirement in map(Requirement, importlib.metadata.requires(name) or ()):
+    for requirement in map(Requirement, package.requires or ()):
         if requirement.marker and not requirement.marker.evaluate({"extra": ""}):
             continue
         distribution = importlib.metadata.distribution(requirement.name)
         for top in {file.parts[0] for file in distribution.files} - {"..", "__pycache__"}:
             if not (site_packages / top).exists():
                 (site_packages / top).symlink_to(distribution.locate_file(top))
-        link_dependencies(requirement.name, site_packages)
+        link_dependencies(distribution, site_packages)
 
 
 class Installation:
@@ -110,7 +110,8 @@ def installed(module_directory):
     wheel = build_wheel(module_directory("image-files"))
     venv.create(home / "venv", symlinks=True)
     site_packages = sysconfig.get_path("purelib", "venv", {"base": home / "venv"})
-    link_dependencies("curve", Path(site_packages))
+    [package] = importlib.metadata.distributions(path=[str(wheel)])
+    link_dependencies(package, Path(site_packages))
     command = [*PIP, "--python", home / "venv/bin/python", "install", "--no-index", wheel]
     subprocess.run(command, check=True)
     installation = Installation(home)
