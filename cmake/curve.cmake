@@ -11,23 +11,22 @@ function(_curve_link target visibility)
   endforeach()
 endfunction()
 
+# Compiles the sources of a target as one file, so that their headers are parsed and their templates
+# are instantiated once. Names that are private to a file must be unique within the target.
 function(_curve_unity target)
   set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
   # gcc takes the included sources for headers, where a file-private type would be a mistake.
   target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
 endfunction()
 
-# curve_library(name [UNITY] SOURCES a.cc ... DEPS base ...): static library curve_<name>; without
-# SOURCES a header library. UNITY compiles the sources as one file, so that their headers are parsed
-# once. Names that are private to a file must then be unique within the library.
+# curve_library(name SOURCES a.cc ... DEPS base ...): static library curve_<name>; without
+# SOURCES a header library.
 function(curve_library name)
-  cmake_parse_arguments(ARG "UNITY" "" "SOURCES;DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "" "" "SOURCES;DEPS" ${ARGN})
   if(ARG_SOURCES)
     add_library(curve_${name} STATIC ${ARG_SOURCES})
     target_compile_options(curve_${name} PRIVATE ${CURVE_WARNINGS})
-    if(ARG_UNITY)
-      _curve_unity(curve_${name})
-    endif()
+    _curve_unity(curve_${name})
     set(visibility PUBLIC)
   else()
     add_library(curve_${name} INTERFACE)
@@ -37,14 +36,12 @@ function(curve_library name)
   _curve_link(curve_${name} ${visibility} ${ARG_DEPS})
 endfunction()
 
-# curve_executable(name [UNITY] SOURCES ... DEPS ...): a program; it picks the io implementation
+# curve_executable(name SOURCES ... DEPS ...): a program; it picks the io implementation
 # (io_uring or io_sim) in DEPS.
 function(curve_executable name)
-  cmake_parse_arguments(ARG "UNITY" "" "SOURCES;DEPS" ${ARGN})
+  cmake_parse_arguments(ARG "" "" "SOURCES;DEPS" ${ARGN})
   add_executable(${name} ${ARG_SOURCES})
-  if(ARG_UNITY)
-    _curve_unity(${name})
-  endif()
+  _curve_unity(${name})
   target_include_directories(${name} PRIVATE "${CMAKE_SOURCE_DIR}")
   target_compile_options(${name} PRIVATE ${CURVE_WARNINGS})
   _curve_link(${name} PRIVATE ${ARG_DEPS} Threads::Threads)
@@ -52,8 +49,8 @@ endfunction()
 
 function(_curve_test_program name)
   curve_executable(${name} ${ARGN} DEPS GTest::gtest_main)
-  # Tests wait for disks and clocks: what counts is how long they take to compile.
-  target_compile_options(${name} PRIVATE -O0 $<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess>)
+  # -Og compiles about as fast as -O0, and the randomized tests run several times faster.
+  target_compile_options(${name} PRIVATE -Og $<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess>)
 endfunction()
 
 # Precompiles GoogleTest and the standard headers that most tests include. The compiler accepts a

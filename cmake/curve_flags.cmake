@@ -52,14 +52,20 @@ if(CURVE_WERROR)
 endif()
 
 if(CURVE_SANITIZE)
-  set(CMAKE_CXX_FLAGS_RELEASE "-O1 -g1")
-  set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O1 -g1")
+  # With sanitizers, gcc compiles for longer than the tests run. -Og halves that time. For clang,
+  # which builds the fuzz targets, it means -O1.
+  set(CMAKE_CXX_FLAGS_RELEASE "-Og -g1")
+  set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-Og -g1")
   add_compile_options(-fsanitize=${CURVE_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${CURVE_SANITIZE})
   if(CURVE_SANITIZE MATCHES "undefined" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     # These two, at every access to a member, take half of gcc's time. The address sanitizer sees a
     # null pointer, too; clang's builds (tools/fuzz) look at the alignment of what is parsed.
     add_compile_options(-fno-sanitize=null,alignment)
+  endif()
+  if(CURVE_SANITIZE MATCHES "address" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    # A call at each access checks the same as inline code, and compiles faster.
+    add_compile_options(--param=asan-instrumentation-with-call-threshold=0)
   endif()
   add_compile_definitions(CURVE_SANITIZED=1)
 endif()

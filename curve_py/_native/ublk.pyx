@@ -1,4 +1,4 @@
-"""Commands for /dev/ublk-control (native/export/ublk_control.h), for curve_py.kernel_ublk. Blocks, without the GIL."""
+"""Commands for /dev/ublk-control (native/export/ublk_control.h), for curve_py.linux.kernel_ublk. Blocks, without the GIL."""
 
 from libc.stdint cimport uint16_t, uint32_t, uint64_t
 

@@ -292,7 +292,7 @@ cdef class VolumeNode:
                 "unanswered": s.unanswered, "throttled": s.throttled}
 
     def stalls(self, uint64_t waited_ns_min):
-        """Of the volumes with a request that has waited so long, as curve_py.client.stalls reads them."""
+        """Of the volumes with a request that has waited so long, as curve_py.client.core.stalls reads them."""
         cdef CVolumeNode* node = self._open()
         cdef string found
         with nogil:

@@ -1,14 +1,11 @@
-curve_library(chunkstore UNITY SOURCES block_io.cc block_space.cc cells.cc checkpoint.cc chunkstore.cc delta_log.cc delta_replay.cc grow.cc layout.cc map_extents.cc metadata_check.cc open.cc packed_writes.cc page_map.cc repair.cc trimmer.cc DEPS base io)
-curve_test(chunkstore_test SOURCES chunkstore_test.cc DEPS chunkstore io_uring)
-curve_test(block_space_test SOURCES block_space_test.cc DEPS chunkstore io_uring)
-curve_test(map_extents_test SOURCES map_extents_test.cc DEPS chunkstore io_uring)
-curve_test(cells_test SOURCES cells_test.cc DEPS chunkstore io_uring)
-curve_test(delta_log_test SOURCES delta_log_test.cc DEPS chunkstore io_uring)
-curve_test(store_repair_test SOURCES repair_test.cc DEPS chunkstore io_uring)
-curve_test(store_damage_test SOURCES damage_test.cc DEPS chunkstore io_uring)
-curve_test(store_crash_test SOURCES crash_test.cc DEPS chunkstore io_sim)
-curve_test(store_growth_test SOURCES grow_test.cc DEPS chunkstore io_sim)
-curve_test(store_failing_disk_test SOURCES failing_disk_test.cc DEPS chunkstore io_sim)
+curve_library(chunkstore SOURCES block_io.cc block_space.cc cells.cc checkpoint.cc chunkstore.cc delta_log.cc delta_replay.cc grow.cc layout.cc map_extents.cc metadata_check.cc open.cc packed_writes.cc page_map.cc repair.cc trimmer.cc DEPS base io)
+curve_test(chunkstore_test
+  SOURCES crash_test.cc failing_disk_test.cc grow_test.cc
+  DEPS chunkstore io_sim)
+curve_test(chunkstore_uring_test
+  SOURCES block_space_test.cc cells_test.cc chunkstore_test.cc damage_test.cc delta_log_test.cc
+          map_extents_test.cc repair_test.cc
+  DEPS chunkstore io_uring)
 if(CURVE_TESTS)
   curve_executable(store_bench SOURCES bench/store_bench.cc DEPS chunkstore io_uring)
 endif()

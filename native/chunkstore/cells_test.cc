@@ -4,7 +4,7 @@
 namespace curve::chunkstore {
 namespace {
 
-constexpr ChunkKey kChunk{7, 0};
+constexpr ChunkKey kPackedChunk{7, 0};
 
 struct Packing : testing::Test, RealStore {
   Packing() {
@@ -15,14 +15,14 @@ struct Packing : testing::Test, RealStore {
   }
   void TearDown() override { EXPECT_TRUE(store->check().ok()); }
   void write(uint16_t block, uint16_t mask, int value) {
-    ASSERT_EQ(store.write(1, kChunk, block, mask, value, 1), 0);
+    ASSERT_EQ(store.write(1, kPackedChunk, block, mask, value, 1), 0);
   }
   void restart() {
     ASSERT_EQ(store.checkpoint({}), 0);
     store.reopen();
   }
   Cell cell(uint16_t block, uint32_t sector) {
-    return store->block_state(1, kChunk, block).of(sector);
+    return store->block_state(1, kPackedChunk, block).of(sector);
   }
   void use_up_free_blocks() {
     while (store->reserve(1, 0, true)) continue;
@@ -33,12 +33,12 @@ TEST_F(Packing, SixteenLoneSectorsTakeOneBlock) {
   for (uint16_t block = 0; block < 160; ++block) write(block, 1u << block % 16, block + 1);
   restart();
   EXPECT_EQ(store->blocks_mapped(), 10u);
-  EXPECT_EQ(store->mapped_blocks(1, kChunk.volume), 10u);
+  EXPECT_EQ(store->mapped_blocks(1, kPackedChunk.volume), 10u);
   EXPECT_EQ(store->blocks_with_data(), 160u);
   for (uint16_t block = 0; block < 160; ++block) {
     Content expected(kSectorsPerBlock);
     expected[block % 16] = block + 1;
-    ASSERT_EQ(store.read(1, kChunk, block), expected);
+    ASSERT_EQ(store.read(1, kPackedChunk, block), expected);
   }
 }
 
@@ -46,7 +46,7 @@ TEST_F(Packing, OlderProgramsAreShutOutOnlyWhileThereAreCells) {
   store.compact.reset();
   restart();
   write(0, 1, 1);
-  EXPECT_EQ(store->packed_sectors(1, kChunk, 0), 0);
+  EXPECT_EQ(store->packed_sectors(1, kPackedChunk, 0), 0);
   store.compact = DeltaLogOptions{};
   restart();
   EXPECT_EQ(newest_root().format_version, kFormatVersion);
@@ -65,32 +65,32 @@ TEST_F(Packing, AnOverwriteStaysInItsCellAndAFifthSectorMovesTheBlock) {
   write(0, 1u << 9, 20);
   EXPECT_EQ(cell(0, 9), before);
   Content expected{1, 2, 0, 0, 0, 0, 0, 0, 0, 20, 0, 0, 0, 0, 0, 16};
-  EXPECT_EQ(store.read(1, kChunk, 0), expected);
+  EXPECT_EQ(store.read(1, kPackedChunk, 0), expected);
   write(0, 0b110, 30);
   expected[1] = expected[2] = 30;
   restart();
-  EXPECT_EQ(store->packed_sectors(1, kChunk, 0), 0);
-  EXPECT_EQ(store.read(1, kChunk, 0), expected);
+  EXPECT_EQ(store->packed_sectors(1, kPackedChunk, 0), 0);
+  EXPECT_EQ(store.read(1, kPackedChunk, 0), expected);
   EXPECT_EQ(store->blocks_mapped(), 2u);
 }
 
 TEST_F(Packing, AFreedCellWaitsForACheckpoint) {  // R5
   write(0, 0b11, 1);
   const Cell freed = cell(0, 0);
-  store->clear(1, kChunk, 0, 1, 2);
+  store->clear(1, kPackedChunk, 0, 1, 2);
   write(1, 1, 2);
   EXPECT_NE(cell(1, 0), freed);
   ASSERT_EQ(store.checkpoint({}), 0);
   write(2, 1, 3);
   EXPECT_EQ(cell(2, 0), freed);
-  EXPECT_EQ(store.read(1, kChunk, 0, 0, 2), Content({0, 1}));
+  EXPECT_EQ(store.read(1, kPackedChunk, 0, 0, 2), Content({0, 1}));
 }
 
 TEST_F(Packing, AFreedCellWaitsForTheReadersOfItsBlock) {  // R5
   write(0, 0b11, 1);
   const Cell freed = cell(0, 0);
   ASSERT_TRUE(store->pin_block(freed.block));
-  store->clear(1, kChunk, 0, 1, 2);
+  store->clear(1, kPackedChunk, 0, 1, 2);
   ASSERT_EQ(store.checkpoint({}), 0);
   write(1, 1, 2);
   EXPECT_NE(cell(1, 0), freed);
@@ -125,37 +125,37 @@ TEST_F(Packing, AFullStoreUsesTheCellsOfOtherLayersButNoReservedBlock) {  // R8
   for (uint16_t block = 0; block < 15; ++block) write(block, 1, 2);
   EXPECT_EQ(store->blocks_mapped(), 1u);
   write(15, 1, 2);
-  EXPECT_EQ(store->packed_sectors(1, kChunk, 15), 0) << "it spends its own reservation";
+  EXPECT_EQ(store->packed_sectors(1, kPackedChunk, 15), 0) << "it spends its own reservation";
 }
 
 TEST_F(Packing, ACorruptCellIsRepairedInPlace) {  // R11
   write(0, 0b101, 1);
   flip(store->offset_bytes(cell(0, 2)), 1);
-  EXPECT_EQ(store.read(1, kChunk, 0), Content({-EILSEQ}));
+  EXPECT_EQ(store.read(1, kPackedChunk, 0), Content({-EILSEQ}));
   Pending<RepairOp> repair(store);
   fill_sector(repair.bytes.data + size_t{2} * kSectorBytes, 1);
   repair.op.copyset = 1;
-  repair.op.chunk = kChunk;
+  repair.op.chunk = kPackedChunk;
   repair.op.mask = 0b100;
   repair.op.from = repair.bytes.span();
   repair.op.crc[2] = sector_crc(1);
   store->repair(&repair.op);
   ASSERT_EQ(repair.wait(), 0);
-  EXPECT_EQ(store.read(1, kChunk, 0, 0, 3), Content({1, 0, 1}));
+  EXPECT_EQ(store.read(1, kPackedChunk, 0, 0, 3), Content({1, 0, 1}));
 }
 
 TEST_F(Packing, ACorruptCellMovesOnlyOnRequestAndStaysDetectable) {  // R11
   write(0, 0b1111, 1);
   flip(store->offset_bytes(cell(0, 2)), 1);
-  PendingWrite refused(store, 1, kChunk, 0, 0b10000, 2, 2);
+  PendingWrite refused(store, 1, kPackedChunk, 0, 0b10000, 2, 2);
   ASSERT_EQ(refused.wait(), -EILSEQ);
   EXPECT_EQ(refused.op.bad, 0b100);
-  EXPECT_EQ(store->packed_sectors(1, kChunk, 0), 0b1111);
+  EXPECT_EQ(store->packed_sectors(1, kPackedChunk, 0), 0b1111);
   EXPECT_EQ(store->usage().blocks_taken, 0u);
   store.unverified = refused.op.bad;
   write(0, 0b10000, 2);
-  EXPECT_EQ(store.read(1, kChunk, 0, 2, 1), Content({-EILSEQ}));
-  EXPECT_EQ(store.read(1, kChunk, 0, 3, 2), Content({1, 2}));
+  EXPECT_EQ(store.read(1, kPackedChunk, 0, 2, 1), Content({-EILSEQ}));
+  EXPECT_EQ(store.read(1, kPackedChunk, 0, 3, 2), Content({1, 2}));
 }
 
 }  // namespace

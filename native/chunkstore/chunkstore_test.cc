@@ -12,8 +12,6 @@
 namespace curve::chunkstore {
 namespace {
 
-constexpr ChunkKey kChunk{7, 3};
-
 struct ChunkStoreTest : testing::Test {
   RealStore real;
   TestStore& store = real.store;

@@ -11,8 +11,6 @@
 namespace curve::chunkstore {
 namespace {
 
-constexpr ChunkKey kChunk{7, 3};
-
 struct DamageTest : testing::Test {
   RealStore real;
   TestStore& store = real.store;

@@ -9,8 +9,6 @@
 namespace curve::chunkstore {
 namespace {
 
-constexpr ChunkKey kChunk{7, 3};
-
 struct FailingDisk : testing::Test {
   struct Process : sim::Process {
     TestStore store;

@@ -6,8 +6,6 @@
 namespace curve::chunkstore {
 namespace {
 
-constexpr ChunkKey kChunk{7, 3};
-
 struct PendingRepair : Pending<RepairOp> {
   PendingRepair(TestStore& store_in, uint16_t block, uint16_t mask, int value) : Pending(store_in) {
     for (uint32_t i = 0; i < kSectorsPerBlock; ++i) {

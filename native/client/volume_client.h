@@ -81,7 +81,7 @@ struct Stall {
   Suspect suspect = Suspect::kStore;
   uint32_t reserved = 0;
 };
-static_assert(sizeof(Stall) == 56);  // curve_py/client/stalls.py reads these bytes
+static_assert(sizeof(Stall) == 56);  // curve_py/client/core/stalls.py reads these bytes
 
 struct ClientStats {
   uint64_t reads = 0, writes = 0, read_bytes = 0, written_bytes = 0, retries = 0, reconnects = 0,

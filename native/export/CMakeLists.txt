@@ -1,20 +1,20 @@
 curve_library(export SOURCES nbd_server.cc nbd_session.cc nbd_negotiation.cc nbd_transmission.cc
               nbd_device.cc DEPS client wire io base)
-curve_library(nvme UNITY SOURCES nvme/authentication.cc nvme/connection.cc nvme/controller.cc
+curve_library(nvme SOURCES nvme/authentication.cc nvme/connection.cc nvme/controller.cc
               nvme/namespace.cc nvme/pages.cc nvme/queue.cc nvme/subsystem.cc nvme/target.cc
               DEPS client wire io base PkgConfig::CRYPTO)
 # What needs the kernel's devices, and so has no simulated loop.
 curve_library(ublk_control SOURCES ublk_control.cc DEPS PkgConfig::URING)
 curve_library(devices SOURCES fuse_export.cc fuse_requests.cc apart.cc loop_device.cc device_node.cc volume_node.cc
               ublk_export.cc DEPS ublk_control export nvme client wire io base)
-curve_test(nbd_server_test SOURCES nbd_server_test.cc nbd_connections_test.cc DEPS export io_uring)
-curve_test(nbd_server_sim_test SOURCES nbd_server_test.cc nbd_connections_test.cc DEPS export io_sim)
-curve_test(nbd_device_test SOURCES nbd_device_test.cc DEPS export io_uring)
-curve_test(nvme_target_test SOURCES nvme/target_test.cc DEPS nvme export io_sim)
 
-curve_test(fuse_export_test SOURCES fuse_export_test.cc DEPS devices export io_uring)
-curve_test(loop_device_test SOURCES loop_device_test.cc DEPS devices export io_uring)
-
+curve_test(export_test
+  SOURCES nbd_connections_test.cc nbd_server_test.cc nvme/target_test.cc
+  DEPS export nvme io_sim)
+curve_test(export_uring_test
+  SOURCES fuse_export_test.cc loop_device_test.cc nbd_connections_test.cc nbd_device_test.cc
+          nbd_server_test.cc
+  DEPS export devices io_uring)
 if(CURVE_TESTS)
   curve_executable(nbd_ram_server SOURCES testing/nbd_ram_server.cc DEPS export io_uring)
   add_test(NAME nbd_tools_test COMMAND "${CMAKE_CURRENT_SOURCE_DIR}/nbd_tools_test.sh" $<TARGET_FILE:nbd_ram_server>)

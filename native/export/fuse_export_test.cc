@@ -18,7 +18,7 @@ namespace curve::exports {
 namespace {
 
 using Bytes = std::vector<std::byte>;
-constexpr uint64_t kDeviceBytes = 8u << 20;
+constexpr uint64_t kFuseFileBytes = 8u << 20;
 
 struct Answer {
   int error = 0;
@@ -121,7 +121,7 @@ class FuseExportTest : public ::testing::Test {
 
   io::TestLoop loop_;
   base::BufferPool pool_;
-  RamDevice device_{*loop_, kDeviceBytes};
+  RamDevice device_{*loop_, kFuseFileBytes};
   std::unique_ptr<FuseExport> export_;
   int kernel_ = -1;
   uint64_t next_ = 2;
@@ -163,7 +163,7 @@ TEST_F(FuseExportTest, AnOlderKernelHasNoResend) {
 TEST_F(FuseExportTest, HasOneFile) {
   Bytes name(8);
   std::memcpy(name.data(), "curve:x", 8);
-  EXPECT_EQ(as<fuse_entry_out>(ask(FUSE_LOOKUP, 1, name)).attr.size, kDeviceBytes);
+  EXPECT_EQ(as<fuse_entry_out>(ask(FUSE_LOOKUP, 1, name)).attr.size, kFuseFileBytes);
   name[6] = std::byte{'y'};
   EXPECT_EQ(ask(FUSE_LOOKUP, 1, name).error, -ENOENT);
   EXPECT_EQ(ask(FUSE_LOOKUP, 1, Bytes(4000, std::byte{'a'})).error, -ENOENT);
@@ -187,11 +187,11 @@ TEST_F(FuseExportTest, ReadsAndWrites) {
     EXPECT_EQ(as<fuse_write_out>(write(4096, data, bytes)).size, bytes);
     EXPECT_EQ(read(4096, bytes).body, data);
   }
-  EXPECT_EQ(read(kDeviceBytes - 512, 4096).body.size(), 512u);  // up to the end
-  EXPECT_EQ(read(kDeviceBytes + 4096, 4096).body.size(), 0u);
+  EXPECT_EQ(read(kFuseFileBytes - 512, 4096).body.size(), 512u);  // up to the end
+  EXPECT_EQ(read(kFuseFileBytes + 4096, 4096).body.size(), 0u);
   EXPECT_EQ(read(UINT64_MAX - 511, 4096).body.size(), 0u);
   EXPECT_EQ(read(0, UINT32_MAX).error, -EINVAL);
-  EXPECT_EQ(write(kDeviceBytes - 512, Bytes(1024), 1024).error, -ENOSPC);
+  EXPECT_EQ(write(kFuseFileBytes - 512, Bytes(1024), 1024).error, -ENOSPC);
   EXPECT_EQ(write(UINT64_MAX - 511, Bytes(512), 512).error, -ENOSPC);
   EXPECT_EQ(write(0, Bytes(512), 1024).error, -EINVAL);
   EXPECT_EQ(write(0, Bytes(), 0).error, 0);
@@ -223,16 +223,16 @@ TEST_F(FuseExportTest, ZeroingLeavesAloneWhatIsNotWritten) {
   for (int round = 0; round < 60; ++round) {
     for (int i = 0; i < 3; ++i) {
       const uint32_t bytes = 512 * static_cast<uint32_t>(1 + below(100));
-      write(below(kDeviceBytes / 512 - 100) * 512, Bytes(bytes, std::byte{9}), bytes);
+      write(below(kFuseFileBytes / 512 - 100) * 512, Bytes(bytes, std::byte{9}), bytes);
     }
     std::vector<bool> written;
-    for (uint64_t s = 0; s < kDeviceBytes / kSectorBytes; ++s)
+    for (uint64_t s = 0; s < kFuseFileBytes / kSectorBytes; ++s)
       written.push_back(device_.written(s));
     Bytes wanted = device_.data();
     fuse_fallocate_in in{};
     in.mode = FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE;
-    in.offset = below(kDeviceBytes / 512) * 512;
-    in.length = (1 + below((kDeviceBytes - in.offset) / 512)) * 512;
+    in.offset = below(kFuseFileBytes / 512) * 512;
+    in.length = (1 + below((kFuseFileBytes - in.offset) / 512)) * 512;
     std::fill_n(wanted.begin() + static_cast<ptrdiff_t>(in.offset), in.length, std::byte{0});
     ASSERT_EQ(ask(FUSE_FALLOCATE, 2, in).error, 0);
     ASSERT_EQ(device_.data(), wanted) << in.offset << " " << in.length;
@@ -241,7 +241,7 @@ TEST_F(FuseExportTest, ZeroingLeavesAloneWhatIsNotWritten) {
   const uint64_t before = device_.submitted;
   fuse_fallocate_in in{};
   in.mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
-  in.length = kDeviceBytes;
+  in.length = kFuseFileBytes;
   EXPECT_EQ(ask(FUSE_FALLOCATE, 2, in).error, 0);
   in.mode = FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE;
   EXPECT_EQ(ask(FUSE_FALLOCATE, 2, in).error, 0);

@@ -17,11 +17,11 @@ namespace curve::exports {
 namespace {
 
 using Bytes = std::vector<std::byte>;
-constexpr uint64_t kDeviceBytes = 8u << 20;
+constexpr uint64_t kNbdDeviceBytes = 8u << 20;
 
 class NbdDeviceTest : public ::testing::Test {
  protected:
-  NbdDeviceTest() : ram_(*loop_, kDeviceBytes) {}
+  NbdDeviceTest() : ram_(*loop_, kNbdDeviceBytes) {}
   void TearDown() override {
     if (fd_ >= 0) ::close(fd_);
     if (!device_) return;
@@ -99,7 +99,7 @@ TEST_F(NbdDeviceTest, RequestsWithoutNegotiation) {
   const Bytes read = take(8192);
   EXPECT_EQ(read[0], std::byte{0});
   EXPECT_EQ(read[4096], std::byte{7});
-  ask(nbd::kRead, 6, kDeviceBytes, 4096);
+  ask(nbd::kRead, 6, kNbdDeviceBytes, 4096);
   EXPECT_EQ(answer(6), nbd::kEinval);
   EXPECT_EQ(device_->stats().requests, 6u);
   EXPECT_EQ(device_->stats().errors, 1u);
@@ -109,8 +109,8 @@ TEST_F(NbdDeviceTest, RequestsWithoutNegotiation) {
 
 TEST_F(NbdDeviceTest, GrowthNeedsNothing) {
   serve(&ram_);
-  ram_.grow(2 * kDeviceBytes);
-  ask(nbd::kRead, 1, kDeviceBytes, 4096);
+  ram_.grow(2 * kNbdDeviceBytes);
+  ask(nbd::kRead, 1, kNbdDeviceBytes, 4096);
   EXPECT_EQ(answer(1), nbd::kOk);
   EXPECT_EQ(take(4096), Bytes(4096));
 }

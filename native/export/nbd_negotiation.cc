@@ -8,7 +8,6 @@ namespace curve::exports {
 namespace {
 
 constexpr std::string_view kAllocation = "base:allocation";
-constexpr uint32_t kAllocationId = 1;
 constexpr uint32_t kNameBytesMax = 4096;
 
 }  // namespace

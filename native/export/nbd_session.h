@@ -24,6 +24,7 @@ class NbdSessions;
 inline constexpr uint32_t kRequestBytesMax = 32u << 20;
 inline constexpr uint32_t kOptionBytesMax = 16 * 1024;
 inline constexpr uint32_t kUnitBytes = 512;
+inline constexpr uint32_t kAllocationId = 1;  // of the metadata context "base:allocation"
 
 struct NbdRequest : client::IoRequest {
   NbdSession* session = nullptr;

@@ -12,7 +12,6 @@ namespace {
 constexpr uint64_t kStatusBytesMax = 1ull << 30;  // of the volume, looked at by one BLOCK_STATUS
 constexpr uint32_t kExtentsMax = 4096;            // in one reply
 constexpr size_t kWaitingRequestsMax = 1024;      // of a connection that may not begin yet
-constexpr uint32_t kAllocationId = 1;
 
 uint32_t error_of(Code code) {
   switch (code) {

@@ -1,6 +1,6 @@
 // Sends one command to /dev/ublk-control. The driver takes commands only through an io_uring with
 // entries of double size, and they may block, so each call uses a small ring of its own.
-// curve_py/kernel_ublk.py knows the commands. Thread: any but a loop's. Blocks.
+// curve_py/linux/kernel_ublk.py knows the commands. Thread: any but a loop's. Blocks.
 #pragma once
 
 #include <cstdint>

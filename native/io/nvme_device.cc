@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <cassert>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -110,7 +111,9 @@ Outcome try_read(int fd, const NvmeNamespace& space) {
   const iovec part{sector, sizeof sector};
   FileOp op;
   op.iov = {&part, 1};
-  prepare_command(io_uring_get_sqe(&ring), fd, *NvmeCommands(space, NvmeOpcode::kRead, op).next());
+  io_uring_sqe* entry = io_uring_get_sqe(&ring);
+  assert(entry != nullptr);  // the ring is new
+  prepare_command(entry, fd, *NvmeCommands(space, NvmeOpcode::kRead, op).next());
   result = io_uring_submit(&ring);
   if (result > 0) {
     io_uring_cqe* completion = nullptr;

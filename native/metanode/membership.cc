@@ -27,7 +27,7 @@ constexpr uint64_t kKnockNs = 2'000'000'000;
 // Software that does not know the question closes the connection, which raft needs.
 constexpr uint64_t kQuietNs = 10'000'000'000;
 
-bool contains(const std::vector<StoreId>& stores, const StoreId& store) {
+bool sorted_contains(const std::vector<StoreId>& stores, const StoreId& store) {
   return std::binary_search(stores.begin(), stores.end(), store);
 }
 
@@ -82,7 +82,7 @@ void MetaNode::State::look_at_members() {
     if (!peer.connected) continue;
     const bool member = raft && raft::find_member(raft->config(), peer.store);
     const bool lost = heard[peer.store].joining;  // a member, and begins anew?
-    const bool stranger = !member && !contains(listed, peer.store);
+    const bool stranger = !member && !sorted_contains(listed, peer.store);
     if (begins || (leads && (!settled || !member || lost)) || (!leads && settled && stranger))
       tell_members(peer.store, begins || leads);
   }
@@ -137,7 +137,7 @@ void MetaNode::State::change_members() {
   MembershipView view{options.id, raft.config(), raft.config_index(), raft.commit(), others, listed,
                       {}};
   for (const raft::Progress& other : others) {
-    if (other.active && contains(listed, other.store) && !list_agrees(other.store)) return;
+    if (other.active && sorted_contains(listed, other.store) && !list_agrees(other.store)) return;
   }
   for (const StoreId& store : listed) {
     if (raft::find_member(raft.config(), store) || !replica->peer_connection(store)) continue;
@@ -197,7 +197,8 @@ void MetaNode::State::take_members(wire::Connection* connection, wire::Frame& fr
   known.quiet_until_ns = 0;
   if (!std::exchange(known.answered, true)) exists |= body.commit != 0;
   if (given_up) return;
-  const bool member = contains(members, options.id), wanted = contains(theirs, options.id);
+  const bool member = sorted_contains(members, options.id),
+             wanted = sorted_contains(theirs, options.id);
   if (!members.empty() && !member && !wanted && was_removed(body.config_index)) {
     return give_up(options.id.text() +
                    " was removed: it is no member of the cluster any more and in nobody's list; "

@@ -1,4 +1,4 @@
-// Runs testdata/*.txt and compares the traces. `raft_scenario_test --rewrite` writes what happens
+// Runs testdata/*.txt and compares the traces. `raft_test --rewrite` writes what happens
 // now into the files: read the difference before you commit it.
 #include <gtest/gtest.h>
 

@@ -103,7 +103,9 @@ bool Disk::flip_bit(const std::string& path, uint64_t offset_min, uint64_t offse
   if (first >= last) return false;
   for (int attempt = 0; attempt < 1000; ++attempt) {
     const uint64_t page = random_.between(first, last - 1);
-    if (!file->page(page) || file->stable.count(page) || is_unsettled(*file, page)) continue;
+    if (!file->page(page) || file->touches_unstable(page * kPageBytes, kPageBytes) ||
+        is_unsettled(*file, page))
+      continue;
     const uint64_t bit = random_.below(kPageBytes * 8);
     file->page(page)[bit / 8] ^= std::byte{1} << (bit % 8);
     world_.trace(&node_, "bit_flip", page * kPageBytes + bit / 8);

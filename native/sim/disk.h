@@ -39,14 +39,11 @@ struct VirtualFile {
     // `count` of its bytes, from `file_offset` on, into the one page that they belong to.
     void copy_to(std::optional<Page>& page, uint64_t file_offset, uint64_t count) const;
   };
-  struct Stable {
-    std::optional<Page> page;  // none: zeros
-    uint32_t writes = 0;       // unstable ones that touch the page
-  };
   std::string path;
   uint64_t size = 0, last_write = 0;  // its offset
   std::vector<std::unique_ptr<Extent>> extents;
-  std::map<uint64_t, Stable> stable;
+  std::map<uint64_t, std::optional<Page>> stable;  // a page that is missing here was absent
+  std::vector<uint32_t> unstable_counts;           // by page: the unstable writes that touch it
   std::deque<Write> unstable;
   io::LoopBackend* locked_by = nullptr;
 

@@ -4,11 +4,6 @@
 
 namespace curve::sim {
 
-void Page::fill_packed(std::byte* page, size_t from_offset) const {
-  for (size_t at = from_offset; at < kPageBytes; at += kPartBytes)
-    parts_[at / kPartBytes].fill(page + at);
-}
-
 void Page::read(size_t offset, std::span<std::byte> into) const {
   if (into.size() < kPageBytes) {
     PageBytes whole;
@@ -16,8 +11,9 @@ void Page::read(size_t offset, std::span<std::byte> into) const {
     std::copy_n(whole.begin() + offset, into.size(), into.begin());
     return;
   }
-  std::copy(plain_.begin(), plain_.end(), into.begin());
-  fill_packed(into.data(), plain_.size());
+  std::copy_n(plain_.get(), plain_bytes_, into.data());
+  for (size_t at = plain_bytes_; at < kPageBytes; at += kPartBytes)
+    parts_[at / kPartBytes].fill(&into[at]);
 }
 
 void Page::write(size_t offset, std::span<const std::byte> from) {
@@ -25,19 +21,23 @@ void Page::write(size_t offset, std::span<const std::byte> from) {
     std::copy(from.begin(), from.end(), unpack() + offset);
     return;
   }
-  size_t plain_bytes = 0;
-  for (size_t at = 0; at < kPageBytes; at += kPartBytes) {
+  for (plain_bytes_ = kPageBytes; plain_bytes_ > 0; plain_bytes_ -= kPartBytes) {
+    const size_t at = plain_bytes_ - kPartBytes;
     const Progression part = parts_[at / kPartBytes] = Progression::guess(&from[at]);
-    if (!part.matches(&from[at])) plain_bytes = at + kPartBytes;
+    if (!part.matches(&from[at])) break;
   }
-  plain_.assign(from.data(), from.data() + plain_bytes);
+  plain_ = plain_bytes_ == 0 ? nullptr : std::make_shared_for_overwrite<std::byte[]>(plain_bytes_);
+  std::copy_n(from.data(), plain_bytes_, plain_.get());
 }
 
 std::byte* Page::unpack() {
-  const size_t plain_bytes = plain_.size();
-  plain_.resize(kPageBytes);
-  fill_packed(plain_.data(), plain_bytes);
-  return plain_.data();
+  if (plain_bytes_ < kPageBytes || plain_.use_count() > 1) {
+    auto whole = std::make_shared_for_overwrite<std::byte[]>(kPageBytes);
+    read(0, {whole.get(), kPageBytes});
+    plain_ = std::move(whole);
+    plain_bytes_ = kPageBytes;
+  }
+  return plain_.get();
 }
 
 }  // namespace curve::sim

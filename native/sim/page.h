@@ -8,8 +8,8 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <span>
-#include <vector>
 
 #include "native/sim/progression.h"
 
@@ -25,13 +25,12 @@ class Page {
   // Any bytes; `offset` and size stay within kPageBytes.
   void read(size_t offset, std::span<std::byte> into) const;
   void write(size_t offset, std::span<const std::byte> from);
-  // All of it, to be read or changed in place until the next write().
+  // All of it, to be read or changed in place until the page is written or copied.
   std::byte* unpack();
 
  private:
-  void fill_packed(std::byte* page, size_t from_offset) const;
-
-  std::vector<std::byte> plain_;
+  std::shared_ptr<std::byte[]> plain_;  // copies share it until one of them changes
+  size_t plain_bytes_ = 0;
   std::array<Progression, kPageBytes / kPartBytes> parts_;
 };
 

@@ -62,5 +62,14 @@ TEST(Page, EqualsAnArray) {
   }
 }
 
+TEST(Page, ACopyKeepsItsContentWhenTheOriginalChanges) {
+  Page original;
+  original.unpack()[700] = std::byte{1};
+  Page copy = original;
+  original.unpack()[700] = std::byte{2};
+  EXPECT_EQ(copy.unpack()[700], std::byte{1});
+  EXPECT_EQ(original.unpack()[700], std::byte{2});
+}
+
 }  // namespace
 }  // namespace curve::sim

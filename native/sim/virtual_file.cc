@@ -11,6 +11,8 @@ namespace {
 
 constexpr PageBytes kZeros{};
 
+uint64_t pages_to(uint64_t end_offset) { return (end_offset + kPageBytes - 1) / kPageBytes; }
+
 // An absent page stays so where it gets only zeros.
 void write_to(std::optional<Page>& page, uint64_t within, std::span<const std::byte> part) {
   if (!page) {
@@ -35,6 +37,10 @@ void each_page(uint64_t offset, uint64_t bytes, Fn fn) {
 
 void VirtualFile::Write::copy_to(std::optional<Page>& page, uint64_t file_offset,
                                  uint64_t count) const {
+  if (page && count == kPageBytes) {
+    page = data.empty() ? Page{} : data[file_offset / kPageBytes - offset / kPageBytes];
+    return;
+  }
   PageBytes buffer{};
   const auto part = std::span(buffer).first(count);
   const uint64_t within = file_offset % kPageBytes;
@@ -103,15 +109,18 @@ void VirtualFile::put_zeros(uint64_t offset, uint64_t bytes) {
 }
 
 bool VirtualFile::touches_unstable(uint64_t offset, uint64_t bytes) const {
-  const auto at = stable.lower_bound(offset / kPageBytes);
-  return at != stable.end() && at->first <= (offset + bytes - 1) / kPageBytes;
+  const uint64_t end = std::min<uint64_t>(pages_to(offset + bytes), unstable_counts.size());
+  for (uint64_t index = offset / kPageBytes; index < end; ++index) {
+    if (unstable_counts[index] != 0) return true;
+  }
+  return false;
 }
 
 void VirtualFile::add_unstable(Write write) {
+  const uint64_t end = pages_to(write.offset + write.bytes);
+  if (unstable_counts.size() < end) unstable_counts.resize(end);
   each_page(write.offset, write.bytes, [&](uint64_t index, uint64_t, uint64_t, uint64_t) {
-    auto [at, fresh] = stable.try_emplace(index);
-    ++at->second.writes;
-    if (fresh && find(index)) at->second.page = slot(index);
+    if (unstable_counts[index]++ == 0 && find(index)) stable.emplace(index, slot(index));
   });
   unstable.push_back(std::move(write));
 }
@@ -121,15 +130,14 @@ void VirtualFile::write(uint64_t sequence, uint64_t offset, std::span<const std:
   last_write = offset;
   // A durable write on a page without unstable writes is stable at once; else it keeps its place in
   // the order.
-  if (!durable || touches_unstable(offset, from.size())) {
-    std::vector<Page> data;
-    data.reserve((offset % kPageBytes + from.size() + kPageBytes - 1) / kPageBytes);
-    each_page(offset, from.size(), [&](uint64_t, uint64_t within, uint64_t at, uint64_t count) {
-      data.emplace_back().write(within, from.subspan(at, count));
-    });
-    add_unstable({sequence, offset, from.size(), durable, std::move(data)});
-  }
+  if (durable && !touches_unstable(offset, from.size())) return put(offset, from);
+  add_unstable({sequence, offset, from.size(), durable, {}});
   put(offset, from);
+  std::vector<Page>& data = unstable.back().data;
+  data.reserve(pages_to(offset % kPageBytes + from.size()));
+  each_page(offset, from.size(), [&](uint64_t index, uint64_t, uint64_t, uint64_t) {
+    data.push_back(slot(index).value_or(Page{}));
+  });
 }
 
 void VirtualFile::discard(uint64_t sequence, uint64_t offset, uint64_t bytes) {
@@ -150,20 +158,26 @@ void VirtualFile::stabilize(uint64_t through_sequence) {
   while (!unstable.empty() && unstable.front().sequence <= through_sequence) {
     const Write& write = unstable.front();
     each_page(write.offset, write.bytes, [&](uint64_t page, uint64_t, uint64_t at, uint64_t count) {
-      const auto found = stable.find(page);
-      assert(found != stable.end());
-      if (--found->second.writes == 0) {
-        stable.erase(found);  // the visible content is the stable one
-      } else {
-        write.copy_to(found->second.page, write.offset + at, count);
-      }
+      assert(unstable_counts[page] != 0);
+      if (--unstable_counts[page] != 0 && (!write.data.empty() || stable.contains(page)))
+        write.copy_to(stable[page], write.offset + at, count);
     });
+    // Where no unstable write is left, the visible content is the stable one.
+    const auto end = stable.lower_bound(pages_to(write.offset + write.bytes));
+    for (auto at = stable.lower_bound(write.offset / kPageBytes); at != end;)
+      at = unstable_counts[at->first] == 0 ? stable.erase(at) : std::next(at);
     unstable.pop_front();
   }
 }
 
 void VirtualFile::lose_power(Random& random) {
-  for (auto& [index, saved] : stable) slot(index) = std::move(saved.page);
+  for (const Write& write : unstable) {
+    each_page(write.offset, write.bytes, [&](uint64_t index, uint64_t, uint64_t, uint64_t) {
+      unstable_counts[index] = 0;
+      drop_page(index);
+    });
+  }
+  for (auto& [index, saved] : stable) slot(index) = std::move(saved);
   stable.clear();
   // Devices differ in how much they had written back; sometimes all or nothing.
   const uint64_t mood = random.below(10);

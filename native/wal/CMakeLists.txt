@@ -1,11 +1,15 @@
 # The write-ahead log of one store; docs/formats/wal.md.
 
-curve_library(wal UNITY
+curve_library(wal
   SOURCES wal.cc space.cc reads.cc recovery.cc log_reader.cc format.cc group_log.cc
   DEPS base io)
 
-curve_test(wal_test SOURCES wal_test.cc recovery_test.cc crash_matrix_test.cc wal_fuzz_test.cc group_log_test.cc DEPS wal base io_sim)
-curve_test(wal_io_test SOURCES wal_io_test.cc DEPS wal base io_uring)
+curve_test(wal_test
+  SOURCES crash_matrix_test.cc group_log_test.cc recovery_test.cc wal_fuzz_test.cc wal_test.cc
+  DEPS wal io_sim)
+curve_test(wal_uring_test
+  SOURCES wal_io_test.cc
+  DEPS wal io_uring)
 if(CURVE_TESTS)
   curve_executable(wal_bench SOURCES bench/wal_bench.cc DEPS wal base io_uring)
 endif()

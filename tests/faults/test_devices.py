@@ -274,7 +274,7 @@ def test_killed_while_devices_are_formatted(tmp_path: Path, device: MakeDevice) 
     config = config_of(tmp_path, wal_device=str(wal), data_device=str(data))
     log = tmp_path / "log"
     native: Any = importlib.import_module("curve_py._native.store")
-    # Where a kill hits is chance; store_format_test cuts at every step.
+    # Where a kill hits is chance; format_test.cc cuts at every step.
     for delay_ms in (0, 0, 1, 2, 5, 10, 20, 50):
         format_and_kill(config, log, tmp_path / "wal.img", delay_ms)
         if native.StoreServer.exists(str(data)):

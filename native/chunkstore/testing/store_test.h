@@ -19,6 +19,8 @@
 
 namespace curve::chunkstore {
 
+inline constexpr ChunkKey kChunk{7, 3};
+
 using Content = std::vector<int>;  // one number per sector; -1: not uniform
 
 struct AlignedBlock {

@@ -3,10 +3,10 @@
 
 #include <gtest/gtest.h>
 
+#include "native/copyset/testing/simulated_spine.h"
+
 namespace curve::copyset {
 namespace {
-
-constexpr uint64_t kMiB = 1 << 20, kMillisecond = 1'000'000;
 
 struct Budget : testing::Test {
   // Runs a backfill that takes what it gets, beside a client whose latency in microseconds depends

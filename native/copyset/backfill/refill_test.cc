@@ -122,7 +122,7 @@ TEST_F(RefillWithoutSpace, GivesItsTurnToOthersAndGoesOnWhenThereIsSome) {
   checkpoint_all();
   stop_server(0);
   for (uint32_t copyset = 0; copyset < kCopysets; ++copyset) write(copyset, 64 << 10, 64 << 10);
-  std::vector<std::byte> data = pattern(1 << 20, 9);
+  std::vector<std::byte> data = filler(1 << 20);
   for (const uint64_t chunk : large_chunks())
     for (uint64_t at = 0; at < kChunkBytes; at += data.size())
       ASSERT_EQ(io(client::IoType::kWrite, chunk * kChunkBytes + at, data), Code::kOk);

@@ -1,16 +1,16 @@
-// Replicas that come and go on four real stores: join, learner, filled, voter, the old one removed,
+// Replicas that come and go on four stores: join, learner, filled, voter, the old one removed,
 // its space back, the same store joins again; orders repeated and out of place.
 #include <optional>
 
-#include "native/copyset/testing/spine.h"
+#include "native/copyset/testing/simulated_spine.h"
 
 namespace curve::copyset {
 namespace {
 
-struct Membership : Spine {
+struct Membership : SimulatedSpine {
   void SetUp() override {
     count = 4;
-    Spine::SetUp();
+    SimulatedSpine::SetUp();
     form();
     fence(5, 1);
     open_client(5, 1);
@@ -23,7 +23,7 @@ struct Membership : Spine {
     for (int i = 0; i < kServersMax; ++i) {
       if (!servers[i]) continue;
       replica::ReplicaGroup* group = servers[i]->replica().find(copyset);
-      if (group && group->is_leader() && group->raft().lease_valid(loop->now_ns())) return i;
+      if (group && group->is_leader() && group->raft().lease_valid(loop_of(i).now_ns())) return i;
     }
     return -1;
   }
@@ -250,7 +250,7 @@ TEST_F(ShortLogs, WritersToTheSameBlocksAreNotSlowed) {
   const CopysetId copyset = id(base::copyset_index(5, 0, kCopysets));
   const uint64_t bytes = fill_beyond_the_logs();
   auto sector = pattern(kSectorBytes, 4);
-  servers[3]->set_limits({(16u << 20) / kSlower, 0});
+  servers[3]->set_limits({16u << 20, 0});
   EXPECT_EQ(join(3, {copyset}).size(), 1u);
   change(copyset, MemberChange::kAddLearner, store(3));
   // All changes in the first pass, so that the second one is as long and sets a pace.
@@ -259,7 +259,7 @@ TEST_F(ShortLogs, WritersToTheSameBlocksAreNotSlowed) {
   for (uint64_t offset = 0; counters(3).sync_bytes <= bytes;
        offset = (offset + kBlockBytes) % bytes)
     ASSERT_EQ(io(client::IoType::kWrite, offset, block), Code::kOk);
-  servers[3]->set_limits({(256u << 10) / kSlower, 0});
+  servers[3]->set_limits({256u << 10, 0});
   const uint64_t filled = counters(3).syncs_finished;
   for (int i = 0; i < 3000; ++i)
     ASSERT_EQ(io(client::IoType::kWrite, i % 4 * kBlockBytes, sector), Code::kOk);

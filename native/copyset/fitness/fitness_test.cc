@@ -99,7 +99,7 @@ struct Limping : SimulatedSpine {
   int first = 0;
   uint32_t node = 0;
   uint64_t next_sector = 0;
-  std::vector<std::byte> data = pattern(4096, 1);
+  std::vector<std::byte> data = filler(4096);
   std::array<Io, 64> requests;
   std::array<uint64_t, 64> since{};
 };

@@ -23,7 +23,7 @@ struct Neighbours : SimulatedSpine, testing::WithParamInterface<bool> {
     void start(size_t depth, size_t bytes) {
       for (size_t i = 0; i < depth; ++i) {
         Write& write = writes.emplace_back();
-        prepare(write, client::IoType::kWrite, i * bytes, pattern(bytes, 1));
+        prepare(write, client::IoType::kWrite, i * bytes, filler(bytes));
         write.load = this;
         write.done = [](client::IoRequest* request) {
           auto* ended = static_cast<Write*>(request);

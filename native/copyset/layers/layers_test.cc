@@ -7,7 +7,7 @@ namespace curve::copyset {
 namespace {
 
 constexpr VolumeId kFirst = 6, kSecondSnapshot = 7, kClone = 8, kOther = 9;
-constexpr uint64_t kMiB = 1u << 20, kBlocksPerMiB = kMiB / kBlockBytes;
+constexpr uint64_t kBlocksPerMiB = kMiB / kBlockBytes;
 
 struct Snapshots : LayeredSpine {
   std::vector<bool> changed_since(VolumeId base) {

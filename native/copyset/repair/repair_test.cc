@@ -1,13 +1,10 @@
-// Damage that real stores find (R11): bits are flipped in their files while they run, and whoever
+// Damage that stores find (R11): bits are flipped in their files while they run, and whoever
 // reads gets what was written.
-#include <fcntl.h>
-#include <unistd.h>
-
 #include <optional>
 
 #include "native/copyset/backfill/messages.h"
 #include "native/copyset/repair/messages.h"
-#include "native/copyset/testing/spine.h"
+#include "native/copyset/testing/simulated_spine.h"
 #include "native/wire/codec.h"
 #include "native/wire/connection.h"
 
@@ -16,16 +13,20 @@ namespace {
 
 constexpr uint64_t kInLog = kSectorBytes;  // what is written there is not of whole blocks
 
-struct RepairTest : Spine {
-  // Where `content` (whole sectors) stands in a file of a store; -1: nowhere.
-  int64_t find(int i, const std::string& file, std::span<const std::byte> content) {
-    const std::vector<int64_t> found = places(i, file, content);
-    return found.empty() ? -1 : found.front();
+struct RepairTest : SimulatedSpine {
+  // The first copy of a sector in a file of a store, or null.
+  std::byte* find(int i, const std::string& file, std::span<const std::byte> sector) {
+    sim::VirtualFile* found = disk_of(i).find(directory / std::to_string(i) / file);
+    for (uint64_t page = 0; page < found->page_count(); ++page) {
+      std::byte* content = found->page(page);
+      if (content && std::memcmp(content, sector.data(), kSectorBytes) == 0) return content;
+    }
+    return nullptr;
   }
   void damage(int i, const std::string& file, std::span<const std::byte> sector) {
-    const int64_t at = find(i, file, sector);
-    ASSERT_GE(at, 0);
-    flip(i, file, at + 77);
+    std::byte* content = find(i, file, sector);
+    ASSERT_TRUE(content);
+    content[77] ^= std::byte{4};
   }
   CopysetId copyset_of(VolumeId volume, uint32_t chunk) {
     return base::copyset_id(kPool, base::copyset_index(volume, chunk, kCopysets));
@@ -62,7 +63,7 @@ TEST_F(RepairTest, ADamagedBlockIsAnsweredFromAPeerAndRepaired) {
   run_until([] {}, [&] { return counters(leader).repaired_sectors == 4; });
   EXPECT_EQ(counters(leader).damaged_sectors, 4u);
   EXPECT_EQ(leader_of(copyset_of(5, 0)), leader) << "leadership stays";
-  for (size_t number : {0, 17, 18, 255}) EXPECT_GE(find(leader, "data", sector(data, number)), 0);
+  for (size_t number : {0, 17, 18, 255}) EXPECT_TRUE(find(leader, "data", sector(data, number)));
   const uint64_t bad = counters(leader).corrupt_reads;
   expect_read(0, data);
   EXPECT_EQ(counters(leader).corrupt_reads, bad);
@@ -77,7 +78,7 @@ TEST_F(RepairTest, ADamagedPayloadInTheLogIsRepairedWhereItIsRead) {
   for (size_t number : {3, 40}) damage(leader, "wal", sector(data, number));
   expect_read(kInLog, data);
   run_until([] {}, [&] { return counters(leader).repaired_sectors == 2; });
-  EXPECT_GE(find(leader, "wal", sector(data, 40)), 0);
+  EXPECT_TRUE(find(leader, "wal", sector(data, 40)));
 }
 
 TEST_F(RepairTest, TheBackgroundStepMovesNoDamage) {
@@ -90,7 +91,7 @@ TEST_F(RepairTest, TheBackgroundStepMovesNoDamage) {
   checkpoint_all();
   for (int i = 0; i < 3; ++i) {
     EXPECT_EQ(counters(i).damaged_sectors, 1u);
-    EXPECT_GE(find(i, "data", sector(data, static_cast<size_t>(5 + i))), 0);
+    EXPECT_TRUE(find(i, "data", sector(data, static_cast<size_t>(5 + i))));
   }
   expect_read(kInLog, data);
 }
@@ -308,7 +309,7 @@ TEST_F(ScrubTest, WhoIsAwayIsMissingAtOnce) {
   stop_server(2);
   const uint64_t begun = loop->now_ns();
   const CheckReport report = check_volume();
-  EXPECT_LT(loop->now_ns() - begun, kSlower * 20'000'000'000);
+  EXPECT_LT(loop->now_ns() - begun, 20 * kSecond);
   EXPECT_EQ(report.chunks, 2u);
   EXPECT_EQ(report.differences.size(), 2u);
   for (const auto& each : report.differences) EXPECT_TRUE(each.missing);
@@ -388,7 +389,7 @@ TEST_F(ScrubTest, WhatNobodyReadsIsFoundAndRepairedOnEveryStore) {
     EXPECT_EQ(status.blocks_done, 64u);
     EXPECT_FALSE(status.running);
     for (size_t k = 0; k < 5; ++k)
-      EXPECT_GE(find(i, "data", sector(data, 37 * k + static_cast<size_t>(i))), 0);
+      EXPECT_TRUE(find(i, "data", sector(data, 37 * k + static_cast<size_t>(i))));
   }
   expect_read(0, data);
   const CheckReport report = check_volume();
@@ -459,7 +460,7 @@ TEST_F(ScrubTest, AStoreWithDamagedPagesIsFilledFromItsPeers) {
   const CopysetId copyset = copyset_of(5, 0);
   const int odd = (leader_of(copyset) + 1) % 3;
   stop_server(odd);
-  damage_pages(odd);
+  ASSERT_GT(lose_pages(odd), 0);
   open_server(odd);
   EXPECT_GT(servers[odd]->status(false).pages_lost, 0u);
   introduce(odd);

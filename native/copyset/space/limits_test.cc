@@ -178,13 +178,16 @@ struct Discards : SimulatedSpine {
     std::vector<std::unique_ptr<Io>> writes;
     for (const uint64_t offset : offsets)
       submit(*writes.emplace_back(std::make_unique<Io>()), client::IoType::kWrite, offset,
-             pattern(bytes, 1));
+             filler(bytes));
     wait_for(writes);
   }
   void wait_for(const std::vector<std::unique_ptr<Io>>& all) {
-    run_until(
-        [] {},
-        [&] { return std::all_of(all.begin(), all.end(), [](auto& io) { return io->ended; }); });
+    auto pending = all.begin();
+    run_until([] {},
+              [&] {
+                while (pending != all.end() && (*pending)->ended) ++pending;
+                return pending == all.end();
+              });
     for (const auto& io : all) EXPECT_EQ(io->code, Code::kOk);
   }
   void watch() {
@@ -268,7 +271,7 @@ TEST_F(SmallLogs, PartsOfBlocksTakeNoMoreMemoryThanWrites) {
 
 // A client that asks and does not read the answers.
 // Asks for much, and reads no answer before it is told to.
-struct Asker {
+struct RawReader {
   wire::Connection* connection = nullptr;
   bool open = false, closed = false;
   int answers = 0;
@@ -277,13 +280,13 @@ struct Asker {
     wire::ConnectionHandler out;
     out.owner = this;
     out.opened = [](void* owner, wire::Connection*) {
-      return static_cast<Asker*>(owner)->open = true;
+      return static_cast<RawReader*>(owner)->open = true;
     };
     out.frame = [](void* owner, wire::Connection*, wire::Frame&) {
-      ++static_cast<Asker*>(owner)->answers;
+      ++static_cast<RawReader*>(owner)->answers;
     };
     out.closed = [](void* owner, wire::Connection*, Code, int) {
-      static_cast<Asker*>(owner)->closed = true;
+      static_cast<RawReader*>(owner)->closed = true;
     };
     return out;
   }
@@ -310,8 +313,8 @@ TEST_F(Limits, AnswersThatNobodyReadsAreBounded) {
     SCOPED_TRACE(askers);
     constexpr int kReads = 100;
     const uint64_t before = counters(0).reads;
-    std::deque<Asker> all(static_cast<size_t>(askers));
-    for (Asker& asker : all) {
+    std::deque<RawReader> all(static_cast<size_t>(askers));
+    for (RawReader& asker : all) {
       wire::Identity self;
       self.id.bytes.fill(static_cast<uint8_t>(77 + (&asker - &all.front())));
       self.secret = secret;
@@ -324,18 +327,18 @@ TEST_F(Limits, AnswersThatNobodyReadsAreBounded) {
     }
     run_until(
         [&] {
-          for (Asker& asker : all) asker.ask(kReads);
+          for (RawReader& asker : all) asker.ask(kReads);
         },
         [] { return true; });
     wait(kSecond);
     EXPECT_LT(counters(0).reads - before, most);
-    for (Asker& asker : all)
+    for (RawReader& asker : all)
       run_until([&] { asker.connection->resume(); }, [&] { return asker.answers == kReads; });
     const uint64_t idle = counters(0).reads;
     run_until([&] { all.front().ask(kReads); }, [] { return true; });
     wait(kSecond);
     EXPECT_GT(counters(0).reads - idle, 8u);  // the others have read theirs: no share, all of it
-    for (Asker& asker : all) {
+    for (RawReader& asker : all) {
       run_until([&] { asker.connection->resume(); }, [] { return true; });
       run_until([&] { asker.connection->close(); }, [&] { return asker.closed; });
     }

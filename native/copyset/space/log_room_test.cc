@@ -77,7 +77,7 @@ struct LogRoom : SimulatedSpine {
   }
 
   static constexpr uint64_t kBlocks = 6000, kWriters = 64;
-  std::vector<std::byte> data = pattern(4096, 1);
+  std::vector<std::byte> data = filler(4096);
   iovec part{data.data(), data.size()};
   std::vector<std::unique_ptr<Writer>> writers;
   sim::Random random{1};
@@ -312,7 +312,7 @@ struct Unapplied : LogRoom {
 
 TEST_F(Unapplied, WhatIsNotAppliedFindsRoomAtTheHead) {
   start();
-  auto all = pattern(4u << 20, 3), most = pattern(60u << 10, 4);
+  auto all = filler(4u << 20), most = filler(60u << 10);
   for (int i = 0; i < 8; ++i)
     ASSERT_EQ(io(client::IoType::kWrite, shared[i] * kChunkBytes, all), Code::kOk);
   for (int i : {1, 2}) slow_disk(i, 3600 * kSecond, 20000);
@@ -339,7 +339,7 @@ struct LostMajority : Unapplied {
 
 TEST_F(LostMajority, StopsNobodyElse) {
   start();
-  auto large = pattern(1u << 20, 3);
+  auto large = filler(1u << 20);
   const auto of_all = [&](size_t i) { return shared[i * shared.size() / 60]; };  // copysets
   for (int i = 0; i < 60; ++i)
     ASSERT_EQ(io(client::IoType::kWrite, of_all(i) * kChunkBytes, large), Code::kOk);

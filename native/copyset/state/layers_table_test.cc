@@ -6,11 +6,11 @@
 namespace curve::copyset {
 namespace {
 
-constexpr VolumeId kVolume = 5, kSnapshot = 6;
+constexpr VolumeId kHead = 5, kSnapshot = 6;
 
 struct LayersTable : testing::Test {
   void cut(VolumeId snapshot, uint64_t serial) {
-    const NameCommand command{.volume = kVolume, .snapshot = snapshot, .serial = serial};
+    const NameCommand command{.volume = kHead, .snapshot = snapshot, .serial = serial};
     ASSERT_EQ(layers.cut({&command, 1}, fences), Code::kOk);
   }
   std::vector<std::byte> encoded() const {
@@ -25,15 +25,15 @@ struct LayersTable : testing::Test {
 };
 
 TEST_F(LayersTable, AdmitsOnlyChangesOfTheHead) {
-  const RangeCommand to_root{.volume = kVolume};
-  const RangeCommand to_head{.volume = kVolume, .layer = 1 | kNewLayerBit};
-  const RangeCommand to_both{.volume = kVolume, .layer = kVolume, .upper = to_head.layer};
+  const RangeCommand to_root{.volume = kHead};
+  const RangeCommand to_head{.volume = kHead, .layer = 1 | kNewLayerBit};
+  const RangeCommand to_both{.volume = kHead, .layer = kHead, .upper = to_head.layer};
   EXPECT_EQ(layers.admits(to_root), Code::kOk);
   cut(kSnapshot, 1);
   EXPECT_EQ(layers.admits(to_root), Code::kBusy);
   EXPECT_EQ(layers.admits(to_head), Code::kOk);
   EXPECT_EQ(layers.admits(to_both), Code::kBusy);
-  EXPECT_EQ(layers.admits({.volume = kSnapshot, .layer = kVolume}), Code::kReadOnly);
+  EXPECT_EQ(layers.admits({.volume = kSnapshot, .layer = kHead}), Code::kReadOnly);
   layers.remove_name(kSnapshot);
   EXPECT_EQ(layers.admits(to_both), Code::kOk);
 }

@@ -16,6 +16,9 @@ namespace curve::copyset {
 using sim::kMillisecond;
 using sim::kSecond;
 
+// Content for a load whose test compares no data. A simulated disk keeps it in little memory.
+inline std::vector<std::byte> filler(size_t bytes) { return std::vector(bytes, std::byte{0x5a}); }
+
 struct SimulatedSpine : Spine {
   bool has_real_disks() const override { return false; }
   Result<std::unique_ptr<io::Loop>> make_loop() override {

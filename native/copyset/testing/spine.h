@@ -6,6 +6,7 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstring>
 #include <filesystem>
 #include <functional>
@@ -25,6 +26,7 @@
 namespace curve::copyset {
 
 inline constexpr uint32_t kPool = 1, kCopysets = 8;
+inline constexpr uint64_t kMiB = 1u << 20;
 inline constexpr int kServersMax = 4;
 // Sanitizers on a machine that has other things to do: everything takes longer.
 #ifdef CURVE_SANITIZED
@@ -36,8 +38,10 @@ inline constexpr uint64_t kGiveUpNs = kSlower * 30'000'000'000;
 
 inline std::vector<std::byte> pattern(size_t bytes, uint32_t seed) {
   std::vector<std::byte> out(bytes);
-  for (size_t i = 0; i < bytes; ++i)
-    out[i] = static_cast<std::byte>(mix64(seed * 1000003ull + i / 8) >> (i % 8 * 8));
+  for (size_t at = 0; at < bytes; at += 8) {
+    const uint64_t word = mix64(seed * 1000003ull + at / 8);
+    std::memcpy(&out[at], &word, std::min(sizeof word, bytes - at));
+  }
   return out;
 }
 

@@ -1,5 +1,5 @@
 // The order of writes across lost connections and changes of path (R12, R13), and the limits. These
-// need a device that holds its requests, and virtual time. tests/cluster/test_nvme.py has the rest.
+// need a device that holds its requests, and virtual time. tests/basic/test_nvme.py has the rest.
 #include "native/export/nvme/target.h"
 
 #include "native/export/nvme/pages.h"
