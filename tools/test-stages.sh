@@ -56,11 +56,11 @@ stage_lint() {
   [ ! -e "$results/lint-failed" ]
 }
 
-# run_ctest DIRECTORY NAME [CTEST OPTION...]
+# run_ctest DIRECTORY NAME [CTEST OPTION...]: many of the tests wait for a disk or a timer.
 run_ctest() {
   local directory=$1 name=$2 status=0
   shift 2
-  ctest --test-dir "$directory" "$@" --no-tests=ignore --output-on-failure -j "$CURVE_JOBS" \
+  ctest --test-dir "$directory" "$@" --no-tests=ignore --output-on-failure -j $((2 * CURVE_JOBS)) \
     --output-junit "$results/$name.xml" >"$results/$name.log" 2>&1 || status=$?
   # What is left: the failures with their output, and the sum.
   grep -vE '^ *[0-9]+/[0-9]+ Test.* Passed |^ +Start +[0-9]|^(Internal|Test project|Total Test|$)' \

@@ -11,6 +11,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from harness.programs import forking
 from harness.wait import eventually
 
 from curve_py.bench.sparse_store import VOLUME, sparse_store
@@ -35,7 +36,8 @@ def store(repository):
     """The volume is a TiB of zeros, and so is its snapshot `base`, which was backed up while it
     was still thin.
     """
-    with sparse_store(Output(True), TIB) as made:
+    # A forked chunkserver would also hold the modules of all other programs in its memory.
+    with forking.disabled(), sparse_store(Output(True), TIB) as made:
         made.cluster.snapshots().create(f"{VOLUME}@base")
         curve(made, "backup", "create", f"{VOLUME}@base", "--to", repository)
         made.inflate()

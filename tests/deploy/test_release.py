@@ -93,13 +93,13 @@ def test_a_failed_build_has_no_checksums(run):
 
 
 def test_the_next_version_reaches_every_copy_but_not_the_history(run):
-    run(f"echo Since {VERSION} >docs/history.md && {RECORD}")
+    run(f"echo Since {VERSION} >docs/history.txt && {RECORD}")
     run("tools/release begin v10.0.0 && tools/release check")
     chart = yaml.safe_load(run("cat deploy/helm/curve/Chart.yaml"))
     assert chart["version"] == chart["appVersion"] == "10.0.0"
     assert "curve:10.0.0 " in run("cat deploy/image/Dockerfile")
     assert run("cat CHANGELOG.md").startswith(f"## 10.0.0 (unreleased)\n\n## {VERSION} (")
-    assert run("cat docs/history.md") == f"Since {VERSION}"
+    assert run("cat docs/history.txt") == f"Since {VERSION}"
 
 
 def test_a_wrong_command_changes_nothing(run):

@@ -35,6 +35,7 @@ from harness.cluster import RunningCluster
 from harness.networks import Networks
 from harness.nodes.csi import MIB, CsiNode, end_processes_of
 from harness.paths import ROOT
+from harness.programs.forking import children_of
 from harness.wait import eventually
 
 SERVERS = "servers"
@@ -108,9 +109,7 @@ class ShareNode(CsiNode):
         """That process and its descendants, parents first."""
         found = [self._processes[name].pid] if self.runs(name) else []
         for pid in found:
-            for children in Path(f"/proc/{pid}/task").glob("*/children"):
-                with contextlib.suppress(OSError):
-                    found += map(int, children.read_text().split())
+            found += children_of(pid)
         return found
 
     def home(self, share: share_pb2.Share) -> Path:

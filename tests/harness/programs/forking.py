@@ -104,13 +104,20 @@ def disabled():
 
 
 def children_of(pid):
-    """The children of a process's main thread, without its fork server."""
+    """The children of a process, without its fork server."""
     found = []
-    for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            if _SERVER.encode() not in Path(f"/proc/{child}/cmdline").read_bytes():
+    for children in Path(f"/proc/{pid}/task").glob("*/children"):
+        for child in _read(children).split():
+            if _SERVER not in _read(Path("/proc", child, "cmdline"), gone=_SERVER):
                 found.append(int(child))
     return found
+
+
+def _read(path, gone=""):
+    try:
+        return path.read_text(errors="replace")
+    except (FileNotFoundError, ProcessLookupError):
+        return gone
 
 
 class _Client:
