@@ -41,6 +41,7 @@ class Model:
     sizes: dict[int, int] = field(default_factory=dict)
     conditions: dict[bytes, StoreState] = field(default_factory=dict)
     lazy: set[bytes] = field(default_factory=set)  # alive, and never filled
+    lagging: set[bytes] = field(default_factory=set)  # up, but their replicas do not serve
     limits: Limits = LIMITS
     passes: int = 0
     now_ms: int = 0
@@ -105,7 +106,7 @@ class Model:
 
     def healthy(self, copyset_id: int) -> frozenset[bytes]:
         replicas = self.state.copysets[copyset_id].replicas
-        return frozenset(r for r in replicas if self.conditions[r] is StoreState.UP)
+        return frozenset(r for r in replicas if self.conditions[r] is StoreState.UP) - self.lagging
 
     def leader(self, copyset_id: int) -> bytes | None:
         healthy = self.healthy(copyset_id)

@@ -77,6 +77,7 @@ async def test_the_trash_is_paged_and_expires(cluster):
 async def test_bad_input_is_refused(cluster):
     for method, fields in [
         ("CreatePool", {"settings": {"disk_class": "Fast disks"}}),
+        ("CreatePool", {"replica_count": 100}),
         ("UpdatePool", {"settings": {"quota_bytes": 2**63}}),
         ("UpdatePool", {"settings": {"trash_seconds": 2**63}}),
         ("UpdatePool", {"settings": {"overcommit_percent": 2**31}}),

@@ -14,7 +14,7 @@ from harness.models.duties import STORES, Leader
 from harness.virtual.clock import advance_to
 from harness.wait import eventually_async
 
-from curve_py.errors import BusyError
+from curve_py.errors import BusyError, NotLeaderError
 from curve_py.proto import common_pb2 as pb
 from metaserver.domain.ports import Genesis
 from metaserver.features.attachments.records import AttachMode
@@ -59,6 +59,18 @@ def test_it_is_cut_off_if_others_are_well_by_what_few_say() -> None:
     assert hear(STORES[0], True)
     assert not hear(STORES[0], False)  # they are lost, and another metaserver would hear no more
     assert not hear(STORES[1], True)
+
+
+@pytest.mark.parametrize("damaged", [False, True])
+def test_only_an_intact_follower_vouches_for_its_silent_leader(damaged: bool) -> None:
+    health, report = Health(), pb.StoreReport()
+    for number, store in enumerate(STORES[1:]):
+        report.replicas.add(
+            copyset_id=number, role=pb.REPLICA_ROLE_FOLLOWER, leader_store_id=store, damaged=damaged
+        )
+    advance_to(16.0)
+    health.record(STORES[0], 1, 0, report, 1, "h")
+    assert health.heard().is_cut_off(frozenset(STORES)) is not damaged
 
 
 async def test_who_has_a_newer_table_than_the_state_is_overtaken(leader: Leader) -> None:
@@ -140,6 +152,39 @@ async def test_fences_that_are_refused_do_not_hold_up_others(leader: Leader) -> 
     leader.chunkservers.refused.discard(volumes[60])
     await eventually_async(lambda: leader.is_fenced(volumes[60]))
     assert not leader.is_fenced(volumes[0])
+
+
+async def test_a_fence_waits_until_its_pool_is_formed(leader: Leader) -> None:
+    answers = leader.chunkservers.slow[STORES[2]] = asyncio.Event()
+    await leader.pool("p")
+    volume = await leader.volume("a", "p")
+    await leader.attach(volume)
+    await asyncio.sleep(3)
+    assert not leader.is_fenced(volume)
+    answers.set()
+    await eventually_async(lambda: leader.is_fenced(volume))
+
+
+async def test_an_ill_copyset_does_not_keep_a_newer_fence_from_others(leader: Leader) -> None:
+    await leader.pool("p", copysets=2)
+    ill, well = leader.replicator.state.copysets
+    leader.chunkservers.ill.add(ill)
+    volume = await leader.volume("a", "p")
+    applied = leader.chunkservers.deletions  # fences are noted there, too
+    await leader.attach(volume)
+    await eventually_async(lambda: applied == [(volume, well)])
+    await leader.attach(volume)
+    await eventually_async(lambda: applied == [(volume, well)] * 2, seconds=60)
+    assert leader.replicator.state.volumes[volume].fenced_seq == 0
+    leader.chunkservers.ill.clear()
+    await eventually_async(lambda: leader.is_fenced(volume))
+
+
+async def test_a_leader_that_was_deposed_unawares_serves_no_read(leader: Leader) -> None:
+    leader.group.leader = None
+    assert leader.replicator.is_serving
+    with pytest.raises(NotLeaderError, match="changed meanwhile"):
+        await leader.replicator.read_barrier()
 
 
 async def test_attaches_of_a_volume_do_not_keep_each_other_waiting(leader: Leader) -> None:

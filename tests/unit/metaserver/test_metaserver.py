@@ -27,6 +27,7 @@ from curve_py.errors import (
     UnavailableError,
 )
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.health_pb2 import GetHealthRequest
 from curve_py.types import volume_uuid
 from metaserver.domain import machine
 from metaserver.domain.cluster import InitCluster
@@ -55,6 +56,7 @@ async def test_followers_say_who_leads(cluster: Cluster) -> None:
     follower = cluster.addresses[2]
     for method, request in (
         ("ListVolumes", pb.ListVolumesRequest()),
+        ("GetHealth", GetHealthRequest()),
         ("RemoveChunkserver", pb.RemoveChunkserverRequest(store_id=b"s" * 16, lost=True)),
     ):
         with pytest.raises(NotLeaderError) as refused:

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from harness.models.metaserver_cluster import CLUSTER, Cluster
+from harness.models.scheduler import Model
 from harness.virtual.clock import advance
 from harness.wait import eventually_async
 
@@ -22,6 +23,8 @@ from curve_py.errors import (
 from curve_py.proto import meta_pb2 as pb
 from metaserver.adapters.chunkserver_gateway import GrpcChunkserverGateway
 from metaserver.domain.ports import UnreachableError
+from metaserver.features.chunkservers.commands.lives import NoteMarks, RemoveChunkserver
+from metaserver.features.chunkservers.records import StoreMark
 
 
 async def test_a_store_of_another_cluster_is_not_registered(
@@ -42,6 +45,24 @@ async def test_a_store_of_another_cluster_is_not_registered(
     request.data_address = "localhost:1"
     with pytest.raises(InvalidError, match="IP number"):
         await cluster.call("RegisterChunkserver", request)
+
+
+def test_only_a_changed_registration_changes_the_topology() -> None:
+    model = Model()
+    model.add(number=1)
+    version = model.state.counters.topology_version
+    model.add(number=1)
+    assert model.state.counters.topology_version == version
+    model.add(number=1, zone="other")
+    assert model.state.counters.topology_version > version
+
+
+def test_marks_of_removed_and_unknown_stores_are_dropped() -> None:
+    model = Model()
+    removed, kept = model.add(), model.add()
+    model.run(RemoveChunkserver(b"r" * 16, removed, lost=True))
+    model.run(NoteMarks(tuple(StoreMark(store, b"mark") for store in (removed, b"?" * 16, kept))))
+    assert list(model.state.marks) == [kept]
 
 
 async def test_a_drain_is_refused_when_too_few_are_left(cluster: Cluster) -> None:

@@ -1,9 +1,11 @@
 """What the leader makes of a chunkserver's report that its disk is faulty."""
 
+from harness.models.scheduler import Model
 from harness.virtual.clock import advance_to
 
 from curve_py.proto.common_pb2 import DiskFault, StoreReport
 from metaserver.domain.health_view import StoreState
+from metaserver.features.chunkservers.convert import chunkserver_message
 from metaserver.service.health import Health
 
 STORE = b"s" * 16
@@ -38,3 +40,12 @@ def test_the_disk_of_a_copy_says_nothing_about_the_original():
     health = heard_store()
     health.note_disk_fault(STORE, 8, "host", DiskFault(given_up=True))
     assert health.state_of(STORE) is StoreState.UP
+
+
+def test_a_slow_disk_is_listed_with_its_chunkserver():
+    model, health = Model(), Health()
+    store = model.add()
+    report = StoreReport(unfitness={"cause": "disk", "read_us": 90_000})
+    health.record(store, 1, 0, report, 7, "host")
+    listed = chunkserver_message(health, model.state.chunkservers[store], 0)
+    assert listed.unfitness == report.unfitness

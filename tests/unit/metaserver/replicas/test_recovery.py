@@ -21,7 +21,7 @@ from metaserver.features.pools.commands import ConfirmFormed, CreatePool, Update
 from metaserver.features.pools.records import Copyset, FailureDomain, PoolSettings
 from metaserver.features.replicas import duties as recovery
 from metaserver.features.replicas.assess import Leftover, assess, find_leftovers
-from metaserver.features.replicas.commands import CancelMove, StartMove
+from metaserver.features.replicas.commands import CancelMove, PreferLeader, StartMove
 from metaserver.features.replicas.journal import Journal
 from metaserver.features.replicas.records import Move, MoveReason
 from metaserver.features.replicas.scheduler.decisions import Plan
@@ -67,6 +67,19 @@ async def test_a_failed_store_is_replaced_at_once(make: Any) -> None:
     await setup.run_until(lambda: setup.held(failed) == 0)
     why = {move.why for move in setup.state.finished_moves.values()}
     assert why == {"chunkserver 10.0.0.1:1 has failed (The disk returned EIO)"}
+
+
+async def test_a_preference_is_repeated_until_the_copyset_has_a_leader(make: Any) -> None:
+    setup = await make(count=3, copysets=1)
+    await setup.run_until(setup.settled)
+    ((copyset, group),) = setup.world.groups.items()
+    wanted = max(group.voters - {group.preferred})
+    setup.world.apart.update(group.voters)
+    await setup.leader.submit(PreferLeader(copyset, wanted))
+    await asyncio.sleep(3)
+    assert not setup.state.copysets[copyset].preference_told
+    setup.world.apart.clear()
+    await setup.run_until(lambda: setup.settled() and group.preferred == wanted)
 
 
 def test_after_a_long_pass_the_next_one_is_not_far() -> None:

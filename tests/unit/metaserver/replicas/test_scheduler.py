@@ -347,6 +347,16 @@ def test_a_shared_place_is_said_and_mended_when_it_can_be() -> None:
     assert all(board.spread_of(c.replicas)[1] == 3 for c in model.state.copysets.values())
 
 
+def test_a_copyset_is_spread_wider_only_while_it_is_whole() -> None:
+    model = cluster(3, copysets=1)
+    elsewhere = model.add(zone="other")
+    model.lagging.add(bytes([1]) * 16)
+    assert not starts(model.plan())
+    model.lagging.clear()
+    (move,) = starts(model.plan())
+    assert (move.target, move.reason) == (elsewhere, MoveReason.DOMAIN)
+
+
 def test_a_single_replica_is_moved_too() -> None:
     model = cluster(2, copysets=8, replicas=1)
     model.add()

@@ -338,6 +338,14 @@ def test_a_schedule_beyond_the_limits_is_refused(world, wanted):
 # --- Image copies -------------------------------------------------------------------------------
 
 
+def test_a_reader_keeps_a_snapshot_from_deletion_but_the_copier_does_not(world):
+    for name, holder in (("a@read", "reader"), ("a@copied", COPY_HOLDER)):
+        world.take(name)
+        assert isinstance(world.attach(name, AttachMode.READ_ONLY, holder=holder), Attached)
+    assert is_refused(world.delete("a@read"), Reason.CONFLICT, "attached by reader")
+    assert isinstance(world.delete("a@copied"), Deleted)
+
+
 def test_clones_go_to_the_least_used_finished_copy(world):
     world.take("a@s")
     image, state = world.get("a@s"), world.state
