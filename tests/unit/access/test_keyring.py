@@ -121,3 +121,14 @@ def test_a_server_refuses_a_key(tmp_path):
     write_file(tmp_path / "key", KEY)
     with pytest.raises(ConfigError, match="the key 'ada'"):
         Credential.load_for_server(tmp_path / "key")
+
+
+def test_a_broken_file_leaves_the_credential_in_use_and_is_logged_once(tmp_path, caplog):
+    caplog.set_level("INFO", "curve_py.access.credential")
+    write_file(path := tmp_path / "key", KEY)
+    credential = Credential.load(path)
+    path.write_text("broken")
+    credential.reload()
+    credential.reload()
+    assert credential.held() == KEY
+    assert caplog.messages.count("the last credential stays in use") == 1

@@ -25,7 +25,13 @@ from curve_py.client import (
     Volumes,
 )
 from curve_py.client.agent import AgentClient, AsyncAgentClient
-from curve_py.errors import ClosedError, CurveTimeoutError, InvalidError, NotFoundError
+from curve_py.errors import (
+    ClosedError,
+    ConflictError,
+    CurveTimeoutError,
+    InvalidError,
+    NotFoundError,
+)
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
 
 pytestmark = pytest.mark.virtual_time
@@ -154,6 +160,19 @@ async def test_the_calls_of_volumes(either):
     await call(volumes.delete, "a")
     with pytest.raises(NotFoundError):
         await call(volumes.get, "a")
+
+
+async def test_an_impossible_task_id_is_refused(either):
+    client, call = either
+    for task_id in (-1, 0, 2**63):
+        with pytest.raises(InvalidError, match="not the id of a task"):
+            await call(client.transfers().get, task_id)
+
+
+async def test_the_private_key_of_a_ca_is_not_sent_without_tls(either):
+    client, call = either
+    with pytest.raises(ConflictError, match="would travel unencrypted"):
+        await call(client.security().rotate_authority, "certificate", "private key")
 
 
 @pytest.mark.real_time  # an open volume has threads of its own

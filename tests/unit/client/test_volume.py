@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import signal
+import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -13,6 +14,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from harness.wait import eventually_async
 
 from curve_py.client import AsyncCluster, AttachMode, Cluster
 from curve_py.client.core import async_connection, connection
@@ -186,6 +188,23 @@ async def test_a_cancelled_await_gives_the_buffer_back(
             with pytest.raises(TimeoutError):
                 await asyncio.wait_for(cluster.submit(handle, operation, 0, 4096, buffer), 0.05)
             buffer.clear()
+
+
+async def test_closing_the_cluster_ends_the_wait_for_a_cancelled_write() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        address = f"127.0.0.1:{silent.getsockname()[1]}"
+        places = (MapStore(b"A" * 16, address),), (MapCopyset((0,), 0),)
+        encoded = encode(VolumeMap(1, 1, 1, 1 << 30, 1, 1 << 24, 1, 1, 1, False, *places))
+        async with AsyncCluster([address], SECRET) as cluster:
+            handle = cluster.node().open_volume(encoded)
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(cluster.submit(handle, WRITE, 0, 4096, bytes(4096)), 0.01)
+            abandoned, waiting = (asyncio.create_task(cluster.settle(handle)) for _ in range(2))
+            await asyncio.sleep(0)
+            abandoned.cancel()
+            assert not waiting.done()
+    await eventually_async(waiting.done)
+    assert waiting.exception() is None
 
 
 def test_a_signal_handler_closes_what_it_has_interrupted(

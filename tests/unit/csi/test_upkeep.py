@@ -227,6 +227,17 @@ async def test_a_lost_device_goes_when_nobody_has_it(world: StandIns, upkeep: Up
     assert await look() == [(2, False)]
 
 
+async def test_a_lost_device_that_was_replaced_meanwhile_stays(
+    world: StandIns, upkeep: Upkeep
+) -> None:
+    world.lost, world.published, world.mounts_ = {1, 2}, False, []
+    await upkeep.look()
+    assert len(upkeep.tasks()) == 2
+    world.lost.remove(1)
+    await asyncio.gather(*upkeep.tasks())
+    assert world.detached == [(2, False)]
+
+
 async def test_what_has_ended_is_not_kept(world: StandIns, upkeep: Upkeep) -> None:
     """A node has thousands of volumes in its time."""
     await upkeep.look()

@@ -58,6 +58,20 @@ def test_members_change_however_an_editor_has_saved_them(tmp_path, text, newline
     assert path.stat().st_mode & 0o777 == 0o640
 
 
+def test_an_edit_that_would_change_another_value_is_refused(tmp_path, monkeypatch):
+    (path := tmp_path / "f.toml").write_text(text := "key = 1\nother = 2\n")
+    monkeypatch.setattr("tomlkit.TOMLDocument.as_string", lambda _: "key = 3\n")
+    with pytest.raises(ConfigError, match="cannot change"):
+        set_key(path, "key", 3)
+    assert path.read_text() == text
+
+
+def test_a_file_that_has_the_value_is_not_written(tmp_path):
+    (path := tmp_path / "f.toml").write_bytes(content := "key = 0x10".encode("utf-16"))
+    set_key(path, "key", 16)
+    assert path.read_bytes() == content
+
+
 def test_only_whole_addresses_move():
     text = '["10.0.0.1:1", "10.0.0.11:1", "110.0.0.1:1", "[fd00::1]:1"] # 10.0.0.1'
     assert (

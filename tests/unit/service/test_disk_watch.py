@@ -61,6 +61,18 @@ def test_a_file_that_the_store_has_not_opened_is_never_written(path):
     assert path.read_bytes() == CONTENT
 
 
+def test_a_file_whose_folder_is_gone_is_missing_and_never_written(tmp_path, activity):
+    (folder := tmp_path / "store").mkdir()
+    (folder / "wal").write_bytes(CONTENT)
+    file = WatchedFile(folder / "wal", lambda *_: activity)
+    moved = folder.rename(tmp_path / "moved")
+    for _ in range(20):
+        file.look()
+    file.close()
+    assert file.fault(has_store_failed=False).kind == DiskFault.KIND_MISSING
+    assert (moved / "wal").read_bytes() == CONTENT
+
+
 @pytest.mark.parametrize(("kind", "warns"), [(0x2FC12FC1, True), (0x9123683E, False), (0, False)])
 def test_zfs_gets_a_warning_and_btrfs_none(monkeypatch, tmp_path, kind, warns):
     monkeypatch.setattr(copy_on_write, "_file_system", lambda _: kind)
