@@ -32,6 +32,7 @@ from curve_py.errors import (
     InvalidError,
     NotFoundError,
 )
+from curve_py.proto.gateway_pb2 import GatewayHeartbeatRequest
 from curve_py.service.meta_client import AsyncMetaClient, MetaClient
 
 pytestmark = pytest.mark.virtual_time
@@ -122,6 +123,7 @@ async def test_the_calls_of_shares(either):
 
 async def test_the_calls_of_a_cluster(either):
     client, call = either
+    assert client.secret == SECRET
     pool = await call(client.create_pool, "small", replica_count=1, copyset_count=2)
     assert (pool.replica_count, pool.copyset_count) == (1, 2)
     with pytest.raises(InvalidError, match="replicas is 1 or more"):
@@ -160,6 +162,18 @@ async def test_the_calls_of_volumes(either):
     await call(volumes.delete, "a")
     with pytest.raises(NotFoundError):
         await call(volumes.get, "a")
+
+
+async def test_the_wait_for_an_export_on_a_silent_gateway_times_out(either, cluster):
+    client, call = either
+    heartbeat = GatewayHeartbeatRequest(
+        name="g", instance_id=b"g" * 16, address="127.0.0.1:1", version="9", listening=True
+    )
+    await cluster.call("GatewayHeartbeat", heartbeat)
+    await call(client.volumes().create, "a", "1GiB")
+    await call(client.gateways().export, "a", any_host=True)
+    with pytest.raises(CurveTimeoutError, match="export of 'a' is not ready"):
+        await call(client.gateways().wait, "a", 2)
 
 
 async def test_an_impossible_task_id_is_refused(either):
