@@ -17,8 +17,8 @@ from metaserver.domain.state_file import Capture, restore
 from metaserver.domain.tables import Tables
 from metaserver.features.chunkservers.commands.lives import DrainChunkserver, RemoveChunkserver
 from metaserver.features.chunkservers.records import ChunkserverLife
-from metaserver.features.pools.commands import ConfirmFormed
-from metaserver.features.pools.records import FailureDomain
+from metaserver.features.pools.commands import ConfirmFormed, UpdatePool
+from metaserver.features.pools.records import FailureDomain, PoolSettings
 from metaserver.features.replicas.commands import CancelMove, PreferLeader
 from metaserver.features.replicas.records import MoveReason
 from metaserver.features.replicas.scheduler.board import Board
@@ -47,6 +47,15 @@ def test_a_lost_store_is_rebuilt_elsewhere_and_leaders_are_even_again() -> None:
     left = [store for store in load if store != lost]
     assert max(load[s] for s in left) - min(load[s] for s in left) <= 1
     assert max(wishes[s] for s in left) - min(wishes[s] for s in left) <= 2
+
+
+def test_a_lost_replica_beyond_the_pools_count_is_dropped_and_not_rebuilt() -> None:
+    model = cluster(4, copysets=1)
+    (copyset,) = model.state.copysets.values()
+    model.run(UpdatePool(b"u" * 16, "default", PoolSettings(), (), replica_count=2))
+    model.lose(copyset.replicas[0])
+    (move,) = starts(model.plan())
+    assert (move.source, move.target, move.reason) == (copyset.replicas[0], b"", MoveReason.REPLACE)
 
 
 def test_the_copysets_at_most_risk_come_first() -> None:
