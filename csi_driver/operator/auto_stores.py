@@ -13,11 +13,12 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 
+from lightkube.models.core_v1 import PodSpec
 from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import Pod
 from lightkube.types import PatchType
 
-from csi_driver.operator.nodes import HOSTNAME_LABEL, NodeState
+from csi_driver.operator.node_life import HOSTNAME_LABEL, NodeState, admits
 from csi_driver.operator.places import Place
 from csi_driver.operator.release import Release, unless_gone
 
@@ -36,7 +37,9 @@ class AutoSet:
         return {int(last) for rest, _, last in parts if rest == f"data-{self.name}"}
 
 
-def free_nodes(auto: AutoSet, nodes: Mapping[str, NodeState], places: Sequence[Place]) -> list[str]:
+def free_nodes(
+    auto: AutoSet, spec: PodSpec, nodes: Mapping[str, NodeState], places: Sequence[Place]
+) -> list[str]:
     """Each node once for every chunkserver that it lacks. None while another chunkserver has yet
     to be scheduled, because that may take one.
     """
@@ -47,7 +50,7 @@ def free_nodes(auto: AutoSet, nodes: Mapping[str, NodeState], places: Sequence[P
     return sorted(
         name
         for name, state in nodes.items()
-        if auto.labels.items() <= state.labels.items() and state.is_usable
+        if auto.labels.items() <= state.labels.items() and admits(state, spec)
         for _ in range(auto.per_node - taken[name])
     )
 
@@ -55,6 +58,7 @@ def free_nodes(auto: AutoSet, nodes: Mapping[str, NodeState], places: Sequence[P
 def tend(
     release: Release,
     auto: AutoSet,
+    spec: PodSpec,
     nodes: Mapping[str, NodeState],
     places: Sequence[Place],
     earlier: Set[int],
@@ -70,7 +74,7 @@ def tend(
         if name == auto.name
     }
     # The nodes of the earlier stores look free until their Pods are there.
-    free = [] if earlier else free_nodes(auto, nodes, places)
+    free = [] if earlier else free_nodes(auto, spec, nodes, places)
     settled = {ordinal for ordinal, place in own.items() if place.node or _is_placed(place)}
     placed = settled | earlier
     wanted = max(len(placed) + len(free), max(placed, default=-1) + 1)

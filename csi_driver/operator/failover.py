@@ -25,7 +25,8 @@ from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolume
 from lightkube.types import PatchType
 
 from csi_driver.handle import parse_handle, parse_share_handle
-from csi_driver.operator.nodes import Nodes, NodeState, state_of
+from csi_driver.operator.node_life import NodeState, state_of
+from csi_driver.operator.nodes import Nodes
 from csi_driver.operator.release import unless_gone
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.errors import CurveError, NotFoundError
@@ -57,7 +58,7 @@ def silent_nodes(states: Mapping[str, NodeState]) -> list[str]:
     """None if half of all nodes are silent: the fault is then probably that of the network or of
     the control plane, and there would be no room for their Pods.
     """
-    silent = sorted(name for name, state in states.items() if state.is_silent)
+    silent = sorted(name for name, state in states.items() if state.ready == "Unknown")
     return silent if 2 * len(silent) < len(states) else []
 
 
@@ -101,7 +102,7 @@ class Failover:
         while True:
             self._nodes.changed.clear()
             pause = _AGAIN_SECONDS
-            for name in silent_nodes(self._nodes.states):
+            for name in silent_nodes(self._nodes.states or {}):
                 try:
                     self._release(name)
                 except (CurveError, httpx2.HTTPError) as error:
@@ -116,7 +117,7 @@ class Failover:
         node = self._api.get(Node, name)
         in_use = self._in_use(node)
         handles = {handle for each in moving for handle in each.handles} | (in_use.keys() - kept)
-        if not handles or not state_of(node).is_silent:
+        if not handles or state_of(node).ready != "Unknown":
             return
         for tenant in moving:
             self._delete(tenant, None)
@@ -190,7 +191,7 @@ class Failover:
         assert node.metadata
         assert node.status
         unused = {entry for handle, entry in self._in_use(node).items() if handle in handles}
-        if unused and state_of(node).is_silent:
+        if unused and state_of(node).ready == "Unknown":
             remaining = [each for each in node.status.volumesInUse or () if each not in unused]
             patch = {
                 "metadata": {"resourceVersion": node.metadata.resourceVersion},

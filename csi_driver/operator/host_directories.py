@@ -15,7 +15,7 @@ from lightkube import ApiError
 from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolumeClaim
 from lightkube.types import PatchType
 
-from csi_driver.operator.nodes import HOSTNAME_LABEL
+from csi_driver.operator.node_life import HOSTNAME_LABEL
 from csi_driver.operator.places import SELECTED_NODE
 from csi_driver.operator.release import Release
 

@@ -27,7 +27,7 @@ from csi_driver.operator.founding import HAS_LOG, Founding, ask_token, is_formed
 from csi_driver.operator.nodes import Nodes
 from csi_driver.operator.places import Place, note_starts, places_of
 from csi_driver.operator.predecessors import stop_predecessors
-from csi_driver.operator.release import NotAppliedError, Release, ServerPod
+from csi_driver.operator.release import NotAppliedError, Release, ServerPod, pod_spec_of
 from csi_driver.operator.rollout import next_to_restart
 from csi_driver.operator.security import Security
 from csi_driver.operator.unused_keys import delete_unused_keys
@@ -162,7 +162,9 @@ class Operator:
     ) -> bool:
         """Returns whether all stores that an earlier installation has left are in use again."""
         release, settings, nodes = self._release, self._settings, self._nodes.states
-        record = self._founding.record()
+        if nodes is None:
+            raise ConflictError("The Nodes have not been listed yet.")
+        record, sets = self._founding.record(), release.statefulsets()
         kept = {} if is_formed(record) else host_directories.kept_volumes(release)
         earlier = host_directories.earlier_volumes(kept, claims)
         if record is None:
@@ -172,7 +174,10 @@ class Operator:
             host_directories.provision(release, new, settings.host_class, settings.host_directory)
         note_starts(release, places)
         have_returned = [
-            auto_stores.tend(release, auto, nodes, places, auto.ordinals(kept))
+            auto.name in sets
+            and auto_stores.tend(
+                release, auto, pod_spec_of(sets[auto.name]), nodes, places, auto.ordinals(kept)
+            )
             for auto in (auto_stores.AutoSet(**fields) for fields in settings.auto_stores)
         ]
         if is_formed(record):

@@ -13,6 +13,7 @@ from typing import Literal, TypeVar
 
 from lightkube import ApiError, Client
 from lightkube.core.client import LabelSelector
+from lightkube.models.core_v1 import PodSpec
 from lightkube.operators import in_
 from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import ConfigMap, PersistentVolumeClaim, Pod, Secret
@@ -81,14 +82,14 @@ class Release:
         labels: LabelSelector = {**self.labels}
         return list(self.api.list(Pod, namespace=self.namespace, labels=labels))
 
+    def statefulsets(self) -> dict[str, StatefulSet]:
+        labels: LabelSelector = {**self.labels}
+        listed = self.api.list(StatefulSet, namespace=self.namespace, labels=labels)
+        return {each.metadata.name or "": each for each in listed if each.metadata}
+
     def server_pods(self) -> list[ServerPod]:
         """Raises NotAppliedError while Helm is between two revisions."""
-        labels: LabelSelector = {**self.labels}
-        sets = [
-            each
-            for each in self.api.list(StatefulSet, namespace=self.namespace, labels=labels)
-            if self._is_applied(each)
-        ]
+        sets = [each for each in self.statefulsets().values() if self._is_applied(each)]
         if len(sets) != self.statefulset_count:
             raise NotAppliedError
         pods = {pod.metadata.name: pod for pod in self.pods() if pod.metadata}
@@ -102,6 +103,11 @@ class Release:
             and status is not None
             and status.observedGeneration == metadata.generation
         )
+
+
+def pod_spec_of(statefulset: StatefulSet) -> PodSpec:
+    assert statefulset.spec.template.spec
+    return statefulset.spec.template.spec
 
 
 def _servers_of(statefulset: StatefulSet, pods: dict[str | None, Pod]) -> list[ServerPod]:

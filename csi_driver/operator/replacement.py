@@ -10,6 +10,7 @@ repeated. Blocks, and raises CurveError and the Kubernetes client's errors.
 
 from __future__ import annotations
 
+import time
 import uuid
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -18,7 +19,7 @@ from lightkube.models.core_v1 import PodSpec
 from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import ConfigMap, Node, PersistentVolumeClaim, Pod
 
-from csi_driver.operator.nodes import admits, state_of
+from csi_driver.operator.node_life import Life, NodeState, admits, life_of, state_of
 from csi_driver.operator.places import Place, places_of
 from csi_driver.operator.release import Release, unless_gone
 from curve_py.addresses import numeric_address
@@ -70,24 +71,24 @@ class Replacement:
                 old.grpc_address, old.peer_address, node_id=node_id, replaces=old.node_id
             )
 
+    def _nodes(self) -> dict[str, NodeState]:
+        listed = self.release.api.list(Node)
+        return {each.metadata.name or "": state_of(each) for each in listed if each.metadata}
+
     def _check_is_out(self, node: str) -> None:
-        with unless_gone():
-            state = state_of(self.release.api.get(Node, node))
-            if not (state.is_silent or state.is_cordoned):
-                raise ConflictError(
-                    f"The node {node} is in service, so its servers would come back to it.",
-                    f"To give its data up, first run: kubectl drain {node}. If only its disk is "
-                    "new, give --in-place.",
-                )
+        if life_of(node, self._nodes(), None, time.time()) in (Life.SERVING, Life.UNREADY):
+            raise ConflictError(
+                f"The node {node} is in service, so its servers would come back to it.",
+                f"To give its data up, first run: kubectl drain {node}. If only its disk is "
+                "new, give --in-place.",
+            )
 
     def _check_is_in(self, node: str) -> None:
-        with unless_gone():
-            if state_of(self.release.api.get(Node, node)).is_usable:
-                return
-        raise ConflictError(
-            f"The node {node} is missing, not ready or cordoned, so no server can start on it.",
-            f"Start it, and run: kubectl uncordon {node}",
-        )
+        if life_of(node, self._nodes(), None, time.time()) is not Life.SERVING:
+            raise ConflictError(
+                f"The node {node} is missing, not ready or cordoned, so no server can start on it.",
+                f"Start it, and run: kubectl uncordon {node}",
+            )
 
     def _has_lost_its_data(self, place: Place) -> bool:
         """A repeated command must leave the servers alone that the first one has started."""
@@ -108,9 +109,9 @@ class Replacement:
         taken = {store.server for store in stores if store.life != "removed"} - {node}
         if len(taken) >= max((pool.replica_count for pool in self.cluster.pools()), default=0):
             return
-        nodes = list(self.release.api.list(Node))
+        nodes = self._nodes()
         for spec in self._specs(places):
-            fitting = {each.metadata.name for each in nodes if each.metadata and admits(each, spec)}
+            fitting = {name for name, each in nodes.items() if admits(each, spec)}
             if fitting and fitting <= taken:
                 raise ConflictError(
                     f"No node is free for the stores of {node}, so two replicas would share one.",

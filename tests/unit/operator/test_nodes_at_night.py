@@ -1,13 +1,13 @@
 """Which servers a drain may stop, and which Pods leave a silent node."""
 
 import pytest
-from lightkube.models.core_v1 import PodSpec
+from lightkube.models.core_v1 import PodSpec, Taint
 from lightkube.resources.core_v1 import Node, PersistentVolumeClaim, Pod
 
 from csi_driver.operator.auto_stores import AutoSet, free_nodes
 from csi_driver.operator.drains import exempt_pods
 from csi_driver.operator.failover import Tenant, movable, silent_nodes, wants_to_move
-from csi_driver.operator.nodes import NodeState, admits
+from csi_driver.operator.node_life import NodeState, admits, state_of
 from csi_driver.operator.places import Place
 
 RUNNING = {
@@ -52,13 +52,17 @@ def test_a_drain_stops_one_node_that_can_be_spared(stopped, cordoned, spare, exe
 
 @pytest.mark.parametrize(("silent", "expected"), [("a", ["a"]), ("ab", []), ("abc", [])])
 def test_nothing_is_released_when_half_of_the_nodes_are_silent(silent, expected):
-    assert silent_nodes({name: NodeState(name in silent, False) for name in "abcd"}) == expected
+    assert (
+        silent_nodes({name: NodeState("Unknown" if name in silent else "True") for name in "abcd"})
+        == expected
+    )
 
 
 @pytest.mark.parametrize(("per_node", "expected"), [(1, "d"), (2, "dd"), (3, "abcddd")])
 def test_a_node_gets_the_stores_that_it_lacks(per_node, expected):
-    nodes = {name: NodeState(False, False, True) for name in "abcd"}
-    assert free_nodes(AutoSet("auto", {}, per_node), nodes, places()) == list(expected)
+    nodes = {name: NodeState() for name in "abcd"}
+    nodes["gpu"] = NodeState(taints=[Taint("NoSchedule", "gpu")])
+    assert free_nodes(AutoSet("auto", {}, per_node), PodSpec([]), nodes, places()) == list(expected)
 
 
 def test_a_pod_stays_with_those_that_share_its_volumes():
@@ -108,4 +112,7 @@ def test_only_a_node_that_admits_the_pod_counts_as_free(asks, fits):
         "spec": {"taints": [{"key": "role", "value": "disks", "effect": "NoSchedule"}]},
         "status": {"conditions": RUNNING["conditions"]},
     }
-    assert admits(Node.from_dict(node), PodSpec.from_dict({"containers": [], **asks})) == fits
+    assert (
+        admits(state_of(Node.from_dict(node)), PodSpec.from_dict({"containers": [], **asks}))
+        == fits
+    )
