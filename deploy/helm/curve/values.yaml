@@ -47,6 +47,9 @@ networkPolicy:
 # Servers without a `storageClassName` keep their data below this directory of their node.
 # Empty: their claims get the cluster's default StorageClass.
 hostDirectory: /var/lib/curve
+# Allow data on the disks of nodes that a provider replaces, as on GKE, EKS and AKS. It is lost if the
+# provider deletes nodes faster than Curve can copy it.
+acceptLocalDisks: false
 
 # Whether replicas may share a node, which is only for trying Curve out. `auto` allows it, with a
 # warning, if the cluster has fewer nodes than replicas at the first installation.
@@ -154,6 +157,10 @@ operator:
   # Fence a node that has stopped reporting, and let its Pods start elsewhere. With `auto`, this is on
   # unless the installation began with a version before 0.3.0.
   nodeFailover: auto
+  # Replace the servers of nodes that are deleted or about to be.
+  replaceNodes: true
+  # How long a deleted Node may take to register again, from 0 to 86400.
+  replaceAfterSeconds: 300
   # Priority class of the operator.
   priorityClassName: system-cluster-critical
   # Resources of the operator, and of the Job that creates the pool.

@@ -98,6 +98,7 @@ spec:
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - { name: FOUNDING_RECORD, value: /etc/curve/founding/founders }
+            - { name: FORMAT_PERMIT, value: /etc/curve/permit/may-format }
             - { name: KEYRING_FILE, value: /etc/curve/keyring/keyring }
             - name: CURVE_TLS_NAMES
               value: {{ $name }}-metaserver.{{ .Release.Namespace }}.svc,$(POD_NAME).{{ .Release.Namespace }}.svc
@@ -134,7 +135,12 @@ spec:
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
             - { name: keyring, mountPath: /etc/curve/keyring, readOnly: true }
             - { name: founding, mountPath: /etc/curve/founding, readOnly: true }
+            - { name: permit, mountPath: /etc/curve/permit, readOnly: true }
       volumes:
+        - name: permit
+          downwardAPI:
+            items:
+              - { path: may-format, fieldRef: { fieldPath: "metadata.annotations['curve.storage/may-format']" } }
         - { name: founding, configMap: { name: {{ $name }}-founding, optional: true } }
         - { name: run, emptyDir: { medium: Memory } }
         - { name: config, configMap: { name: {{ $name }}-config } }
