@@ -24,6 +24,7 @@ from csi_driver.operator.claim_growth import ClaimGrowth
 from csi_driver.operator.drains import Drains
 from csi_driver.operator.failover import Failover
 from csi_driver.operator.founding import HAS_LOG, Founding, ask_token, is_formed
+from csi_driver.operator.hearing import report_findings
 from csi_driver.operator.nodes import Nodes
 from csi_driver.operator.places import Place, note_starts, places_of
 from csi_driver.operator.predecessors import stop_predecessors
@@ -181,6 +182,7 @@ class Operator:
             for auto in (auto_stores.AutoSet(**fields) for fields in settings.auto_stores)
         ]
         if is_formed(record):
+            report_findings(client, [])
             cordoned = {name for name, state in nodes.items() if state.is_cordoned}
             self._drains.update(client, places, cordoned)
         return all(have_returned)

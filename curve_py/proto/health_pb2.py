@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1b\x63urve_py/proto/health.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\";\n\x10GetHealthRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\"s\n\x0cHealthReport\x12\x0e\n\x06health\x18\x01 \x01(\t\x12)\n\x08\x66indings\x18\x02 \x03(\x0b\x32\x17.curve.v1.HealthFinding\x12(\n\x07notices\x18\x03 \x03(\x0b\x32\x17.curve.v1.HealthFinding\"u\n\rHealthFinding\x12\x0c\n\x04\x63ode\x18\x01 \x01(\t\x12\x10\n\x08severity\x18\x02 \x01(\t\x12\x0f\n\x07subject\x18\x03 \x01(\t\x12\x0f\n\x07message\x18\x04 \x01(\t\x12\"\n\x08remedies\x18\x05 \x03(\x0b\x32\x10.curve.v1.Remedy\"`\n\x06Remedy\x12\x11\n\tcondition\x18\x01 \x01(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\x12#\n\x05steps\x18\x03 \x03(\x0b\x32\x14.curve.v1.RemedyStep\x12\x10\n\x08subjects\x18\x04 \x03(\t\"W\n\nRemedyStep\x12\x0e\n\x06\x61\x63tion\x18\x01 \x01(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\x12\x0f\n\x07subject\x18\x03 \x01(\t\x12\x0c\n\x04\x61rgv\x18\x04 \x03(\t\x12\x0c\n\x04host\x18\x05 \x01(\t\"d\n\x08StoreLag\x12\x10\n\x08store_id\x18\x01 \x01(\x0c\x12\x17\n\x0funreached_count\x18\x02 \x01(\r\x12\x14\n\x0c\x62\x65hind_count\x18\x03 \x01(\r\x12\x17\n\x0ftakes_no_orders\x18\x04 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1b\x63urve_py/proto/health.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\";\n\x10GetHealthRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\"s\n\x0cHealthReport\x12\x0e\n\x06health\x18\x01 \x01(\t\x12)\n\x08\x66indings\x18\x02 \x03(\x0b\x32\x17.curve.v1.HealthFinding\x12(\n\x07notices\x18\x03 \x03(\x0b\x32\x17.curve.v1.HealthFinding\"u\n\rHealthFinding\x12\x0c\n\x04\x63ode\x18\x01 \x01(\t\x12\x10\n\x08severity\x18\x02 \x01(\t\x12\x0f\n\x07subject\x18\x03 \x01(\t\x12\x0f\n\x07message\x18\x04 \x01(\t\x12\"\n\x08remedies\x18\x05 \x03(\x0b\x32\x10.curve.v1.Remedy\"`\n\x06Remedy\x12\x11\n\tcondition\x18\x01 \x01(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\x12#\n\x05steps\x18\x03 \x03(\x0b\x32\x14.curve.v1.RemedyStep\x12\x10\n\x08subjects\x18\x04 \x03(\t\"W\n\nRemedyStep\x12\x0e\n\x06\x61\x63tion\x18\x01 \x01(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\x12\x0f\n\x07subject\x18\x03 \x01(\t\x12\x0c\n\x04\x61rgv\x18\x04 \x03(\t\x12\x0c\n\x04host\x18\x05 \x01(\t\"d\n\x08StoreLag\x12\x10\n\x08store_id\x18\x01 \x01(\x0c\x12\x17\n\x0funreached_count\x18\x02 \x01(\r\x12\x14\n\x0c\x62\x65hind_count\x18\x03 \x01(\r\x12\x17\n\x0ftakes_no_orders\x18\x04 \x01(\x08\"N\n\x14GetHeardNodesRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\r\n\x05nodes\x18\x02 \x03(\t\"+\n\nHeardNodes\x12\r\n\x05heard\x18\x01 \x03(\t\x12\x0e\n\x06silent\x18\x02 \x03(\t\"k\n\x15ReportFindingsRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12)\n\x08\x66indings\x18\x02 \x03(\x0b\x32\x17.curve.v1.HealthFinding\"O\n\x0eOperatorReport\x12)\n\x08\x66indings\x18\x01 \x03(\x0b\x32\x17.curve.v1.HealthFinding\x12\x12\n\nis_overdue\x18\x02 \x01(\x08\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -44,4 +44,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REMEDYSTEP']._serialized_end=552
   _globals['_STORELAG']._serialized_start=554
   _globals['_STORELAG']._serialized_end=654
+  _globals['_GETHEARDNODESREQUEST']._serialized_start=656
+  _globals['_GETHEARDNODESREQUEST']._serialized_end=734
+  _globals['_HEARDNODES']._serialized_start=736
+  _globals['_HEARDNODES']._serialized_end=779
+  _globals['_REPORTFINDINGSREQUEST']._serialized_start=781
+  _globals['_REPORTFINDINGSREQUEST']._serialized_end=888
+  _globals['_OPERATORREPORT']._serialized_start=890
+  _globals['_OPERATORREPORT']._serialized_end=969
 # @@protoc_insertion_point(module_scope)

@@ -74,3 +74,35 @@ class StoreLag(_message.Message):
     behind_count: int
     takes_no_orders: bool
     def __init__(self, store_id: _Optional[bytes] = ..., unreached_count: _Optional[int] = ..., behind_count: _Optional[int] = ..., takes_no_orders: _Optional[bool] = ...) -> None: ...
+
+class GetHeardNodesRequest(_message.Message):
+    __slots__ = ("header", "nodes")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    NODES_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    nodes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., nodes: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class HeardNodes(_message.Message):
+    __slots__ = ("heard", "silent")
+    HEARD_FIELD_NUMBER: _ClassVar[int]
+    SILENT_FIELD_NUMBER: _ClassVar[int]
+    heard: _containers.RepeatedScalarFieldContainer[str]
+    silent: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, heard: _Optional[_Iterable[str]] = ..., silent: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class ReportFindingsRequest(_message.Message):
+    __slots__ = ("header", "findings")
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    FINDINGS_FIELD_NUMBER: _ClassVar[int]
+    header: _common_pb2.RequestHeader
+    findings: _containers.RepeatedCompositeFieldContainer[HealthFinding]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., findings: _Optional[_Iterable[_Union[HealthFinding, _Mapping]]] = ...) -> None: ...
+
+class OperatorReport(_message.Message):
+    __slots__ = ("findings", "is_overdue")
+    FINDINGS_FIELD_NUMBER: _ClassVar[int]
+    IS_OVERDUE_FIELD_NUMBER: _ClassVar[int]
+    findings: _containers.RepeatedCompositeFieldContainer[HealthFinding]
+    is_overdue: bool
+    def __init__(self, findings: _Optional[_Iterable[_Union[HealthFinding, _Mapping]]] = ..., is_overdue: _Optional[bool] = ...) -> None: ...

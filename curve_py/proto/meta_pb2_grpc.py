@@ -276,6 +276,16 @@ class MetaServiceStub:
                 request_serializer=curve__py_dot_proto_dot_health__pb2.GetHealthRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_health__pb2.HealthReport.FromString,
                 _registered_method=True)
+        self.GetHeardNodes = channel.unary_unary(
+                '/curve.v1.MetaService/GetHeardNodes',
+                request_serializer=curve__py_dot_proto_dot_health__pb2.GetHeardNodesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_health__pb2.HeardNodes.FromString,
+                _registered_method=True)
+        self.ReportFindings = channel.unary_unary(
+                '/curve.v1.MetaService/ReportFindings',
+                request_serializer=curve__py_dot_proto_dot_health__pb2.ReportFindingsRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
         self.OpenHeadroom = channel.unary_unary(
                 '/curve.v1.MetaService/OpenHeadroom',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.OpenHeadroomRequest.SerializeToString,
@@ -899,6 +909,20 @@ class MetaServiceServicer:
 
     def GetHealth(self, request, context):
         """Evaluates the findings of `curve health` anew, which takes up to 15 s.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetHeardNodes(self, request, context):
+        """Tells the Kubernetes operator on which nodes a service runs.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReportFindings(self, request, context):
+        """Replaces the findings of the Kubernetes operator.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -1566,6 +1590,16 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.GetHealth,
                     request_deserializer=curve__py_dot_proto_dot_health__pb2.GetHealthRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_health__pb2.HealthReport.SerializeToString,
+            ),
+            'GetHeardNodes': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetHeardNodes,
+                    request_deserializer=curve__py_dot_proto_dot_health__pb2.GetHeardNodesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_health__pb2.HeardNodes.SerializeToString,
+            ),
+            'ReportFindings': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportFindings,
+                    request_deserializer=curve__py_dot_proto_dot_health__pb2.ReportFindingsRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
             ),
             'OpenHeadroom': grpc.unary_unary_rpc_method_handler(
                     servicer.OpenHeadroom,
@@ -3125,6 +3159,60 @@ class MetaService:
             '/curve.v1.MetaService/GetHealth',
             curve__py_dot_proto_dot_health__pb2.GetHealthRequest.SerializeToString,
             curve__py_dot_proto_dot_health__pb2.HealthReport.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetHeardNodes(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetHeardNodes',
+            curve__py_dot_proto_dot_health__pb2.GetHeardNodesRequest.SerializeToString,
+            curve__py_dot_proto_dot_health__pb2.HeardNodes.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportFindings(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ReportFindings',
+            curve__py_dot_proto_dot_health__pb2.ReportFindingsRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
             options,
             channel_credentials,
             insecure,

@@ -85,6 +85,7 @@ from metaserver.features.status.condition_rpc import ConditionCalls
 from metaserver.features.status.evaluation import HealthCalls
 from metaserver.features.status.health_metrics import HealthMetrics
 from metaserver.features.status.lag_watch import LagWatch
+from metaserver.features.status.operator_rpc import OperatorCalls
 from metaserver.features.status.rpc import StatusCalls
 from metaserver.features.status.transfer_metrics import TransferMetrics
 from metaserver.features.transfers.rpc import TransferCalls
@@ -200,7 +201,8 @@ def assemble(
     activity = ActivityMeter(replicator, health, gateway.take_io_counters)
     cluster_metrics = ClusterMetrics(replicator, health, recovery.journal)
     lags = LagWatch(health, node)
-    verdicts = HealthCalls(meta, credential, settings.advertised, lambda: servicer)
+    operator = OperatorCalls(meta, credential)
+    verdicts = HealthCalls(meta, credential, settings.advertised, operator, lambda: servicer)
     health_metrics = HealthMetrics(replicator, verdicts.evaluate)
     replicator.duties = [
         meta.found_cluster,  # first, because it empties `health`
@@ -226,6 +228,7 @@ def assemble(
         Observer(replicator, health).run,
         cluster_metrics.while_leading,
         lags.while_leading,
+        operator.while_leading,
         health_metrics.while_leading,
     ]
     base = meta, credential
@@ -249,6 +252,7 @@ def assemble(
         activity,
         address,
         lags,
+        operator,
     )
     calls = [
         VolumeCalls(*base, shares.check_unmounted),
@@ -273,6 +277,7 @@ def assemble(
         HostCalls(*base),
         EventCalls(*base),
         RestoreCalls(*base, restore),
+        operator,
     ]
     collectors = [
         ShareMetrics(replicator, shares.heartbeats),

@@ -10,7 +10,7 @@ Thread: the asyncio loop.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -27,6 +27,7 @@ _LATE_CALL_SECONDS = 1.0  # the last call of a dead holder can arrive after its 
 _RETRY_SECONDS = 1.0
 _RIVAL_SECONDS = 5.0  # a rival that is silent for so long has stopped
 _HOLD_SECONDS, _HOLD_SECONDS_MAX = 3.0, 10.0
+_RESTART_SECONDS = 10.0  # that the services of a node may need to start again
 _NODES_PER_SECOND = 50  # in a larger cluster, the calls of HoldName become rarer
 _NAMES_MAX = 100_000
 _RIVALS_MAX = 16  # of one name
@@ -83,6 +84,8 @@ class Instances:
         }
         self._node_count = node_count
         self._listening = listening
+        # Calls are its ticks: a leader that hears no node at all may itself be cut off.
+        self._hearing = Listening(_HOLD_SECONDS_MAX)
         self._boot_id = boot_id()
         self._names: dict[Name, _Claims] = {}
 
@@ -102,6 +105,8 @@ class Instances:
     def judge(self, name: Name, instance: pb.ServiceInstance, address: str) -> Verdict:
         """Takes one call of `instance`, which has come from `address`."""
         self._listening.tick()
+        if name.service != Service.METASERVER:
+            self._hearing.tick()
         now = clock.monotonic()
         claims = self._names.get(name) or _Claims()
         if len(self._names) < _NAMES_MAX:
@@ -152,6 +157,26 @@ class Instances:
                     yield ServiceCopy(
                         name=name.name, refusal=verdict.refusal, remedy=verdict.remedy
                     )
+
+    def heard_nodes(
+        self, nodes: Iterable[str], stores: Iterable[tuple[str, float]]
+    ) -> dict[str, bool]:
+        """Whether a service runs on each node; it omits those for which that is not known.
+
+        `stores` has the node and the time of each chunkserver's last heartbeat.
+        """
+        calls = [
+            (name.name, process.heard_at)
+            for name, claims in self._names.items()
+            if name.service in _OF_NODES and not name.key
+            for process in (claims.holder, *(rival for rival, _ in claims.rivals.values()))
+            if process
+        ]
+        seconds = self._patience_seconds(Name(Service.AGENT, "")) + _RESTART_SECONDS
+        since = clock.monotonic() - seconds
+        heard = {node for node, heard_at in (*calls, *stores) if heard_at > since}
+        listened = min(self._listening.silent_seconds(), self._hearing.silent_seconds())
+        return {node: node in heard for node in nodes if node in heard or listened >= seconds}
 
     def _may_hold(
         self, name: Name, claims: _Claims, process: _Process, standing: pb.Standing

@@ -65,7 +65,7 @@ RPCS = {
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken
         EnableFeature AdoptBackups OrderHost ListHosts RequestStop EndTurn""",
     "": """RegisterChunkserver Heartbeat ReportDiskFault ReportMisses RecordRefusal GetKeyringState
-        InstallKeyring AdmitNode""",
+        InstallKeyring AdmitNode GetHeardNodes ReportFindings""",
 }
 CHUNKSERVER_RPCS = """SetPeers FormCopysets FenceVolume DeleteVolume GetStoreStatus JoinCopysets
     ChangeMembers RemoveReplica WriteOffMembers TransferLeader SetLimits Scrub CheckVolume

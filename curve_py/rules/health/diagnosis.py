@@ -20,6 +20,7 @@ from curve_py.rules.health.memory import memory_findings
 from curve_py.rules.health.metaservers import metaserver_findings
 from curve_py.rules.health.migrations import migration_findings
 from curve_py.rules.health.mirrors import mirror_findings
+from curve_py.rules.health.operator import operator_findings
 from curve_py.rules.health.pools import pool_findings
 from curve_py.rules.health.remedies import do, investigate, otherwise, wait
 from curve_py.rules.health.scrubs import scrub_findings
@@ -59,6 +60,7 @@ def _findings(survey: Survey) -> Iterator[Finding]:
     yield from memory_findings(survey)
     yield from metaserver_findings(survey)
     yield from migration_findings(survey)
+    yield from operator_findings(survey.status.operator_report)
     yield from pool_findings(survey)
     yield from scrub_findings(survey)
     yield from service_findings(survey)

@@ -135,6 +135,15 @@ CODES: dict[str, tuple[Severity, str]] = {
         "Copysets have fewer healthy replicas than their pool wants, or no leader.",
     ),
     "recovery_stalled": (_WARN, "Replicas should move, and cannot or make no progress."),
+    "node_replacement_waits": (
+        _WARN,
+        "The servers of a Kubernetes node that is gone or about to go cannot be replaced yet.",
+    ),
+    "data_on_managed_nodes": (
+        _WARN,
+        "Servers keep their data on the disks of Kubernetes nodes that a program replaces.",
+    ),
+    "node_unfit": (_WARN, "A Kubernetes node lacks something that Curve needs to run there."),
     "store_copy_on_write": (_WARN, "A store's data file is on Btrfs with copy-on-write."),
     "store_full": (_WARN, "A store refuses writes that need new space."),
     "authority_expired": (

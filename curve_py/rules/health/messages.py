@@ -12,17 +12,17 @@ from curve_py.rules.health.remedies import Remedy, RemedyStep, sentences
 def report_message(report: HealthReport) -> pb.HealthReport:
     return pb.HealthReport(
         health=report.health,
-        findings=map(_finding_message, report.findings),
-        notices=map(_finding_message, report.notices),
+        findings=map(finding_message, report.findings),
+        notices=map(finding_message, report.notices),
     )
 
 
 def health_report(message: pb.HealthReport) -> HealthReport:
-    findings, notices = map(_finding, message.findings), map(_finding, message.notices)
+    findings, notices = map(finding_of, message.findings), map(finding_of, message.notices)
     return HealthReport(_severity(message.health), tuple(findings), tuple(notices))
 
 
-def _finding_message(found: Finding) -> pb.HealthFinding:
+def finding_message(found: Finding) -> pb.HealthFinding:
     return pb.HealthFinding(
         code=found.code,
         severity=found.severity,
@@ -36,7 +36,7 @@ def _severity(word: str) -> Severity:
     return Severity.__members__.get(word, Severity.ERROR)
 
 
-def _finding(found: pb.HealthFinding) -> Finding:
+def finding_of(found: pb.HealthFinding) -> Finding:
     severity, remedies = _severity(found.severity), tuple(map(_remedy, found.remedies))
     return Finding(
         found.code, severity, found.subject, found.message, sentences(remedies), remedies

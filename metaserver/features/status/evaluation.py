@@ -28,6 +28,7 @@ from curve_py.types import PROTOCOL_VERSION
 from metaserver.api.rpc import VIEWERS, Calls, rpc
 from metaserver.api.servicer import Servicer
 from metaserver.domain.health_view import StoreState
+from metaserver.features.status.operator_rpc import OperatorCalls
 from metaserver.service.health import DOWN_AFTER_SECONDS
 from metaserver.service.passes import until
 
@@ -61,6 +62,7 @@ class _OwnClient(AsyncMetaClient):
 @dataclass
 class HealthCalls(Calls):
     _grpc_address: str
+    _operator: OperatorCalls
     _servicer: Callable[[], Servicer]  # it is composed later, and includes these calls
 
     @rpc(VIEWERS)
@@ -92,6 +94,8 @@ class HealthCalls(Calls):
 
     def _has_evidence(self, since: float) -> bool:
         """Whether all stores were heard after `since`, or one is known not to be up."""
+        if self._operator.is_report_imminent():  # else each election would cause a warning
+            return False
         stores = [i for i, store in self._state.chunkservers.items() if not store.is_removed]
         try:
             self._meta.health.check_heard(stores)

@@ -45,6 +45,7 @@ from metaserver.features.status.activity import ActivityMeter
 from metaserver.features.status.copyset_condition import CopysetCounts, count_by_pool
 from metaserver.features.status.lag_watch import LagWatch
 from metaserver.features.status.loss_summary import summarize_losses
+from metaserver.features.status.operator_rpc import OperatorCalls
 from metaserver.features.transfers.convert import transfer_message
 from metaserver.features.transfers.records import DamagedBackup, Transfer, TransferKind
 from metaserver.features.transfers.workers import Workers
@@ -81,6 +82,7 @@ class StatusCalls(Calls):
     _activity: ActivityMeter
     _grpc_address: str
     _lags: LagWatch
+    _operator: OperatorCalls
     http_address: str = ""  # known once the port is bound
 
     @rpc(ALL, on_followers=True)
@@ -135,6 +137,7 @@ class StatusCalls(Calls):
             features_enabled=state.agreement.enabled,
             features_automatic=automatic_features(state),
             copies=list(islice(self._meta.instances.copies(), _COPIES_MAX)),
+            operator_report=self._operator.report(),
             store_lags=self._lags.store_lags(),
             stalls=islice(stalls, _TROUBLES_MAX),
             long_migrations=islice(_long_migrations(state), _TROUBLES_MAX),

@@ -185,6 +185,7 @@ rules:
   - { apiGroups: [""], resources: [persistentvolumes], verbs: [get, list, create, patch] }
   - { apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [list] }
   - { apiGroups: [""], resources: [nodes], verbs: [get, list, watch] }
+  - { apiGroups: [""], resources: [events], verbs: [create] }
   {{- if $failover }}
   - { apiGroups: [""], resources: [nodes/status], verbs: [patch] }
   - { apiGroups: [""], resources: [pods], verbs: [get, list, delete] }

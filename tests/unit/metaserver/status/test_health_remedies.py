@@ -17,9 +17,10 @@ from curve_py.records.gateways import GatewayList, export_info, gateway_info
 from curve_py.records.security import SecurityStatus
 from curve_py.records.shares import ShareList, share_info, share_server_info
 from curve_py.rules.health import diagnosis
-from curve_py.rules.health.findings import CODES, FINDINGS_PER_CODE_MAX, report_of
-from curve_py.rules.health.messages import health_report, report_message
+from curve_py.rules.health.findings import CODES, FINDINGS_PER_CODE_MAX, finding, report_of
+from curve_py.rules.health.messages import finding_message, health_report, report_message
 from curve_py.rules.health.metaservers import not_served
+from curve_py.rules.health.remedies import do, wait
 from curve_py.rules.health.survey import Survey
 
 from doctools import commands
@@ -73,6 +74,9 @@ def troubled_servers():
     status.losses.irreplaceable_store_ids.extend(IDS[::2])
     status.recovery.notes.extend(["There is no other chunkserver: add one.", "Nobody leads."])
     status.copies.add(name="c", refusal="It is a copy.", remedy="Stop it.")
+    status.operator_report.is_overdue = True
+    for code in ("node_replacement_waits", "data_on_managed_nodes", "node_unfit"):
+        status.operator_report.findings.append(finding_message(finding(code, "n", "", do(wait()))))
     for suspect in pb.StallSuspect.values():
         status.stalls.add(
             stall={"suspect": suspect, "store_id": IDS[0], "waited_ms": suspect << 15}

@@ -1,0 +1,38 @@
+"""The findings that only the Kubernetes operator can make. It reports them to the leader."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from curve_py.proto import health_pb2 as pb
+from curve_py.rules.health.findings import CODES, Finding, finding
+from curve_py.rules.health.messages import finding_of
+from curve_py.rules.health.remedies import do, investigate, otherwise, wait
+
+REPORTED_PER_CODE_MAX = 50
+
+
+def bounded(findings: Iterable[pb.HealthFinding]) -> Iterator[pb.HealthFinding]:
+    """Limits each code by itself, so that a fault of many nodes hides no other finding."""
+    counts: Counter[str] = Counter()
+    for each in findings:
+        counts[each.code] += 1
+        if counts[each.code] <= REPORTED_PER_CODE_MAX:
+            yield each
+
+
+def operator_findings(report: pb.OperatorReport) -> Iterator[Finding]:
+    for each in map(finding_of, report.findings):
+        code = each.code if each.code in CODES else "health_unknown"  # the operator upgrades first
+        yield replace(each, code=code, severity=CODES[code][0])
+    if report.is_overdue:
+        yield finding(
+            "health_unknown",
+            "operator",
+            "The state of the Kubernetes nodes is unknown, because the operator does not report. "
+            "Without it, Pods do not leave a dead node, and no server is replaced.",
+            do(wait("a moment and ask again")),
+            otherwise(investigate("see the events and the log of the operator's Pod")),
+        )
