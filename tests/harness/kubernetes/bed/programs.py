@@ -16,6 +16,7 @@ from harness.kubernetes.bed.cache import CACHE, cached
 from harness.kubernetes.bed.commands import BedError, run
 
 KUBERNETES_VERSION = "1.34.3"
+ETCD = "etcd=3.4.16"
 CONDA = CACHE / "conda"
 DEBIAN = CACHE / "debian"
 LIBRARIES = "usr/lib/x86_64-linux-gnu"
@@ -25,7 +26,7 @@ GO_BUILD_FLAGS = ["-gcflags=all=-N -l -dwarf=false", "-ldflags=-s -w"]
 _CONDA_PACKAGES = [
     *(f"kubernetes-{part}={KUBERNETES_VERSION}" for part in ("server", "node", "client")),
     "kubernetes-helm=3.19.0",
-    "etcd=3.4.16",
+    ETCD,
     "coredns=1.8.4",
     "cni-plugins=1.3.0",
 ]
