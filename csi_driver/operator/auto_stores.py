@@ -67,12 +67,11 @@ def tend(
 
     Returns whether each of those has returned to its claim.
     """
-    own = {
-        int(ordinal): place
-        for place in places
-        for name, _, ordinal in [place.name.rpartition("-")]
-        if name == auto.name
-    }
+    own = {place.ordinal: place for place in places if place.set_name == auto.name}
+    for place in own.values():
+        if _is_pinned_in_vain(place, nodes):
+            with unless_gone():  # its successor waits behind the gate again
+                release.api.delete(Pod, place.name, namespace=release.namespace)
     # The nodes of the earlier stores look free until their Pods are there.
     free = [] if earlier else free_nodes(auto, spec, nodes, places)
     settled = {ordinal for ordinal, place in own.items() if place.node or _is_placed(place)}
@@ -100,6 +99,14 @@ def tend(
                 release, place.name, nodes[node].labels.get(HOSTNAME_LABEL, node) if node else ""
             )
     return earlier <= settled
+
+
+def _is_pinned_in_vain(place: Place, nodes: Mapping[str, NodeState]) -> bool:
+    """Its node was tainted, cordoned or deleted before the scheduler got to the Pod."""
+    pod, claim = place.pod, place.claim.spec
+    if not (pod and pod.spec) or place.node or _is_gated(pod) or (claim and claim.volumeName):
+        return False
+    return not any(admits(node, pod.spec) for node in nodes.values())
 
 
 def _is_gated(pod: Pod) -> bool:

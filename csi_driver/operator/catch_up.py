@@ -26,6 +26,7 @@ class View:
     leading_metaserver: str = ""
     pods: dict[Server, str] = field(default_factory=dict)
     up: set[str] = field(default_factory=set)  # the Pods of the chunkservers that are up
+    answering: set[Server] = field(default_factory=set)
 
     def servers_in(self, pods: Iterable[str]) -> set[Server]:
         names = set(pods)
@@ -41,10 +42,12 @@ def look(client: MetaClient) -> View:
         view.pods[store.store_id] = store.hostname
         if store.state == pb.CHUNKSERVER_STATE_UP:
             view.up.add(store.hostname)
+            view.answering.add(store.store_id)
     addresses = [member.grpc_address for member in status.leader.members if member.grpc_address]
     for address, node in run(client, ask_nodes(addresses)).items():
         if isinstance(node, pb.NodeStatus):
             view.pods[address] = node.hostname
+            view.answering.add(address)
     return view
 
 

@@ -17,7 +17,7 @@ from lightkube.resources.core_v1 import ConfigMap, Pod
 from lightkube.resources.policy_v1 import PodDisruptionBudget
 
 from csi_driver.operator.catch_up import DRAIN, ROLLOUT, View, look
-from csi_driver.operator.places import Place
+from csi_driver.operator.places import Place, places_of
 from csi_driver.operator.release import COMPONENT_LABEL, INSTANCE_LABEL, Release, unless_gone
 from curve_py.client.chunkservers.stops import end_turn, request_stop
 from curve_py.client.core.calls import run
@@ -47,13 +47,17 @@ def exempt_pods(places: Sequence[Place], cordoned: Set[str], ask: TakeTurn | Non
     return exempt
 
 
-def _take_turn(client: MetaClient, view: View, pods: Set[str], stopped: Set[str]) -> bool:
+def _take_turn(client: MetaClient, view: View, pods: Set[str], stopped: Set[str]) -> None:
     """It begins no maintenance, which would hold up rebuilds while a node is only cordoned."""
     stopping, leaving = view.servers_in(pods), view.servers_in(stopped)
+    run(client, request_stop(pb.STOP_NEED_MAJORITY, stopping, leaving=leaving, holder=DRAIN))
+
+
+def _may_evict(client: MetaClient, view: View, pods: Set[str], stopped: Set[str]) -> bool:
     with contextlib.suppress(CurveError):
         if pods & stopped:  # a rollout would wait for a Pod that cannot return to this node
             run(client, end_turn(ROLLOUT))
-        run(client, request_stop(pb.STOP_NEED_MAJORITY, stopping, leaving=leaving, holder=DRAIN))
+        _take_turn(client, view, pods, stopped)
         return True
     return False
 
@@ -70,7 +74,10 @@ class Drains:
         """`name` is that of the budget, and of the chart's ConfigMap that owns it."""
         self._release, self._name = release, name
 
-    def update(self, client: MetaClient, places: Sequence[Place], cordoned: Set[str]) -> None:
+    def update(
+        self, client: MetaClient, places: Sequence[Place], cordoned: Set[str], may_open: bool = True
+    ) -> None:
+        """Without `may_open`, servers can be evicted only from the `cordoned` nodes."""
         places = [place for place in places if place.pod or place.node in cordoned]
         try:
             view = look(client)
@@ -82,12 +89,16 @@ class Drains:
             self._label(places, exempt_pods(places, cordoned, None))
             return
         exempt: set[str] = set()
-        if all(place.is_ready for place in places if place.pod) and _can_spare_any(client):
+        if (
+            may_open
+            and all(place.is_ready for place in places if place.pod)
+            and _can_spare_any(client)
+        ):
             self._label(places, exempt)
             self._set_budget(1)
         else:
             self._set_budget(0)
-            exempt = exempt_pods(places, cordoned, partial(_take_turn, client, view))
+            exempt = exempt_pods(places, cordoned, partial(_may_evict, client, view))
             self._label(places, exempt)
         if not any(place.has_started and place.name in exempt for place in places):
             with contextlib.suppress(CurveError):
@@ -97,6 +108,14 @@ class Drains:
         """Allows no eviction of a running server until the next `update`."""
         self._set_budget(0)
         self._label([place for place in places if place.has_started], set())
+
+    def take_turn(self, client: MetaClient, view: View, place: Place) -> None:
+        """Returns if the operator itself may stop that server now. Raises CurveError."""
+        claims = self._release.server_claims()
+        self.hold(places_of(claims, self._release.pods()))
+        places = places_of(claims, self._release.pods())  # an eviction may have come first
+        run(client, end_turn(ROLLOUT))
+        _take_turn(client, view, {place.name}, {p.name for p in places if not p.has_started})
 
     def _set_budget(self, unavailable_max: int) -> None:
         api, namespace = self._release.api, self._release.namespace

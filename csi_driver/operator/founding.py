@@ -9,7 +9,7 @@ The founding record is a ConfigMap that lists the tokens of the volumes that may
 - The record belongs to all claims of the servers, so Kubernetes deletes it only with the last one.
   Helm does not know it, and an uninstall leaves it.
 
-The record's other entries name the successors of replaced metaservers (replacement.py). The
+The record's other entries name the successors of replaced metaservers (successors.py). The
 metaservers' volumes have a copy of those, because the record is deleted with its namespace.
 """
 

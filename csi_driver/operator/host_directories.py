@@ -16,7 +16,7 @@ from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolume
 from lightkube.types import PatchType
 
 from csi_driver.operator.node_life import HOSTNAME_LABEL
-from csi_driver.operator.places import SELECTED_NODE
+from csi_driver.operator.places import SELECTED_NODE, annotate
 from csi_driver.operator.release import Release
 
 _log = logging.getLogger(__name__)
@@ -81,6 +81,8 @@ def provision(
             # The volume is not bound yet, or the node is gone. Neither holds up the other claims.
             if error.status.code not in (404, 409):
                 raise
+            if error.status.code == 404:  # the scheduler then chooses another node
+                annotate(release, claim, SELECTED_NODE, None)
         else:
             _log.info("provisioned", extra={"claim": claim.metadata.name, "node": node, "at": path})
 

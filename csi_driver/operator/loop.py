@@ -1,4 +1,4 @@
-"""The operator's loop: keyring, claims, drains, founding, rollout and security, in that order.
+"""The operator's loop: keyring, claims, replacements, drains, founding, rollout and security.
 
 Each pass reads the state anew, so the operator can be stopped at any moment. It is not on the path
 of any I/O, and a cluster that is formed and current runs without it. Its /readyz answers 200 once
@@ -26,13 +26,17 @@ from csi_driver.operator.failover import Failover
 from csi_driver.operator.founding import HAS_LOG, Founding, ask_token, is_formed
 from csi_driver.operator.hearing import report_findings
 from csi_driver.operator.nodes import Nodes
-from csi_driver.operator.places import Place, note_starts, places_of
+from csi_driver.operator.places import HANDS_OVER, Place, note_starts, places_of
 from csi_driver.operator.predecessors import stop_predecessors
 from csi_driver.operator.release import NotAppliedError, Release, ServerPod, pod_spec_of
+from csi_driver.operator.replacing.duty import Outcome, Replacements
+from csi_driver.operator.replacing.heirs import Heirs
+from csi_driver.operator.replacing.successors import Successors
 from csi_driver.operator.rollout import next_to_restart
 from csi_driver.operator.security import Security
 from csi_driver.operator.unused_keys import delete_unused_keys
 from curve_py.access.credential import Credential
+from curve_py.client import Cluster
 from curve_py.errors import ConflictError, CurveError
 from curve_py.host_errors import explain
 from curve_py.service.http import Health, HttpPort
@@ -54,6 +58,8 @@ class Settings:
     pod_name: str
     budget: str
     node_failover: bool
+    replace_after_seconds: float | None  # None: only a person replaces nodes
+    metaserver_ids: Sequence[str]
     auto_stores: Sequence[Mapping[str, Any]]  # the fields of AutoSet
 
 
@@ -75,6 +81,8 @@ class Operator:
         self._growth = ClaimGrowth(release, settings.claim_size)
         self._security = security
         self._client: MetaClient | None = None
+        self._replacements: Replacements | None = None
+        self._replacing = Outcome()
         self._sweep_due = 0.0
         self._is_complete = False
         self._state = Health(False, "The operator is starting.")
@@ -115,7 +123,11 @@ class Operator:
             return Health(False, "Waiting: The operator of the previous revision stops.")
         keyring = self._security.publish()
         if self._client is None:
-            client = self._client = MetaClient(self._metaservers, Credential(keyring))
+            cluster = Cluster(self._metaservers, Credential(keyring))
+            client = self._client = cluster.client
+            ids, after_seconds = self._settings.metaserver_ids, self._settings.replace_after_seconds
+            successors = Successors(self._release, cluster, self._founding.record_name, ids)
+            self._replacements = Replacements(successors, self._drains, after_seconds)
             if self._settings.node_failover:
                 api, driver_name = self._release.api, self._founding.driver_name
                 own = MetaClient(self._metaservers, client.credential)
@@ -133,9 +145,13 @@ class Operator:
             # Until a metaserver has a log, it serves nothing that a restart could interrupt.
             self._restart([pod for pod in outdated if not pod.is_running or _is_empty(pod)])
             return Health(False, "Waiting: The cluster forms when all metaservers have started.")
+        if self._replacing.moving:
+            return Health(False, f"Waiting: {' '.join(self._replacing.moving)}")
+        vacant = {place.name for place in places if place.is_vacant}
+        serving = [pod for pod in pods if pod.is_outdated or pod.name not in vacant]
         if outdated or not self._is_complete:
             self._is_complete = False
-            if chosen := next_to_restart(pods, self._client):
+            if chosen := next_to_restart(serving, self._client):
                 if any(pod.is_running for pod in chosen):
                     self._drains.hold(places_of(claims, self._release.pods()))
                     if self._release.server_pods() != pods:  # an eviction has come first
@@ -171,9 +187,13 @@ class Operator:
         if record is None:
             self._founding.recall_successors(earlier.values(), claims)
         new = host_directories.take_back(release, earlier, claims)
+        # The volume of an heir is on its way to these Pods, so they must not begin empty.
+        inheriting = {place.final_name for place in places if HANDS_OVER in place.notes}
+        waiting = [place.claim for place in places if place.final_name in inheriting]
+        new = [claim for claim in new if claim not in waiting]
         if settings.host_directory:
             host_directories.provision(release, new, settings.host_class, settings.host_directory)
-        note_starts(release, places)
+        note_starts(release, [place for place in places if place.final_name not in inheriting])
         have_returned = [
             auto.name in sets
             and auto_stores.tend(
@@ -181,10 +201,10 @@ class Operator:
             )
             for auto in (auto_stores.AutoSet(**fields) for fields in settings.auto_stores)
         ]
-        if is_formed(record):
-            report_findings(client, [])
-            cordoned = {name for name, state in nodes.items() if state.is_cordoned}
-            self._drains.update(client, places, cordoned)
+        if is_formed(record) and self._replacements:
+            heirs = Heirs(release, sets, nodes, settings.budget)
+            self._replacing = self._replacements.tend([p for p in places if not p.is_vacant], heirs)
+            report_findings(client, self._replacing.findings)
         return all(have_returned)
 
     def _sweep_keys(self, client: MetaClient) -> None:

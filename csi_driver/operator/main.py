@@ -71,6 +71,8 @@ def _parser() -> argparse.ArgumentParser:
     run.add_argument("--secret-rotation", type=int, default=0)
     run.add_argument("--ca-rotation", type=int, default=0)
     run.add_argument("--force", action="store_true")
+    run.add_argument("--replace-after-seconds", type=float)
+    run.add_argument("--metaserver-ids", type=str.split, default=[])
     run.add_argument("--pod-name", required=True)
     run.add_argument("--budget", required=True)
     run.add_argument("--auto-stores", type=json.loads, action="append", default=[])
@@ -167,7 +169,8 @@ def _replace_node(given: argparse.Namespace) -> int:
     import httpx2
 
     from csi_driver.operator.release import Release
-    from csi_driver.operator.replacement import Replacement
+    from csi_driver.operator.replacing.command import Replacement
+    from csi_driver.operator.replacing.successors import Successors
     from curve_py.client import Cluster
 
     if "OPERATOR_RELEASE" not in (known := os.environ):
@@ -175,7 +178,8 @@ def _replace_node(given: argparse.Namespace) -> int:
     release = Release(api, known["OPERATOR_NAMESPACE"], known["OPERATOR_RELEASE"], "", 0)
     addresses, ids = known["CURVE_METASERVERS"].split(","), known["OPERATOR_METASERVER_IDS"].split()
     with Cluster.connect(metaservers=addresses, secret=known["CURVE_SECRET_FILE"]) as cluster:
-        replacement = Replacement(release, cluster, known["OPERATOR_RECORD"], ids)
+        successors = Successors(release, cluster, known["OPERATOR_RECORD"], ids)
+        replacement = Replacement(release, cluster, successors)
         try:
             pods = replacement.replace(given.node, given.in_place, given.accept_risk)
         except httpx2.HTTPError as error:

@@ -25,7 +25,7 @@ COMPONENT_LABEL = "app.kubernetes.io/component"
 CLAIM_ANNOTATION, CLAIM_HAS_GROWN = "curve.storage/claim", "grown"  # on Pods (claim_growth.py)
 _ZONE_LABEL = "curve.storage/zone"
 _VALUES_ANNOTATION = "curve.storage/values-digest"
-_Named = TypeVar("_Named", ConfigMap, Secret)
+_Named = TypeVar("_Named", ConfigMap, PersistentVolumeClaim, Secret)
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +72,15 @@ class Release:
         with unless_gone():
             return self.api.get(kind, name, namespace=self.namespace)
         return None
+
+    def delete_claim(self, claim: PersistentVolumeClaim) -> None:
+        """Once a claim is being deleted, its name may belong to a new one at any moment."""
+        assert claim.metadata
+        if not claim.metadata.deletionTimestamp:
+            with unless_gone():
+                self.api.delete(
+                    PersistentVolumeClaim, claim.metadata.name or "", namespace=self.namespace
+                )
 
     def server_claims(self) -> list[PersistentVolumeClaim]:
         servers = in_(["metaserver", "chunkserver"])

@@ -1,3 +1,16 @@
+{{- /* The operator knows by the exit code that the claim is empty (csi_driver/operator/places.py). */ -}}
+{{- define "curve.awaitPermit" -}}
+trap 'exit 143' TERM
+tries=0
+until [ "$(cat "$FORMAT_PERMIT")" = true ]; do
+  if [ $((tries += 1)) -gt 30 ]; then
+    echo "There is no data on this claim, and the operator has not permitted an empty start. Check that the" \
+      "data disk of ${NODE_NAME:-this node} is mounted. If it is lost, see docs/guides/kubernetes-recovering.md." >&2
+    exit 66
+  fi
+  sleep 1
+done
+{{- end -}}
 {{- $name := include "curve.name" . -}}
 apiVersion: v1
 kind: ConfigMap
@@ -22,7 +35,7 @@ data:
         *) echo "$found" ;;
       esac
     }
-    # `curve-operator replace-node` gives a metaserver another id than the chart's. Its volume keeps that too.
+    # The operator gives a replaced metaserver another id than the chart's. Its volume keeps that too.
     identity() {
       if [ "$1" = "$ordinal" ] && [ -e /data/node-id ]; then cat /data/node-id
       elif [ -e "/etc/curve/founding/$2" ]; then cat "/etc/curve/founding/$2"
@@ -73,6 +86,9 @@ data:
       curve-operator await-founding --token-file /data/founding-token --record-file "$FOUNDING_RECORD" \
         --pod-ip "$POD_IP" --http-port 7301 &
       if wait $!; then first=--bootstrap; elif [ $? != 3 ]; then exit 1; fi
+      if [ "$first" != --bootstrap ] && [ -n "${FORMAT_PERMIT:-}" ]; then
+        {{- include "curve.awaitPermit" . | nindent 8 }}
+      fi
     fi
     if [ -n "$first" ] && [ "$own" != "$given" ]; then echo "$own" > /data/id.new; sync /data/id.new; mv /data/id.new /data/node-id; fi
     # The token is spent as soon as the metaserver has a log.
@@ -113,16 +129,7 @@ data:
     } > /run/curve/chunkserver.toml
     # An empty directory is a new claim, or a disk that is not mounted. The operator knows which.
     if [ -n "${FORMAT_PERMIT:-}" ] && [ ! -e /data/store/identity.json ] && [ ! -e /data/store/wal ]; then
-      trap 'exit 143' TERM
-      tries=0
-      until [ "$(cat "$FORMAT_PERMIT")" = true ]; do
-        if [ $((tries += 1)) -gt 30 ]; then
-          echo "There is no store on this claim, and the operator has not permitted a new one. Check that the" \
-            "data disk of $NODE_NAME is mounted. If it is lost, see docs/guides/kubernetes-recovering.md." >&2
-          exit 1
-        fi
-        sleep 1
-      done
+      {{- include "curve.awaitPermit" . | nindent 6 }}
     fi
     exec curve-chunkserver --config /run/curve/chunkserver.toml
   whole.py: |

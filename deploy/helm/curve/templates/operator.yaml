@@ -81,6 +81,11 @@ spec:
             - {{ printf "--auto-stores=%s" . | quote }}
             {{- end }}
             {{- end }}
+            {{- $operator := default dict .Values.operator }}
+            {{- if and (dig "replaceNodes" true $operator) (not (include "curve.recovery" .)) }}
+            - --replace-after-seconds={{ dig "replaceAfterSeconds" 300 $operator | int }}
+            {{- end }}
+            - --metaserver-ids=$(OPERATOR_METASERVER_IDS)
             - --budget={{ $name }}-servers
             - --pod-name=$(POD_NAME)
             - --pod-ip=$(POD_IP)
@@ -154,8 +159,9 @@ metadata:
   namespace: {{ $.Release.Namespace }}
   labels: {{- include "curve.labels" . | nindent 4 }}
 rules:
-  - { apiGroups: [""], resources: [pods], verbs: [list, patch, delete] }
-  - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, patch, delete] }
+  - { apiGroups: [""], resources: [pods], verbs: [list, create, patch, delete] }
+  - { apiGroups: [""], resources: [bindings], verbs: [create] }
+  - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, create, patch, delete] }
   - { apiGroups: [policy], resources: [poddisruptionbudgets], verbs: [get, create, patch, delete] }
   - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-servers], verbs: [get] }
   - { apiGroups: [apps], resources: [statefulsets, replicasets], verbs: [list] }

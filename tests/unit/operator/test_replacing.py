@@ -1,0 +1,151 @@
+"""The model of a node's life, and which servers leave their nodes because of it."""
+
+from dataclasses import replace
+
+import pytest
+from lightkube.models.core_v1 import PodSpec, Taint
+from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
+
+from csi_driver.operator.node_life import SURGE_SECONDS, Life, NodeState, life_of, state_of
+from csi_driver.operator.places import HEIR_OF, LEAVING, MACHINE, OFFERED_NODES, Place, is_tied_to
+from csi_driver.operator.replacing.plan import Fate, Scene
+
+NOW = 100_000.0
+SERVING, CORDONED = NodeState(machine="old"), NodeState(is_cordoned=True)
+UNKNOWN = NodeState(ready="Unknown")
+DISRUPTED = NodeState(taints=[Taint("NoSchedule", "karpenter.sh/disrupted")])
+MANAGED_CORDONED = replace(CORDONED, manager="GKE")
+SURGE = NodeState(manager="GKE", created_at=NOW - 60)
+
+
+@pytest.mark.parametrize(
+    ("node", "other", "is_heard", "life"),
+    [
+        (SERVING, SERVING, False, Life.SERVING),
+        (NodeState(taints=[Taint("NoSchedule", "gpu")]), SERVING, True, Life.SERVING),
+        (NodeState(ready="False"), SERVING, False, Life.UNREADY),
+        (CORDONED, replace(SURGE, manager=""), True, Life.DRAINING),
+        (MANAGED_CORDONED, SURGE, True, Life.DOOMED),
+        (MANAGED_CORDONED, replace(SURGE, ready="False"), True, Life.DRAINING),
+        (MANAGED_CORDONED, replace(SURGE, created_at=NOW - SURGE_SECONDS), True, Life.DRAINING),
+        (replace(SURGE, is_cordoned=True), SURGE, True, Life.DRAINING),
+        (DISRUPTED, SERVING, True, Life.DOOMED),
+        (NodeState(is_terminating=True), SERVING, True, Life.DOOMED),
+        (UNKNOWN, SERVING, True, Life.SILENT),
+        (UNKNOWN, SERVING, None, Life.SILENT),
+        (UNKNOWN, SERVING, False, Life.DEAD),
+        (replace(MANAGED_CORDONED, ready="Unknown"), SURGE, False, Life.DEAD),
+        (replace(UNKNOWN, is_terminating=True), SERVING, False, Life.GONE),
+        (None, SERVING, True, Life.SILENT),
+        (None, SERVING, None, Life.SILENT),
+        (None, SERVING, False, Life.GONE),
+    ],
+)
+def test_the_life_of_a_node(node, other, is_heard, life):
+    nodes = {"a": node, "b": other} if node else {"b": other}
+    assert life_of("a", nodes, is_heard, NOW) is life
+
+
+@pytest.mark.parametrize(
+    ("labels", "manager"),
+    [
+        ({}, ""),
+        ({"cloud.google.com/gke-nodepool": "a"}, "GKE"),
+        ({"cloud.google.com/gke-nodepool": "a", "curve.storage/managed": "False"}, ""),
+        ({"curve.storage/managed": "true"}, "a program"),
+    ],
+)
+def test_a_label_overrides_the_provider(labels, manager):
+    assert state_of(Node.from_dict({"metadata": {"labels": labels}})).manager == manager
+
+
+def place(node, uid="own", notes=(), exit_code=0):
+    usual = {"curve.storage/disk": "local", "curve.storage/started-on": node, MACHINE: "old"}
+    metadata = {"uid": uid, "annotations": usual | dict(notes)}
+    container = {"name": "", "image": "", "imageID": "", "ready": False, "restartCount": 1}
+    container["lastState"] = {"terminated": {"exitCode": exit_code}}
+    pod = Pod.from_dict({"metadata": {}, "status": {"containerStatuses": [container]}})
+    return Place(uid, False, node, PersistentVolumeClaim.from_dict({"metadata": metadata}), pod)
+
+
+def scene(places, overdue=(), **nodes):
+    nodes = {name: node for name, node in nodes.items() if node}
+    lives = {each.node: life_of(each.node, nodes, False, NOW) for each in places if each.node}
+    return Scene(places, nodes, lives, set(overdue))
+
+
+@pytest.mark.parametrize(
+    ("own", "node", "fate"),
+    [
+        (place("a"), CORDONED, Fate.STAYS),
+        (place("a"), MANAGED_CORDONED, Fate.STAYS),
+        (place("a"), UNKNOWN, Fate.STAYS),
+        (place("a"), None, Fate.STAYS),  # it may register again
+        (place("a"), NodeState(machine="new"), Fate.STAYS),  # it has done so, with its disk
+        (place("a", exit_code=1), NodeState(machine="new"), Fate.STAYS),
+        (place("a", exit_code=66), SERVING, Fate.STAYS),  # the disk is not mounted
+        (place("a", exit_code=66), NodeState(machine="new"), Fate.IS_LOST),
+        (place("a", exit_code=66), replace(SERVING, manager="AKS"), Fate.IS_LOST),
+        (place("a"), DISRUPTED, Fate.LEAVES),
+        (place("a", notes={"curve.storage/disk": "network"}), DISRUPTED, Fate.STAYS),
+        (place("a", notes={LEAVING: "true"}), CORDONED, Fate.LEAVES),
+        (place("a", notes={LEAVING: "true"}), None, Fate.IS_LOST),
+        (place("a", notes={LEAVING: "true"}), SERVING, Fate.STAYS),
+    ],
+)
+def test_the_fate_of_a_server(own, node, fate):
+    assert scene([own], a=node).fate_of(own) is fate
+
+
+def test_a_deleted_node_is_given_up_when_it_is_overdue_or_a_drain_waits():
+    places = [own := place("a"), place("b", "other")]
+    assert scene(places, "a", b=SERVING).fate_of(own) is Fate.IS_LOST
+    assert scene(places, b=CORDONED).fate_of(own) is Fate.IS_LOST
+    assert scene(places, a=UNKNOWN, b=CORDONED).fate_of(own) is Fate.STAYS
+
+
+def test_an_only_copy_leaves_at_any_drain_of_a_managed_node():
+    own = place("a")
+    assert scene([own], a=MANAGED_CORDONED).fate_of(own, has_only_copy=True) is Fate.LEAVES
+    assert scene([own], a=CORDONED).fate_of(own, has_only_copy=True) is Fate.STAYS
+
+
+@pytest.mark.parametrize(
+    ("stores", "nodes", "may_crowd", "offered"),
+    [
+        ("abc", "bcde", False, "de"),
+        ("abc", "bc", True, ""),  # two replicas would share a node
+        ("aabc", "bc", True, ""),
+        ("abc", "abc", False, "a"),  # it has returned with an empty disk
+        ("abcd", "bcd", False, ""),
+        ("abcd", "bcd", True, "bcd"),
+        ("aabbcd", "bcd", False, "cd"),
+    ],
+)
+def test_where_a_store_may_go(stores, nodes, may_crowd, offered):
+    places = [place(node, str(number)) for number, node in enumerate(stores)]
+    found = scene(places, **dict.fromkeys(nodes, SERVING))
+    assert found.nodes_for_store(places[0], PodSpec([]), 3, may_crowd) == list(offered)
+
+
+@pytest.mark.parametrize("scheduled_on", ["", "new"])
+def test_a_new_node_takes_the_stores_of_only_one_old_node(scheduled_on):
+    heir = place(scheduled_on, "heir", {HEIR_OF: "a1", OFFERED_NODES: "new"})
+    places = [place("a", "a1"), sibling := place("a", "a2"), other := place("b", "b1"), heir]
+    found = scene(places, a=DISRUPTED, b=DISRUPTED, new=SERVING)
+    assert found.nodes_for_store(sibling, PodSpec([]), 3) == ["new"]
+    assert found.nodes_for_store(other, PodSpec([]), 3) == []
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "is_local"),
+    [
+        ("kubernetes.io/hostname", "short-name", True),
+        ("topology.topolvm.io/node", "a", True),
+        ("topology.kubernetes.io/zone", "eu-1a", False),
+    ],
+)
+def test_a_local_volume_names_its_node(key, value, is_local):
+    term = {"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}
+    spec = {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}
+    assert is_tied_to(PersistentVolume.from_dict({"spec": spec}), "a") == is_local
