@@ -1,7 +1,6 @@
 """Tests on the small Kubernetes bed (harness/kubernetes/small)."""
 
 import pytest
-
 from harness.kubernetes.small.cluster import SmallBed
 
 

@@ -70,5 +70,7 @@ def run(
 def _shown(words: list[str]) -> str:
     """Returns a command as a user would type it, without the prefix that enters a machine."""
     if words[0] == "nsenter" and "env" in words:
-        words = list(dropwhile(lambda word: "=" in word, words[words.index("env") + 1 :]))
+        words = list(
+            dropwhile(lambda word: "=" in word or word == "-i", words[words.index("env") + 1 :])
+        )
     return shlex.join(words)
