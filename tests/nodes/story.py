@@ -46,6 +46,7 @@ class Story:
     def __init__(self, bed, setting, seed):
         self.bed, self.setting, self.random = bed, setting, random.Random(seed)
         self.store_count = 3
+        self.is_whole = False  # whether all checks have passed since the last event
         self._names = (f"node-{number}" for number in itertools.count())
         self._identities = self._witness = None
 
@@ -76,7 +77,7 @@ class Story:
 
     def tell(self, event, *, kills_operator=False, everywhere=False):
         """With `everywhere`, it happens to each node in turn. Only the drains hold it up then."""
-        nodes = self.storage_nodes()
+        nodes, self.is_whole = self.storage_nodes(), False
         is_harmless = self.setting.network or event.is_harmless(self)
         with self._killing_operator() if kills_operator else contextlib.nullcontext():
             for node in self.random.sample(nodes, len(nodes) if everywhere else 1):
@@ -106,10 +107,12 @@ class Story:
     def _check(self, is_harmless):
         patience = {"seconds": PATIENCE_SECONDS, "pause_seconds": 2, "retry_on": _NOT_YET}
         identities = self.bed.wait(self._settled_identities, "the cluster is whole", **patience)
+        self.bed.check_operator_log()
         if is_harmless:
             assert self._identities <= identities, f"replaced: {self._identities - identities}"
         self._identities = identities
         self.bed.note(f"whole; verified writes: {self._witness.verify()}")
+        self.is_whole = True
 
     def _settled_identities(self):
         """The ids of all stores, members and claims. Raises while anything is amiss."""
@@ -123,6 +126,9 @@ class Story:
             owners = pod["metadata"].get("ownerReferences", ())
             _expect(any(each.get("controller") for each in owners), f"the heir {name} is left")
         _expect(len(chunkservers) == self.store_count, f"chunkservers: {list(chunkservers)}")
+        for group in (chunkservers, bed.pods("metaserver")):
+            nodes = {name: pod["spec"]["nodeName"] for name, pod in group.items()}
+            _expect(len({*nodes.values()}) == len(nodes), f"servers share a node: {nodes}")
         claims = [each["metadata"] for each in bed.api.list("persistentvolumeclaims", NAMESPACE)]
         names = {each["name"] for each in claims}
         _expect(names == {f"data-{name}" for name in servers}, f"claims: {names}")

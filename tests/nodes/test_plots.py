@@ -16,7 +16,7 @@ PLOTS = {
     "lost_disks": ": sudden_deletion sudden_reimage reimage",
     "nothing_is_lost": "single: reboot reregister api_outage power_cut",
     "late_return": "managed patient: reregister",
-    "network_disks": "managed network: surge+all",
+    "network_disks": "managed network: no_surge+all surge",
 }
 if "NODES_PLOT" in os.environ:
     PLOTS = {"given": os.environ["NODES_PLOT"]}

@@ -78,6 +78,12 @@ class SmallBed:
                     (self.sandbox.logs / f"{kind}.jsonl").write_text(lines)
         if self.runtime.errors:
             raise ExceptionGroup("an imitated kubelet failed", self.runtime.errors)
+        self.check_operator_log()
+
+    def check_operator_log(self):
+        """A restart would hide that the operator has crashed."""
+        _, crash, rest = self.log("curve-operator").partition("Traceback")
+        assert not crash, f"the operator has crashed: {crash}{rest[:4000]}"
 
     def _serve_storage(self):
         while not self.api.closed.wait(0.5):
