@@ -5,6 +5,7 @@
 
 #include "native/base/placement.h"
 #include "native/copyset/testing/simulated_spine.h"
+#include "native/raft/config.h"
 #include "native/wal/format.h"
 
 namespace curve::copyset {
@@ -509,6 +510,8 @@ TEST_F(Alone, IsNotSoAgainAfterDamage) {
   start_again(0);
   wait(3 * kSecond);
   EXPECT_EQ(leader_of(id), -1);
+  // A corrupt sole voter would not lead either, but it could not be repaired without consent (R21).
+  EXPECT_GE(raft::voters_in(servers[0]->replica().find(id)->raft().config()), 2u);
 }
 
 // Any later append promises that a payload is durable, and a store soon logs its peers' marks
