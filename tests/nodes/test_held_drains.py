@@ -1,0 +1,67 @@
+"""Drains that the operator must hold up, and replacements that it must take back."""
+
+import pytest
+from harness.wait import WaitTimeoutError
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
+
+MANAGED = {"curve.storage/managed": "true"}
+
+
+def stores(bed):
+    listed = bed.curve("chunkserver", "list")["chunkservers"]
+    return sorted((each["server"], each["life"]) for each in listed if each["life"] != "removed")
+
+
+def complaints(bed):
+    findings = bed.curve("health", check=False)["findings"]
+    return [each["message"] for each in findings if each["code"] == "node_replacement_waits"]
+
+
+def wait_until_settled(bed, nodes):
+    bed.wait(lambda: len(bed.servers()) == 6, "no heir is left")
+    bed.wait_until_ready()
+    bed.wait(lambda: bed.curve("health", check=False)["findings"] == [], "OK", pause_seconds=5)
+    assert stores(bed) == [(node, "in_service") for node in nodes]
+
+
+def test_an_only_copy_holds_a_drain_until_a_node_is_free(bed):
+    bed.add_node(*"abc", labels=MANAGED)
+    pool = {"name": "single", "replicas": 1, "copysets": 4}
+    bed.install({"acceptLocalDisks": True, "pools": [pool]})
+    bed.wait_until_ready()
+    [server] = bed.pods("chunkserver", "a")
+
+    with pytest.raises(WaitTimeoutError):
+        bed.drain("a", seconds=10)
+    assert server in bed.servers("a")
+    bed.wait(lambda: "No node is free" in str(complaints(bed)), "a finding", pause_seconds=3)
+
+    # The scheduler would not put the Pod back on the cordoned node.
+    before = bed.pods()[server]["metadata"]["uid"]
+    bed.api.delete("pods", server)
+    bed.wait(
+        lambda: any(p["metadata"]["uid"] != before for p in bed.pods("chunkserver", "a").values()),
+        "the chunkserver returns to its data",
+    )
+
+    bed.add_node("d", labels=MANAGED)
+    bed.drain("a", seconds=240)
+    bed.delete_node("a")
+    wait_until_settled(bed, "bcd")
+
+
+def test_a_node_that_is_spared_keeps_its_store(bed):
+    bed.add_node(*"abc")
+    bed.install()
+    bed.wait_until_ready()
+    [server] = bed.pods("chunkserver", "a")
+    before = bed.api.get("persistentvolumeclaims", f"data-{server}")["metadata"]["uid"]
+    bed.add_node("d")
+
+    bed.taint("a", "curve.storage/doomed:NoSchedule")
+    bed.wait(lambda: bed.pods("chunkserver", "d"), "an heir")
+    bed.taint("a", "curve.storage/doomed-")
+
+    wait_until_settled(bed, "abc")
+    assert bed.api.get("persistentvolumeclaims", f"data-{server}")["metadata"]["uid"] == before
