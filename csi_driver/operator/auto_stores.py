@@ -47,12 +47,17 @@ def free_nodes(
     if any(place.pod and not place.node and _is_placed(place) for place in stores):
         return []
     taken = Counter(place.node for place in stores)
+    # A drain takes a store on a network disk to another node. That is no reason to add one.
+    portable = Counter(p.node for p in stores if p.is_portable and p.set_name == auto.name)
+    surplus = sum(
+        min(count, max(0, taken[name] - auto.per_node)) for name, count in portable.items()
+    )
     return sorted(
         name
         for name, state in nodes.items()
         if auto.labels.items() <= state.labels.items() and admits(state, spec)
         for _ in range(auto.per_node - taken[name])
-    )
+    )[surplus:]
 
 
 def tend(

@@ -2,8 +2,8 @@
 
 The claim is what ties a server to its node, so a host directory behaves like a local
 PersistentVolume: the Pod returns to its data, and deleting the claim gives it an empty directory.
-The operator never deletes a volume or its directory, so a new installation can take back the
-volumes of one whose namespace was deleted.
+The operator never deletes a directory, nor the volume of an existing node, so a new installation
+can take back the volumes of one whose namespace was deleted.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from lightkube import ApiError
 from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolumeClaim
 from lightkube.types import PatchType
 
-from csi_driver.operator.node_life import HOSTNAME_LABEL
-from csi_driver.operator.places import SELECTED_NODE, annotate
-from csi_driver.operator.release import Release
+from csi_driver.operator.node_life import HOSTNAME_LABEL, NodeState
+from csi_driver.operator.places import SELECTED_NODE, annotate, sole_values
+from csi_driver.operator.release import Release, unless_gone
 
 _log = logging.getLogger(__name__)
 
@@ -85,6 +85,22 @@ def provision(
                 annotate(release, claim, SELECTED_NODE, None)
         else:
             _log.info("provisioned", extra={"claim": claim.metadata.name, "node": node, "at": path})
+
+
+def forget_replaced(
+    release: Release, claims: Sequence[PersistentVolumeClaim], nodes: Mapping[str, NodeState]
+) -> None:
+    """Deletes the volumes whose node is gone, and whose server has got another claim."""
+    hosts = {node.labels.get(HOSTNAME_LABEL, name) for name, node in nodes.items()}
+    names = {claim.metadata.name for claim in claims if claim.metadata}
+    for volume in release.api.list(PersistentVolume, labels={**release.labels}):
+        spec, is_released = volume.spec, volume.status and volume.status.phase == "Released"
+        if not (is_released and volume.metadata and spec and spec.hostPath and spec.claimRef):
+            continue
+        is_replaced = spec.claimRef.namespace == release.namespace and spec.claimRef.name in names
+        if is_replaced and (host := sole_values(volume).get(HOSTNAME_LABEL)) and host not in hosts:
+            with unless_gone():
+                release.api.delete(PersistentVolume, volume.metadata.name or "")
 
 
 def _volume(

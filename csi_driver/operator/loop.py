@@ -159,8 +159,7 @@ class Operator:
                 self._restart(chosen)
                 return Health(False, f"Restarted {', '.join(pod.name for pod in chosen)}.")
             self._is_complete = True
-        if keyring.trusted:
-            self._sweep_keys(self._client)
+        self._sweep(self._client, claims, has_keys=bool(keyring.trusted))
         if remaining := self._security.advance(self._client):
             return Health(False, remaining)
         if growing:
@@ -207,11 +206,16 @@ class Operator:
             report_findings(client, self._replacing.findings)
         return all(have_returned)
 
-    def _sweep_keys(self, client: MetaClient) -> None:
+    def _sweep(
+        self, client: MetaClient, claims: Sequence[PersistentVolumeClaim], has_keys: bool
+    ) -> None:
         if time.monotonic() < self._sweep_due:
             return
+        if nodes := self._nodes.states:
+            host_directories.forget_replaced(self._release, claims, nodes)
         try:
-            delete_unused_keys(self._release, client)
+            if has_keys:
+                delete_unused_keys(self._release, client)
         except CurveError as error:
             _log.warning("unused keys stay for now", extra={"error": error.message})
         self._sweep_due = time.monotonic() + _SWEEP_SECONDS

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from lightkube import ApiError
 from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.resources.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 
@@ -67,6 +68,11 @@ class Place:
         return self.notes.get(_DISK) == "local"
 
     @property
+    def is_portable(self) -> bool:
+        """Its data is on a network disk. An unbound claim is neither local nor portable."""
+        return self.notes.get(_DISK) == "network"
+
+    @property
     def is_automatic(self) -> bool:
         return _AUTO_LABEL in (self._metadata.labels or {})
 
@@ -110,6 +116,11 @@ class Place:
     def is_new(self) -> bool:
         """No server has started on this claim."""
         return not (self.has_data or _STARTED_ON in self.notes)
+
+    @property
+    def has_crashed(self) -> bool:
+        statuses = self.pod.status.containerStatuses if self.pod and self.pod.status else None
+        return any(each.restartCount and not each.started for each in statuses or ())
 
     @property
     def has_found_no_data(self) -> bool:
@@ -169,12 +180,19 @@ def note_starts(release: Release, places: Sequence[Place]) -> None:
 
 def is_tied_to(volume: PersistentVolume, node: str) -> bool:
     """Drivers of local disks name the node under a topology key of their own."""
+    required = sole_values(volume)
+    return HOSTNAME_LABEL in required or node in required.values()
+
+
+def sole_values(volume: PersistentVolume) -> dict[str, str]:
+    """The labels and fields of nodes for which the volume's affinity allows only one value."""
     affinity = volume.spec.nodeAffinity if volume.spec else None
-    return any(
-        each.values == [node] or (each.key == HOSTNAME_LABEL and len(each.values or ()) == 1)
+    return {
+        each.key: each.values[0]
         for term in (affinity.required.nodeSelectorTerms if affinity and affinity.required else ())
         for each in (*(term.matchExpressions or ()), *(term.matchFields or ()))
-    )
+        if each.operator == "In" and each.values and len(each.values) == 1
+    }
 
 
 def discard(release: Release, place: Place) -> None:
@@ -195,6 +213,9 @@ def annotate(
     assert target.metadata
     if (target.metadata.annotations or {}).get(key) != value:
         patch = {"metadata": {"uid": target.metadata.uid, "annotations": {key: value}}}
-        with unless_gone():
+        try:
             name = target.metadata.name or ""
             release.api.patch(type(target), name, patch, namespace=release.namespace)
+        except ApiError as error:  # unless it is gone, or another object has its name by now
+            if error.status.code != 404 and "metadata.uid" not in str(error):
+                raise

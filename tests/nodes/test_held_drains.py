@@ -49,6 +49,7 @@ def test_an_only_copy_holds_a_drain_until_a_node_is_free(bed):
     bed.drain("a", seconds=240)
     bed.delete_node("a")
     wait_until_settled(bed, "bcd")
+    bed.wait(lambda: len(bed.api.all_seen("persistentvolumes")) == 6, "the old volumes are gone")
 
 
 def test_a_node_that_is_spared_keeps_its_store(bed):

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import time
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -17,7 +18,7 @@ from functools import partial
 from lightkube import ApiError
 from lightkube.models.core_v1 import ObjectReference
 from lightkube.models.meta_v1 import ObjectMeta
-from lightkube.resources.core_v1 import Binding
+from lightkube.resources.core_v1 import Binding, Pod
 
 from csi_driver.operator.catch_up import View, look
 from csi_driver.operator.drains import Drains
@@ -38,6 +39,7 @@ from curve_py.types import uuid_text
 STALL_SECONDS = 300.0  # without progress, after which a move no longer holds drains up
 CROWD_SECONDS = 1800.0  # without a free node, after which a store joins others on theirs
 _REFUSAL_SECONDS = 30.0  # a copyset also looks unwell while its leader or its voters change
+_POOLS_SECONDS = 4.0
 _LOOK = "See the events of the servers' Pods and claims, and `curve task list`."
 # These keep autoscalers from choosing a node whose disk has a server's data.
 _PINS = {
@@ -76,7 +78,8 @@ class Replacements:
         self._release, self._cluster = successors.release, successors.cluster
         self._timers = _Timers()
         self._voting: Mapping[int, str] = {}  # the successors, when they all last had their votes
-        self._has_single_copies = True  # until the pools are known
+        self._spread: dict[str, list[str]] = {}  # by Pod: the free nodes that it restarted for
+        self._counts = [1]  # the cautious guess, until the pools are known
         self._pools_due = 0.0
 
     def tend(self, places: Sequence[Place], heirs: Heirs) -> Outcome:
@@ -127,13 +130,17 @@ class Replacements:
         managers = {scene.manager_of(place) for place in scene.places} - {""}
         if self._after_seconds is None or not managers:
             return False
+        if 1 in (*self._replica_counts(), len(self._cluster.metaservers)):
+            return True
+        # Among several cordoned nodes, only the first eviction shows which one is being drained.
+        return managers != {"AKS"} and len(scene.evicting) < 2
+
+    def _replica_counts(self) -> list[int]:
         if time.monotonic() >= self._pools_due:
             with contextlib.suppress(CurveError):
-                counts = [pool.replica_count for pool in self._cluster.pools()]
-                self._has_single_copies = 1 in (*counts, len(self._cluster.metaservers))
-            self._pools_due = time.monotonic() + _REFUSAL_SECONDS
-        # Among several cordoned nodes, only the first eviction shows which one is being drained.
-        return self._has_single_copies or (managers != {"AKS"} and len(scene.evicting) < 2)
+                self._counts = [pool.replica_count for pool in self._cluster.pools()]
+            self._pools_due = time.monotonic() + _POOLS_SECONDS
+        return self._counts
 
     def _tend_heirs(self, scene: Scene, heirs: Heirs, outcome: Outcome) -> None:
         """These steps need no leader."""
@@ -178,6 +185,32 @@ class Replacements:
             self._move_stores(
                 unsure, Stores(self._cluster, heirs, scene, take_turn), scene, outcome
             )
+        elif not outcome.moving and all(place.is_ready for place in scene.places):
+            self._spread_out(scene, heirs, take_turn, outcome)
+
+    def _spread_out(
+        self, scene: Scene, heirs: Heirs, take_turn: Callable[[Place], None], outcome: Outcome
+    ) -> None:
+        """Without a surge node, a store on a network disk joins another one, and would stay there.
+        Its disk may not reach the free nodes, so it restarts only once for them.
+        """
+        stores = [p for p in scene.places if not p.is_metaserver and p.set_name in heirs.sets]
+        load = Counter(place.node for place in stores)
+        if len(load) == len(stores):
+            self._spread.clear()
+        for place in (
+            p for p in stores if p.is_portable and load[p.node] > 1 and self._may_move(p)
+        ):
+            free = [
+                n for n in scene.admitting(pod_spec_of(heirs.sets[place.set_name])) if not load[n]
+            ]
+            is_untried = free and self._spread.get(place.name) != free
+            if is_untried and len(load) < max(self._replica_counts(), default=0):
+                take_turn(place)
+                self._spread[place.name] = free
+                self._release.api.delete(Pod, place.name, namespace=self._release.namespace)
+                outcome.moving.append(f"{place.name} restarts to get a node of its own.")
+                return
 
     def _note_identities(self, places: Sequence[Place], scene: Scene, view: View) -> None:
         """A Pod's status can be older than its machine, so only a server that answers counts."""
@@ -286,5 +319,6 @@ class Replacements:
             name = ObjectMeta(
                 name=place.name, namespace=self._release.namespace, uid=pod.metadata.uid
             )
-            with unless_gone():
+            # Kubernetes answers with a Status, which the client fails to read as a Binding.
+            with contextlib.suppress(ValueError), unless_gone():
                 self._release.api.create(Binding(ObjectReference(name=place.node), metadata=name))

@@ -65,7 +65,7 @@ class Scene:
         apart = spec.affinity.podAntiAffinity if spec.affinity else None
         must_be_apart = apart and apart.requiredDuringSchedulingIgnoredDuringExecution
         taken = {each.node for each in self.places if each.is_metaserver and each is not place}
-        return [name for name in self._admitting(spec) if not (must_be_apart and name in taken)]
+        return [name for name in self.admitting(spec) if not (must_be_apart and name in taken)]
 
     def nodes_for_store(
         self, place: Place, spec: PodSpec, replica_count: int, may_crowd: bool = False
@@ -79,7 +79,7 @@ class Scene:
         taken = {each.node for each in others}
         unplaced = (each.notes.get(OFFERED_NODES, "") for each in others if not each.node)
         promised = {name for names in unplaced for name in names.split()}
-        candidates = [name for name in self._admitting(spec) if name not in promised]
+        candidates = [name for name in self.admitting(spec) if name not in promised]
         if free := [name for name in candidates if name not in taken]:
             return free
         if sum(self.lives.get(name) is Life.SERVING for name in taken) < replica_count:
@@ -87,5 +87,5 @@ class Scene:
         load = Counter(each.node for each in others if not each.is_automatic)
         return [name for name in candidates if may_crowd or load[name] < len(siblings)]
 
-    def _admitting(self, spec: PodSpec) -> list[str]:
+    def admitting(self, spec: PodSpec) -> list[str]:
         return sorted(name for name, node in self.nodes.items() if admits(node, spec))

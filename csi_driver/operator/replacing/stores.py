@@ -115,6 +115,8 @@ class Stores:
 
     def _dissolve(self, place: Place, fate: Fate) -> str:
         """For a chunkserver that needs no heir. A new node gets its automatic stores anyway."""
+        if fate is Fate.LEAVES and place.node and not (self.of(place) or place.has_crashed):
+            return "It is still starting."  # its store could register after the claim is gone
         try:
             if remaining := self._empty(place, fate, has_heir=False):
                 return remaining

@@ -6,6 +6,7 @@ import pytest
 from lightkube.models.core_v1 import PodSpec, Taint
 from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
 
+from csi_driver.operator.auto_stores import AutoSet, free_nodes
 from csi_driver.operator.node_life import SURGE_SECONDS, Life, NodeState, life_of, state_of
 from csi_driver.operator.places import HEIR_OF, LEAVING, MACHINE, OFFERED_NODES, Place, is_tied_to
 from csi_driver.operator.replacing.plan import Fate, Scene
@@ -149,3 +150,11 @@ def test_a_local_volume_names_its_node(key, value, is_local):
     term = {"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]}
     spec = {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}
     assert is_tied_to(PersistentVolume.from_dict({"spec": spec}), "a") == is_local
+
+
+def test_an_automatic_store_that_took_its_disk_along_is_not_added_again():
+    network = {"curve.storage/disk": "network"}
+    places = [place(node, f"auto-{number}", network) for number, node in enumerate("bbc")]
+    for names, lacking in (("abc", 0), ("abcd", 1)):
+        nodes = dict.fromkeys(names, SERVING)
+        assert len(free_nodes(AutoSet("auto", {}), PodSpec([]), nodes, places)) == lacking

@@ -188,7 +188,7 @@ metadata:
   name: {{ .Release.Namespace }}-{{ $name }}-operator
   labels: {{- include "curve.labels" . | nindent 4 }}
 rules:
-  - { apiGroups: [""], resources: [persistentvolumes], verbs: [get, list, create, patch] }
+  - { apiGroups: [""], resources: [persistentvolumes], verbs: [get, list, create, patch, delete] }
   - { apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [list] }
   - { apiGroups: [""], resources: [nodes], verbs: [get, list, watch] }
   - { apiGroups: [""], resources: [events], verbs: [create] }
