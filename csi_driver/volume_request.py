@@ -22,6 +22,7 @@ from csi_driver.capacity import check_range, in_range
 from csi_driver.failures import CsiError, already_exists, invalid
 from csi_driver.handle import Transport, parse_snapshot_handle
 from csi_driver.mkfs_options import checked_mkfs_options
+from csi_driver.move_in import TEMPORARY_SUFFIX
 from csi_driver.parameters import (
     CONTEXT_KEYS,
     KUBERNETES_PREFIX,
@@ -129,7 +130,7 @@ def parse_request(
         given[key]
         for part in ("namespace", "name")
         if (key := f"{KUBERNETES_PREFIX}pvc/{part}") in given
-    )
+    ).removesuffix(TEMPORARY_SUFFIX)  # A mirror's promotion needs the claim's final name.
     if claim and server_claims.fullmatch(claim):
         raise invalid(
             f"{claim} is a claim of Curve's own servers, which cannot keep their data on a "

@@ -1,6 +1,6 @@
-"""`curve-operator run | await-founding | create-pool | log-in | replace-node | promote`.
+"""`curve-operator run | await-founding | create-pool | log-in | replace-node | promote | move-in`.
 
-The chart gives all arguments but those of the last two.
+The chart gives all arguments but those of the last three.
 
 Each verb imports what it needs by itself: a metaserver's Pod does not load the Kubernetes client.
 """
@@ -19,6 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from csi_driver.move_in.command import add_arguments as add_move_in
 from curve_py.addresses import parse_addresses
 from curve_py.errors import ConfigError, CurveError, UnavailableError
 from curve_py.service.lifecycle import fail, run_service
@@ -98,6 +99,8 @@ def _parser() -> argparse.ArgumentParser:
     promote.add_argument(
         "--force", action="store_true", help="go on with the last complete round, after a disaster"
     )
+
+    add_move_in(verbs.add_parser("move-in", help="move a claim of another driver to Curve"))
 
     login = verbs.add_parser("log-in", help="keep the credential of this Pod's service current")
     login.set_defaults(verb=_log_in)

@@ -44,10 +44,11 @@ FROM --platform=$TARGETPLATFORM docker.io/library/debian:12-slim
 # It reads /etc/netconfig of libtirpc-common, and /etc/mtab, which containerd does
 # not provide. The package nvme-cli generates a host identity, which nodes must not share.
 # Workers read qcow2 images with QEMU's tools, and need the CA certificates for HTTPS.
+# `curve-operator move-in` copies with rsync.
 RUN apt-get update && apt-get install -y --no-install-recommends \
       python3 liburing2 libssl3 e2fsprogs xfsprogs util-linux mount cryptsetup-bin dmsetup \
       libtirpc-common netbase nftables conntrack iproute2 nvme-cli \
-      qemu-utils libnbd0 ca-certificates && \
+      qemu-utils libnbd0 ca-certificates rsync && \
     rm -rf /var/lib/apt/lists/* /etc/nvme/hostnqn /etc/nvme/hostid && \
     ln -sf /proc/self/mounts /etc/mtab && \
     groupadd --system --gid 7100 curve && \

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import grpc
@@ -16,6 +17,7 @@ from csi_driver.mounter.mount_options import split_options, without_values
 from csi_driver.parameters import parse_parameters
 from csi_driver.proto import csi_pb2 as csi
 from csi_driver.settings import CsiSettings
+from csi_driver.volume_request import parse_request
 from curve_py.sizes import parse_size
 
 Mode = csi.VolumeCapability.AccessMode
@@ -135,3 +137,9 @@ def test_values_of_mount_flags_stay_out_of_messages():
     options = split_options(['a=hush,b="x,y"', "c=0"])
     said = without_values('/dev/loop0: bad value hush for b="x,y"', options)
     assert said == '/dev/loop0: bad value ... for b="..."'
+
+
+def test_the_volume_of_a_move_records_the_final_name_of_its_claim():
+    given = claim("data-curve-move-in")
+    request = csi.CreateVolumeRequest(name="v", parameters=given, volume_capabilities=[mount()])
+    assert parse_request(request, "zone", re.compile("")).claim == "storage/data"
