@@ -143,6 +143,7 @@ class Drains:
                     "name": self._name,
                     "namespace": release.namespace,
                     "labels": release.labels,
+                    "annotations": release.annotations,
                     "ownerReferences": [{**reference, "uid": owner.metadata.uid}],
                 },
                 "spec": {

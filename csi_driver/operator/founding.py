@@ -22,11 +22,11 @@ import json
 import logging
 import re
 import secrets
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from lightkube import ApiError
-from lightkube.models.meta_v1 import ObjectMeta, OwnerReference
+from lightkube.models.meta_v1 import OwnerReference
 from lightkube.resources.core_v1 import (
     ConfigMap,
     PersistentVolume,
@@ -112,7 +112,7 @@ class Founding:
         _log.info("creating the secret", extra={"secret": self.secret_name})
         return self.release.api.create(
             Secret(
-                metadata=self._metadata(self.secret_name),
+                metadata=self.release.metadata(self.secret_name),
                 stringData={"secret": secrets.token_hex(SECRET_BYTES)},
                 immutable=True,
             )
@@ -127,9 +127,14 @@ class Founding:
             self._create_record(json.loads(successors), claims)
 
     def settle(
-        self, metaservers: Sequence[ServerPod], claims: Sequence[PersistentVolumeClaim]
+        self,
+        metaservers: Sequence[ServerPod],
+        claims: Sequence[PersistentVolumeClaim],
+        check_new_cluster: Callable[[], None],
     ) -> bool:
-        """Writes the list if it is time to; returns whether there is one. Raises ConfigError."""
+        """Writes the list if it is time to; returns whether there is one. Raises ConfigError, or
+        the error with which `check_new_cluster` prevents a new cluster.
+        """
         record = self.record()
         if record and is_formed(record):
             self._add_owners(record, _owners(claims))
@@ -140,6 +145,7 @@ class Founding:
             return False
         if tokens:
             self._refuse_if_volumes_exist()
+            check_new_cluster()
         data = {_FOUNDERS: "\n".join(tokens)}
         if record and record.metadata:
             patch = {"metadata": {"resourceVersion": record.metadata.resourceVersion}, "data": data}
@@ -157,7 +163,7 @@ class Founding:
         return True
 
     def _create_record(self, data: dict[str, str], claims: Sequence[PersistentVolumeClaim]) -> None:
-        metadata = self._metadata(self.record_name)
+        metadata = self.release.metadata(self.record_name)
         metadata.ownerReferences = _owners(claims)
         self.release.api.create(ConfigMap(metadata=metadata, data=data))
 
@@ -193,9 +199,6 @@ class Founding:
                     "Give the metaservers their volumes back. If that data is not needed, delete "
                     f"the PersistentVolumes of {self.driver_name}.",
                 )
-
-    def _metadata(self, name: str) -> ObjectMeta:
-        return ObjectMeta(name=name, namespace=self.release.namespace, labels=self.release.labels)
 
 
 def _owners(claims: Sequence[PersistentVolumeClaim]) -> list[OwnerReference]:

@@ -115,7 +115,11 @@ def _volume(
     on_node = {"key": HOSTNAME_LABEL, "operator": "In", "values": [hostname]}
     volume = PersistentVolume.from_dict(
         {
-            "metadata": {"name": f"curve-host-{claim.metadata.uid}", "labels": release.labels},
+            "metadata": {
+                "name": f"curve-host-{claim.metadata.uid}",
+                "labels": release.labels,
+                "annotations": release.annotations,
+            },
             "spec": {
                 "accessModes": ["ReadWriteOnce"],
                 "capacity": claim.spec.resources.requests,

@@ -19,12 +19,14 @@ import httpx2
 from lightkube.resources.core_v1 import PersistentVolumeClaim, Pod
 from prometheus_client import CollectorRegistry
 
-from csi_driver.operator import auto_stores, host_directories
+from csi_driver.operator import auto_stores, host_directories, managed_nodes, pruning
 from csi_driver.operator.claim_growth import ClaimGrowth
 from csi_driver.operator.drains import Drains
 from csi_driver.operator.failover import Failover
+from csi_driver.operator.fitness import Plan
 from csi_driver.operator.founding import HAS_LOG, Founding, ask_token, is_formed
 from csi_driver.operator.hearing import report_findings
+from csi_driver.operator.node_checks import NodeChecks, forget_checks
 from csi_driver.operator.nodes import Nodes
 from csi_driver.operator.places import HANDS_OVER, Place, note_starts, places_of
 from csi_driver.operator.predecessors import stop_predecessors
@@ -39,6 +41,7 @@ from curve_py.access.credential import Credential
 from curve_py.client import Cluster
 from curve_py.errors import ConflictError, CurveError
 from curve_py.host_errors import explain
+from curve_py.rules.health.findings import Finding
 from curve_py.service.http import Health, HttpPort
 from curve_py.service.meta_client import MetaClient
 
@@ -58,6 +61,8 @@ class Settings:
     pod_name: str
     budget: str
     node_failover: bool
+    node_checks: str  # a Plan as JSON; empty if nodes are not checked
+    accept_local_disks: bool
     replace_after_seconds: float | None  # None: only a person replaces nodes
     metaserver_ids: Sequence[str]
     auto_stores: Sequence[Mapping[str, Any]]  # the fields of AutoSet
@@ -80,6 +85,8 @@ class Operator:
         self._drains = Drains(release, settings.budget)
         self._growth = ClaimGrowth(release, settings.claim_size)
         self._security = security
+        plan = Plan.parse(settings.node_checks) if settings.node_checks else None
+        self._checks = NodeChecks(release, plan, settings.pod_name) if plan else None
         self._client: MetaClient | None = None
         self._replacements: Replacements | None = None
         self._replacing = Outcome()
@@ -122,7 +129,9 @@ class Operator:
         if stop_predecessors(self._release, all_pods, self._settings.pod_name):
             return Health(False, "Waiting: The operator of the previous revision stops.")
         keyring = self._security.publish()
+        pruning.protect(self._release, claims)
         if self._client is None:
+            pruning.protect_earlier(self._security)
             cluster = Cluster(self._metaservers, Credential(keyring))
             client = self._client = cluster.client
             ids, after_seconds = self._settings.metaserver_ids, self._settings.replace_after_seconds
@@ -135,13 +144,13 @@ class Operator:
         if keyring != self._client.credential.held():
             self._client.credential.update(keyring)
         places = places_of(claims, all_pods)
-        if not self._tend_claims(self._client, claims, places):
+        if not self._tend_claims(self._client, claims, places, all_pods):
             return Health(False, "Waiting: The stores of the earlier installation return.")
         growing = self._growth.tend(places) if self._settings.claim_size else []
         pods = self._release.server_pods()  # anew, since a restart must not rest on old news
         metaservers = [pod for pod in pods if pod.component == "metaserver"]
         outdated = [pod for pod in pods if pod.is_outdated]
-        if not self._founding.settle(metaservers, claims):
+        if not self._founding.settle(metaservers, claims, lambda: self._check_disks(places)):
             # Until a metaserver has a log, it serves nothing that a restart could interrupt.
             self._restart([pod for pod in outdated if not pod.is_running or _is_empty(pod)])
             return Health(False, "Waiting: The cluster forms when all metaservers have started.")
@@ -174,7 +183,11 @@ class Operator:
         )
 
     def _tend_claims(
-        self, client: MetaClient, claims: Sequence[PersistentVolumeClaim], places: Sequence[Place]
+        self,
+        client: MetaClient,
+        claims: Sequence[PersistentVolumeClaim],
+        places: Sequence[Place],
+        pods: Sequence[Pod],
     ) -> bool:
         """Returns whether all stores that an earlier installation has left are in use again."""
         release, settings, nodes = self._release, self._settings, self._nodes.states
@@ -190,6 +203,11 @@ class Operator:
         inheriting = {place.final_name for place in places if HANDS_OVER in place.notes}
         waiting = [place.claim for place in places if place.final_name in inheriting]
         new = [claim for claim in new if claim not in waiting]
+        if self._checks:
+            nodes = self._checks.tend(nodes, places, pods)
+            new = self._checks.admitted(new)
+        else:
+            forget_checks(release, self._founding.driver_name, nodes)
         if settings.host_directory:
             host_directories.provision(release, new, settings.host_class, settings.host_directory)
         note_starts(release, [place for place in places if place.final_name not in inheriting])
@@ -203,8 +221,17 @@ class Operator:
         if is_formed(record) and self._replacements:
             heirs = Heirs(release, sets, nodes, settings.budget)
             self._replacing = self._replacements.tend([p for p in places if not p.is_vacant], heirs)
-            report_findings(client, self._replacing.findings)
+            report_findings(client, [*self._replacing.findings, *self._node_findings(places)])
         return all(have_returned)
+
+    def _check_disks(self, places: Sequence[Place]) -> None:
+        if not self._settings.accept_local_disks:
+            managed_nodes.refuse_places(self._release, self._nodes.states or {}, places)
+
+    def _node_findings(self, places: Sequence[Place]) -> list[Finding]:
+        nodes = self._nodes.states or {}
+        found = [] if self._settings.accept_local_disks else managed_nodes.findings(nodes, places)
+        return found + (self._checks.findings(nodes) if self._checks else [])
 
     def _sweep(
         self, client: MetaClient, claims: Sequence[PersistentVolumeClaim], has_keys: bool

@@ -1,6 +1,6 @@
-"""`curve-operator run | await-founding | create-pool | log-in | replace-node | promote | move-in`.
+"""`curve-operator` and its verbs.
 
-The chart gives all arguments but those of the last three.
+The chart gives all arguments, except to the verbs that a person runs.
 
 Each verb imports what it needs by itself: a metaserver's Pod does not load the Kubernetes client.
 """
@@ -79,6 +79,8 @@ def _parser() -> argparse.ArgumentParser:
     run.add_argument("--auto-stores", type=json.loads, action="append", default=[])
     run.add_argument("--node-failover", action="store_true")
 
+    _add_checks(verbs, run)
+
     replace = verbs.add_parser(
         "replace-node", help="give up the data on a node, and start its servers elsewhere"
     )
@@ -133,6 +135,27 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
+def _add_checks(
+    verbs: argparse._SubParsersAction[argparse.ArgumentParser], run: argparse.ArgumentParser
+) -> None:
+    preflight = verbs.add_parser("preflight", help="refuse an installation that could not start")
+    preflight.set_defaults(verb=_preflight)
+    for flag in ("namespace", "release", "pod-name"):
+        preflight.add_argument(f"--{flag}", required=True)
+    preflight.add_argument("--priority-class", action="append", default=[])
+    for verb in (run, preflight):
+        verb.add_argument("--node-checks", default="", required=verb is preflight)
+        verb.add_argument("--accept-local-disks", action="store_true")
+
+    check = verbs.add_parser("check-node", help="try what a part of Curve needs on this node")
+    check.set_defaults(verb=_check_node)
+    check.add_argument("role", choices=("servers", "agent", "plugin"))
+    check.add_argument("--report-file", type=Path, required=True)
+    check.add_argument("--host-root", type=Path, default=Path("/"))
+    check.add_argument("--kubelet-dir", default="/var/lib/kubelet")
+    check.add_argument("--pod-uid", default="")
+
+
 def _kubernetes() -> lightkube.Client:
     try:
         import lightkube
@@ -165,6 +188,41 @@ def _run(given: argparse.Namespace) -> int:
     operator = Operator(release, founding, security, parse_addresses(given.metaserver), settings)
     host = f"[{given.pod_ip}]" if ":" in given.pod_ip else given.pod_ip
     return run_service(PROGRAM, lambda stop: operator.run(f"{host}:{given.http_port}", stop))
+
+
+def _preflight(given: argparse.Namespace) -> int:
+    api = _kubernetes()
+    import httpx2
+
+    from csi_driver.operator.fitness import Plan
+    from csi_driver.operator.preflight import preflight
+    from csi_driver.operator.release import Release
+
+    logging.disable(logging.WARNING)  # Helm shows this output to the user.
+    release, plan = (
+        Release(api, given.namespace, given.release, "", 0),
+        Plan.parse(given.node_checks),
+    )
+    try:
+        warnings = preflight(
+            release, plan, given.pod_name, given.priority_class, given.accept_local_disks
+        )
+    except httpx2.HTTPError as error:
+        problem = f"A call of the Kubernetes API failed: {error}"
+        raise UnavailableError(problem, "Repeat the command as `helm upgrade --install`.") from None
+    print("\n".join(f"WARNING: {each}" for each in warnings) or "No node has failed its check.")
+    return 0
+
+
+def _check_node(given: argparse.Namespace) -> int:
+    from csi_driver.operator import node_probe
+
+    if given.role == node_probe.PLUGIN:
+        problem = node_probe.kubelet_problem(given.host_root, given.kubelet_dir, given.pod_uid)
+    else:
+        problem = node_probe.io_problem()
+    given.report_file.write_text(problem)
+    return node_probe.UNFIT if problem else 0
 
 
 def _replace_node(given: argparse.Namespace) -> int:

@@ -62,6 +62,9 @@ class NodeState:
     manager: str = ""  # the program that replaces its machine, if there is one
     machine: str = ""  # changes when it registers anew, or is installed anew
     created_at: float = 0.0
+    annotations: Mapping[str, str] = field(default_factory=dict)
+    kernel: str = ""
+    boot_id: str = ""
 
 
 def state_of(node: Node) -> NodeState:
@@ -77,6 +80,9 @@ def state_of(node: Node) -> NodeState:
         manager=_manager({**(metadata.annotations or {}), **(metadata.labels or {})}),
         machine=f"{metadata.uid}/{status.nodeInfo.machineID if status and status.nodeInfo else ''}",
         created_at=metadata.creationTimestamp.timestamp() if metadata.creationTimestamp else 0.0,
+        annotations=metadata.annotations or {},
+        kernel=status.nodeInfo.kernelVersion if status and status.nodeInfo else "",
+        boot_id=status.nodeInfo.bootID if status and status.nodeInfo else "",
     )
 
 

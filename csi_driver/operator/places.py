@@ -73,6 +73,12 @@ class Place:
         return self.notes.get(_DISK) == "network"
 
     @property
+    def home(self) -> str:
+        """The node to which it must be able to return. Empty if it has none yet."""
+        is_pinned = self.claim.spec and self.claim.spec.volumeName and not self.is_portable
+        return self.node if is_pinned or self.has_data else self.notes.get(_STARTED_ON, "")
+
+    @property
     def is_automatic(self) -> bool:
         return _AUTO_LABEL in (self._metadata.labels or {})
 

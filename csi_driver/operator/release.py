@@ -14,6 +14,7 @@ from typing import Literal, TypeVar
 from lightkube import ApiError, Client
 from lightkube.core.client import LabelSelector
 from lightkube.models.core_v1 import PodSpec
+from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.operators import in_
 from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import ConfigMap, PersistentVolumeClaim, Pod, Secret
@@ -67,6 +68,21 @@ class Release:
     def labels(self) -> dict[str, str]:
         """For the objects that the operator creates."""
         return {"app.kubernetes.io/name": "curve", INSTANCE_LABEL: self.name}
+
+    @property
+    def annotations(self) -> dict[str, str]:
+        """For the same objects. Argo CD can take them for its own by their labels, and would then
+        delete them because the chart does not render them.
+        """
+        return {
+            "argocd.argoproj.io/sync-options": "Prune=false,Delete=false",
+            "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
+        }
+
+    def metadata(self, name: str) -> ObjectMeta:
+        return ObjectMeta(
+            name=name, namespace=self.namespace, labels=self.labels, annotations=self.annotations
+        )
 
     def find(self, kind: type[_Named], name: str) -> _Named | None:
         with unless_gone():

@@ -21,7 +21,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from lightkube import ApiError
-from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.resources.core_v1 import ConfigMap, Pod, Secret
 
 from csi_driver.operator.founding import Founding
@@ -154,8 +153,7 @@ class Security:
         data = {key: base64.b64encode(text.encode()).decode() for key, text in items.items()}
         if old is not None:
             return release.api.replace(Secret(metadata=old.metadata, data=data))
-        metadata = ObjectMeta(name=name, namespace=release.namespace, labels=release.labels)
-        return release.api.create(Secret(metadata=metadata, data=data))
+        return release.api.create(Secret(metadata=release.metadata(name), data=data))
 
     def _refresh_pods(self, keyring: Keyring) -> None:
         """The kubelet refreshes a Pod's Secrets once a minute, or when the Pod changes."""

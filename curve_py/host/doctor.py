@@ -56,7 +56,7 @@ class Examination:
 
 def examine(wanted: str = "auto") -> Examination:
     """Of the machine that this runs on, with the privileges of this process."""
-    needed, fuse, nbd = [_kernel(), _privilege(), _io_uring()], _fuse(), _nbd()
+    needed, fuse, nbd = [probe_kernel(), _privilege(), probe_io_uring()], _fuse(), _nbd()
     ublk, is_preferred = probe_ublk()
     choice = _choose_ublk(needed, ublk, is_preferred, wanted) or _choose(needed, fuse, nbd, wanted)
     return Examination(
@@ -71,7 +71,7 @@ def examine(wanted: str = "auto") -> Examination:
 
 def choose(wanted: str = "auto") -> Choice:
     """What an agent makes. `wanted`: auto, or what its settings say."""
-    needed = [_kernel(), _privilege()]
+    needed = [probe_kernel(), _privilege()]
     return _choose_ublk(needed, *probe_ublk(), wanted) or _choose(needed, _fuse(), _nbd(), wanted)
 
 
@@ -121,15 +121,16 @@ def _no_device(problem: Finding) -> Choice:
     return Choice("", reason, False, "There are no devices to replace an agent under.")
 
 
-def kernel_version() -> tuple[int, int]:
-    found = re.match(r"(\d+)\.(\d+)", platform.release())
+def kernel_version(release: str = "") -> tuple[int, int]:
+    found = re.match(r"(\d+)\.(\d+)", release or platform.release())
     return (int(found[1]), int(found[2])) if found else (0, 0)
 
 
-def _kernel() -> Finding:
-    ok = kernel_version() >= _KERNEL_MIN
+def probe_kernel(release: str = "") -> Finding:
+    """Of this machine, unless the `release` of another one is given."""
+    ok = kernel_version(release) >= _KERNEL_MIN
     remedy = "" if ok else "Linux 6.1 or later is needed."
-    return Finding("kernel", ok, f"Linux {platform.release()}.", remedy)
+    return Finding("kernel", ok, f"Linux {release or platform.release()}.", remedy)
 
 
 def _privilege() -> Finding:
@@ -149,7 +150,7 @@ def _device(name: str, path: str, remedy: str) -> Finding:
     return Finding(name, True, f"{path} can be opened.")
 
 
-def _io_uring() -> Finding:
+def probe_io_uring() -> Finding:
     try:
         start_node(b"").close()
     except CurveError as error:

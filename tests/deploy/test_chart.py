@@ -180,7 +180,8 @@ def test_the_values_of_a_release_are_enough(tmp_path, version):
     assert render(chart=chart, apis=SNAPSHOT_APIS)[key] == render(apis=SNAPSHOT_APIS)[key]
     key = ("StatefulSet", "curve-gateway")
     assert key not in objects
-    assert render(GATEWAYS | alike, chart=chart)[key] == render(GATEWAYS | alike)[key]
+    gateways = {"gateways": {"enabled": True, "besideClients": False}} | alike
+    assert render(gateways, chart=chart)[key] == render(gateways)[key]
     backups = {"backups": BACKUPS} | alike
     old, new = (render(backups, chart=c, apis=SNAPSHOT_APIS) for c in (chart, CHART))
     for key in (("Deployment", "curve-worker"), ("VolumeSnapshotClass", "curve-backup")):
@@ -199,7 +200,7 @@ def test_the_values_of_a_release_are_enough(tmp_path, version):
 )
 def test_a_restore_begins_only_empty_metaservers_and_creates_nothing(tmp_path, files, flag):
     objects = render({"metaserver": {"restore": True, "joined": {"1": 1}}})
-    assert "Job" not in {kind for kind, _ in objects}
+    assert ("Job", "curve-pool") not in objects
     assert objects["Deployment", "curve-csi-controller"]["spec"]["replicas"] == 0
     script = objects["ConfigMap", "curve-config"]["data"]["metaserver.sh"]
     script = script[script.index("first=") : script.index("# The token")] + 'printf %s "$first"'
@@ -304,11 +305,14 @@ def test_servers_listen_in_the_family_of_the_cluster(tmp_path, ip, host, anywher
 
 
 def test_share_servers_run_on_the_nodes_of_the_node_plugin():
-    assert "affinity" not in pods(render())["curve-share-server"]
     found = pods(render({"zones": ZONES, "csi": {"nodeSelector": {"volumes": "yes"}}}))
     affinity = found["curve-share-server"]["affinity"]["nodeAffinity"]
     selectors = [
-        {each["key"]: each["values"][0] for each in term["matchExpressions"]}
+        {
+            each["key"]: each["values"][0]
+            for each in term["matchExpressions"]
+            if each["operator"] == "In"
+        }
         for term in affinity["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]
     ]
     assert selectors == [found[f"curve-csi-node-{zone}"]["nodeSelector"] for zone in "abc"]
@@ -532,6 +536,7 @@ def test_only_servers_name_the_keyring_and_all_other_pods_log_in():
     }
     accounts = json.loads(settings["CURVE_KUBERNETES_ACCOUNTS"])
     roles = {}
+    assert "secret" not in json.dumps(found.pop("curve-preflight"))
     for name, pod in found.items():
         assert "curve-secret" not in json.dumps(pod["volumes"]), name
         if "curve-keyring" not in json.dumps(pod):

@@ -23,12 +23,12 @@ SHAPES = {
     "single": "metaserver.bootstrap=true metaserver.replicas=1 chunkserver.replicas=1",
     "devices": """
         chunkserver.volumeMode=Block seccomp.localhostProfile=curve/seccomp-io-uring.json
-        shares.metricsPort=7901
+        shares.metricsPort=7901 priorityQuota=true csi.agentDeviceType=nbd
         gateways.enabled=true gateways.besideClients=true gateways.allowedNetworks[0]=10.0.0.0/24
     """,
     "joined": "metaserver.replicas=5 metaserver.joined.1=2 metaserver.joined.4=1",
     "minimal": """
-        csi.agentInPod=false csi.healthPort=9818 pool.create=false
+        csi.agentInPod=false csi.healthPort=9818 pool.create=false checkNodes=false
         shares.enabled=false snapshots.enabled=false workers.enabled=false
     """,
     "backups": """

@@ -94,7 +94,9 @@ def test_each_zone_has_its_own_pods(zoned, kind, prefix):
 
 
 def test_a_node_keeps_its_agent_and_devices_when_its_labels_change(zoned):
-    assert not {"nodeSelector", "affinity"} & pods(zoned)["curve-agent"].keys()
+    agent = pods(zoned)["curve-agent"]
+    assert "nodeSelector" not in agent
+    assert agent["affinity"] == pods(render())["curve-agent"]["affinity"]
 
 
 def test_kubernetes_does_not_restart_the_servers_of_all_zones_at_once(zoned):
@@ -104,7 +106,12 @@ def test_kubernetes_does_not_restart_the_servers_of_all_zones_at_once(zoned):
 
 def test_pods_have_a_priority_and_requests_but_no_needless_token(zoned):
     for name, pod in pods(zoned).items():
-        if name not in ("curve-csi-controller", "curve-operator", "curve-metaserver"):
+        if name not in (
+            "curve-csi-controller",
+            "curve-operator",
+            "curve-metaserver",
+            "curve-preflight",
+        ):
             assert pod["automountServiceAccountToken"] is False, name
         if ("Job", name) not in zoned:
             assert pod["priorityClassName"], name

@@ -39,11 +39,14 @@ def manifests(text):
 
 
 def render(values=None, **options):
-    """The objects by kind and name. That of the Job is without its digest."""
+    """The objects by kind and name. That of a Job is without its digest."""
     done = template(values or {}, **options)
     assert done.returncode == 0, done.stderr
     objects = manifests(done.stdout)
-    names = [re.sub("-pool-[0-9a-f]{8}$", "-pool", each["metadata"]["name"]) for each in objects]
+    names = [
+        re.sub("(?<=-pool)-.{8}$|(?<=-preflight)-.{8}$", "", each["metadata"]["name"])
+        for each in objects
+    ]
     found = {(each["kind"], name): each for each, name in zip(objects, names, strict=True)}
     assert len(found) == len(objects)
     return found

@@ -98,7 +98,7 @@ class Heirs:
             "name": f"{kind}-{pod}",
             "namespace": self.release.namespace,
             "labels": statefulset.spec.selector.matchLabels,
-            "annotations": {**notes},
+            "annotations": {**self.release.annotations, **notes},
         }
         spec = _claim_templates(statefulset)[kind]
         claim = PersistentVolumeClaim.from_dict({"metadata": metadata, "spec": spec})

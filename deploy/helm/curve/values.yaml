@@ -43,6 +43,14 @@ networkPolicy:
   clientNetworks: []
   # The NetworkPolicy peers that may reach metrics, the REST API and the dashboard. Empty: all.
   httpFrom: []
+  # Also admit all nodes as clients by CiliumNetworkPolicies, here and with `gateways.allowedNetworks`.
+  # `auto` does so if the cluster has that CRD.
+  cilium: auto
+
+# Check each node before the installation and when it joins, and keep Curve's Pods off those that fail.
+checkNodes: true
+# Create a ResourceQuota that permits the Pods' priority classes in this namespace. `auto` does so on GKE.
+priorityQuota: auto
 
 # Servers without a `storageClassName` keep their data below this directory of their node.
 # Empty: their claims get the cluster's default StorageClass.
@@ -101,15 +109,15 @@ chunkserver:
   # Each node with these labels gets `storesPerDisk` chunkservers by itself, in addition to `replicas`.
   # The value cannot be taken back once such chunkservers exist.
   autoNodeSelector: {}
-  # Set it if nodes with chunkservers also use volumes. The chunkserver then runs as root with only
-  # IPC_LOCK and SYS_RESOURCE, so that it never waits for memory that its own clients must free.
-  besideClients: false
+  # Run as root with only IPC_LOCK and SYS_RESOURCE, so that a chunkserver never waits for memory that
+  # clients on its node must free. With `auto`, this is on unless the chunkservers already run without it.
+  besideClients: auto
   # Size of each chunkserver's claim. It can grow if the class allows that, and does not limit a host directory.
   storage: 100Gi
-  # A class of local volumes. Empty: use `hostDirectory`.
+  # A class of local volumes, or on managed nodes of network disks. Empty: use `hostDirectory`.
   storageClassName: ""
   # With `Block`, the claim is a raw device for the data, and a second claim holds the WAL. Unless
-  # `besideClients` is set, this needs `device_ownership_from_security_context` in the runtime.
+  # `besideClients` is on, this needs `device_ownership_from_security_context` in the runtime.
   volumeMode: Filesystem
   # With `Block`, the size of the WAL's claim.
   logStorage: 16Gi
@@ -184,7 +192,7 @@ csi:
   controllerPriorityClassName: system-cluster-critical
   # Priority class of the agent and the node plugin.
   nodePriorityClassName: system-node-critical
-  # The kubelet's root directory on the nodes.
+  # The kubelet's root directory on the nodes. MicroK8s and k0s have another one, which the check of the nodes names.
   kubeletDir: /var/lib/kubelet
   # The node agent's directory on the nodes.
   agentDir: /var/lib/curve-agent
@@ -346,9 +354,8 @@ gateways:
   enabled: false
   # Gateways, each on a node of its own. A failover needs two.
   replicas: 2
-  # Set it if nodes with gateways also use volumes through them. It has the same effect as
-  # `chunkserver.besideClients`.
-  besideClients: false
+  # The same as `chunkserver.besideClients`, for the gateways.
+  besideClients: auto
   # The networks from which nodes reach Pods, such as `[10.0.0.0/24]`. A NetworkPolicy then closes
   # the NVMe port to all others. Empty: no policy.
   allowedNetworks: []

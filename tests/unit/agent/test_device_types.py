@@ -47,17 +47,17 @@ def test_fuse_if_it_is_replaceable_then_nbd(
     chosen: str,
     replaceable: bool,
 ) -> None:
-    monkeypatch.setattr(doctor, "kernel_version", lambda: kernel)
+    monkeypatch.setattr(doctor, "kernel_version", lambda *_: kernel)
     found = choose(fuse=fuse, nbd=nbd)
     assert (found.chosen, found.replaceable) == (chosen, replaceable)
     assert not choose(root=False, fuse=fuse, nbd=nbd).chosen
 
 
 def test_the_settings_choose(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(doctor, "kernel_version", lambda: (6, 12))
+    monkeypatch.setattr(doctor, "kernel_version", lambda *_: (6, 12))
     assert choose(nbd=True, wanted="nbd").chosen == "nbd"
     assert choose(nbd=False, wanted="nbd").reason == "No device can be made: nbd is missing."
-    monkeypatch.setattr(doctor, "kernel_version", lambda: (6, 1))
+    monkeypatch.setattr(doctor, "kernel_version", lambda *_: (6, 1))
     assert choose(nbd=True, wanted="fuse").chosen == "fuse"
     assert choose(fuse=False, nbd=True, wanted="fuse").reason.endswith("fuse is missing.")
     assert choose(root=False, nbd=True, wanted="nbd").reason.endswith("privilege is missing.")
@@ -77,10 +77,10 @@ def test_ublk_is_preferred_only_where_nothing_is_lost(
     monkeypatch.setattr(kernel_ublk, "features", lambda: features)
     monkeypatch.setattr(doctor, "_privilege", lambda: finding("privilege", True))
     monkeypatch.setattr(doctor, "_fuse", lambda: [finding("fuse", True)])
-    monkeypatch.setattr(doctor, "kernel_version", lambda: (6, 12))
+    monkeypatch.setattr(doctor, "kernel_version", lambda *_: (6, 12))
     chosen = [doctor.choose(wanted).chosen for wanted in ("auto", "ublk", "fuse")]
     assert chosen == [automatic, "ublk", "fuse"]
-    monkeypatch.setattr(doctor, "kernel_version", lambda: (6, 9))
+    monkeypatch.setattr(doctor, "kernel_version", lambda *_: (6, 9))
     assert doctor.choose().chosen == "fuse"
     assert "need Linux 6.12" in doctor.choose("ublk").reason
 

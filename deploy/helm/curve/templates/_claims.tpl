@@ -30,13 +30,23 @@ half way through an upgrade. Templates here take a dict with `root` and `compone
 {{- if eq (include "curve.claimClass" .) (include "curve.hostClass" .root) }}true{{ end -}}
 {{- end -}}
 
-{{/* The kubelet creates a host directory as root, and applies no fsGroup to it. Also takes `user`. */}}
-{{- define "curve.ownHostDirectory" -}}
+{{/* The same, but also while servers that are moving to another class still have host directories. */}}
+{{- define "curve.hasHostDirectories" -}}
+{{- $found := include "curve.usesHostDirectory" . -}}
+{{- range (lookup "v1" "PersistentVolumeClaim" .root.Release.Namespace "").items -}}
+{{- if and (eq (toString .spec.storageClassName) (include "curve.hostClass" $.root)) (eq (dig "labels" "app.kubernetes.io/component" "" .metadata) $.component) }}{{ $found = "true" }}{{ end -}}
+{{- end -}}
+{{- $found -}}
+{{- end -}}
+
+{{/* The kubelet creates a host directory as root, and applies no fsGroup to it. Also takes `user`, `volume`, and
+     `mayFail` for a volume that may not let its owner change. */}}
+{{- define "curve.ownDirectory" -}}
 initContainers:
   - name: own-directory
     image: {{ include "curve.image" .root }}
     imagePullPolicy: {{ .root.Values.image.pullPolicy }}
-    command: [sh, -ec, "chown -R {{ .user }}:7100 /data; chmod 0700 /data"]
+    command: [sh, -ec, "chown -R {{ .user }}:7100 /data{{ if .mayFail }} || true{{ else }}; chmod 0700 /data{{ end }}"]
     securityContext:
       runAsNonRoot: false
       runAsUser: 0
@@ -44,7 +54,7 @@ initContainers:
       readOnlyRootFilesystem: true
       capabilities: { drop: [ALL], add: [CHOWN, DAC_OVERRIDE, FOWNER] }
     volumeMounts:
-      - { name: data, mountPath: /data }
+      - { name: {{ .volume }}, mountPath: /data }
 {{- end -}}
 
 {{/* The size of a new store's data. Empty: the chunkserver's script derives it from the free space. */}}

@@ -83,6 +83,13 @@ curve.storage/zone: {{ .zone.name }}
 {{- end }}
 {{- end -}}
 
+{{/* The keys of the node labels that tell zones apart, as JSON. */}}
+{{- define "curve.zoneKeys" -}}
+{{- $keys := list -}}
+{{- range .Values.zones }}{{ $keys = concat $keys (keys (default dict .nodeSelector)) }}{{ end -}}
+{{- gt (len .Values.zones) 1 | ternary (uniq $keys | sortAlpha) (list "topology.kubernetes.io/zone") | toJson -}}
+{{- end -}}
+
 {{- define "curve.storesPerDisk" -}}
 {{- .Values.chunkserver.storesPerDisk | default 1 | int -}}
 {{- end -}}
@@ -225,9 +232,10 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- if kindIs "bool" .value }}{{ if .value }}true{{ end }}{{ else }}{{ include "curve.hasNewDefaults" .root }}{{ end -}}
 {{- end -}}
 
-{{/* Of the operator and the pool's Job. By default they may run wherever the metaservers may. */}}
+{{/* Of the operator and the Jobs. By default they may run wherever the metaservers may. */}}
 {{- define "curve.operatorScheduling" -}}
 {{- $operator := default dict .Values.operator -}}
+affinity: {{- include "curve.nodeAffinity" (dict "root" .) | nindent 2 }}
 {{- include "curve.promptScheduling" (dict "nodeSelector" $operator.nodeSelector "tolerations" (default .Values.metaserver.tolerations $operator.tolerations)) -}}
 {{- end -}}
 

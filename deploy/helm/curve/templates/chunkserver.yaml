@@ -1,5 +1,7 @@
 {{- $name := include "curve.name" . -}}
 {{- include "curve.checkZones" . -}}
+{{- $besideClients := include "curve.besideClients" (dict "root" . "component" "chunkserver" "value" .Values.chunkserver.besideClients) -}}
+{{- $filesVolume := eq .Values.chunkserver.volumeMode "Block" | ternary "log" "data" -}}
 {{- $sharesDisks := ne (include "curve.storesPerDisk" .) "1" -}}
 {{- if and $sharesDisks (include "curve.sharedNodes" .) -}}
 {{- fail "chunkserver.storesPerDisk is above 1, which needs a node for each replica, but this release lets replicas share a node. Set it to 1, or add nodes and set allowSharedNodes to false." -}}
@@ -33,7 +35,7 @@ spec:
 {{- $set := .set }}
 {{- $existing := lookup "apps/v1" "StatefulSet" $.Release.Namespace $set }}
 {{- $claims := dict "root" $ "component" "chunkserver" "existing" $existing }}
-{{- $onHost := include "curve.usesHostDirectory" $claims }}
+{{- $onHost := include "curve.hasHostDirectories" $claims }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -80,7 +82,7 @@ spec:
       priorityClassName: {{ . }}
       {{- end }}
       securityContext:
-        {{- if $.Values.chunkserver.besideClients }}
+        {{- if $besideClients }}
         runAsUser: 0    # with two privileges, which only root can be given
         runAsGroup: 7100
         fsGroup: 7100
@@ -101,6 +103,7 @@ spec:
               app.kubernetes.io/component: chunkserver
               curve.storage/zone: {{ .name }}
       affinity:
+        {{- include "curve.nodeAffinity" (dict "root" $ "role" "servers") | nindent 8 }}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
@@ -113,9 +116,8 @@ spec:
       {{- $nodeSelector := merge (dict) (default dict .nodeSelector) $.Values.chunkserver.nodeSelector }}
       {{- include "curve.scheduling" (dict "nodeSelector" $nodeSelector "tolerations" $.Values.chunkserver.tolerations) | nindent 6 }}
       {{- include "curve.imagePullSecrets" $ | nindent 6 }}
-      {{- if $onHost }}
-      {{- include "curve.ownHostDirectory" (dict "root" $ "user" ($.Values.chunkserver.besideClients | ternary 0 7100)) | nindent 6 }}
-      {{- end }}
+      {{- /* Many local classes apply no fsGroup, and besideClients may have changed the user. */}}
+      {{- include "curve.ownDirectory" (dict "root" $ "user" (empty $besideClients | ternary 7100 0) "volume" $filesVolume "mayFail" (not $onHost)) | nindent 6 }}
       containers:
         - name: chunkserver
           image: {{ include "curve.image" $ }}
@@ -143,7 +145,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-              {{- if $.Values.chunkserver.besideClients }}
+              {{- if $besideClients }}
               # mlockall; PR_SET_IO_FLUSHER, and to be spared when memory is short
               add: [IPC_LOCK, SYS_RESOURCE]
               {{- end }}
@@ -162,7 +164,7 @@ spec:
             successThreshold: 2
           resources: {{- include "curve.chunkserverResources" $ | nindent 12 }}
           volumeMounts:
-            - { name: {{ eq $.Values.chunkserver.volumeMode "Block" | ternary "log" "data" }}, mountPath: /data }
+            - { name: {{ $filesVolume }}, mountPath: /data }
             - { name: run, mountPath: /run/curve }
             - { name: config, mountPath: /etc/curve/config, readOnly: true }
             - { name: keyring, mountPath: /etc/curve/keyring, readOnly: true }

@@ -33,6 +33,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch   # A repository on a volume has many files.
         seccompProfile: { type: RuntimeDefault }
       affinity:
+        {{- include "curve.nodeAffinity" (dict "root" $ "role" (empty $snapshots.metadata.enabled | ternary "" "servers")) | nindent 8 }}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100

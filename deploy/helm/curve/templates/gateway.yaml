@@ -2,6 +2,7 @@
 {{- $gateways := include "curve.gateways" . | fromYaml -}}
 {{- $selector := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "gateway" -}}
 {{- if $gateways.enabled }}
+{{- $besideClients := include "curve.besideClients" (dict "root" . "component" "gateway" "value" $gateways.besideClients) }}
 {{- range $i := until (int $gateways.replicas) }}
 # A node's kernel reconnects to the address that it first used, so each gateway has a Service of its own.
 apiVersion: v1
@@ -58,13 +59,15 @@ spec:
       {{- end }}
       terminationGracePeriodSeconds: 60
       securityContext:
-        {{- if $gateways.besideClients }}
+        {{- if $besideClients }}
         runAsUser: 0   # Kubernetes gives capabilities only to root.
+        runAsGroup: 7100
         {{- else }}
         {{- include "curve.user" . | nindent 8 }}
         {{- end }}
         seccompProfile: {{- include "curve.seccomp" . | nindent 10 }}
       affinity:
+        {{- include "curve.nodeAffinity" (dict "root" $ "role" "servers") | nindent 8 }}
         podAntiAffinity:
           {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $selector) }}
           {{- if not (include "curve.sharedNodes" .) }}
@@ -108,7 +111,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-              {{- if $gateways.besideClients }}
+              {{- if $besideClients }}
               add: [IPC_LOCK, SYS_RESOURCE]
               {{- end }}
           ports:

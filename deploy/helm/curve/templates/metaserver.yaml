@@ -1,7 +1,7 @@
 {{- $name := include "curve.name" . -}}
 {{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-metaserver" $name) -}}
 {{- $claims := dict "root" . "component" "metaserver" "existing" $existing -}}
-{{- $onHost := include "curve.usesHostDirectory" $claims -}}
+{{- $onHost := include "curve.hasHostDirectories" $claims -}}
 {{- $sharedNodes := include "curve.sharedNodes" . -}}
 {{- range $i := until (int .Values.metaserver.replicas) }}
 apiVersion: v1
@@ -72,20 +72,29 @@ spec:
         {{- end }}
         seccompProfile: {{- include "curve.seccomp" . | nindent 10 }}
       affinity:
+        {{- include "curve.nodeAffinity" (dict "root" $ "role" "servers") | nindent 8 }}
         podAntiAffinity:
           {{- $siblings := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "metaserver" }}
           {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $siblings) }}
-          {{- if $sharedNodes }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - { weight: 100, podAffinityTerm: {{ toJson $term }} }
-          {{- else }}
+          {{- if not $sharedNodes }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - {{ toJson $term }}
           {{- end }}
+          {{- $zoneKeys := include "curve.zoneKeys" . | fromJsonArray }}
+          # Zones are only preferred, which outweighs the size and load of nodes. A requirement would strand
+          # metaservers whose disks share a zone, and prevent a replacement while a zone is lost.
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range empty $sharedNodes | ternary $zoneKeys (append $zoneKeys "kubernetes.io/hostname") }}
+            - { weight: 100, podAffinityTerm: {{ merge (dict "topologyKey" .) $term | toJson }} }
+            {{- end }}
+      topologySpreadConstraints:   # This one also prefers the nodes of a zone to those of none.
+        {{- range $zoneKeys }}
+        - { topologyKey: {{ quote . }}, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: {{ toJson $term.labelSelector }} }
+        {{- end }}
       {{- include "curve.scheduling" .Values.metaserver | nindent 6 }}
       {{- include "curve.imagePullSecrets" . | nindent 6 }}
       {{- if $onHost }}
-      {{- include "curve.ownHostDirectory" (dict "root" . "user" 7100) | nindent 6 }}
+      {{- include "curve.ownDirectory" (dict "root" . "user" 7100 "volume" "data") | nindent 6 }}
       {{- end }}
       containers:
         - name: metaserver

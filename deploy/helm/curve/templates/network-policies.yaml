@@ -42,3 +42,27 @@ spec:
     {{- end }}
 {{- end }}
 {{- end }}
+{{- if kindIs "bool" $policy.cilium | ternary $policy.cilium (.Capabilities.APIVersions.Has "cilium.io/v2/CiliumNetworkPolicy") }}
+{{- $ports := empty $policy.enabled | ternary dict (dict "metaserver" "7101" "chunkserver" "7401") }}
+{{- $gateways := include "curve.gateways" . | fromYaml }}
+{{- if and $gateways.enabled (or $policy.enabled $gateways.allowedNetworks) }}{{ $_ := set $ports "gateway" "4420" }}{{ end }}
+{{- range $component, $port := $ports }}
+---
+# By default, Cilium matches no ipBlock to the address of a node.
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata:
+  name: {{ include "curve.name" $ }}-{{ $component }}
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "curve.labels" $ | nindent 4 }}
+spec:
+  endpointSelector:
+    matchLabels:
+      app.kubernetes.io/name: curve
+      app.kubernetes.io/instance: {{ $.Release.Name }}
+      app.kubernetes.io/component: {{ $component }}
+  ingress:
+    - fromEntities: [host, remote-node]
+      toPorts: [{ ports: [{ port: {{ quote $port }}, protocol: TCP }] }]
+{{- end }}
+{{- end }}

@@ -33,9 +33,11 @@ spec:
       {{- include "curve.imagePullSecrets" $ | nindent 6 }}
       # A minute for a successor, a minute for volumes that are being unmounted, then the last sync.
       terminationGracePeriodSeconds: 180
-      hostPID: true   # to take the devices from an agent of 0.1.0, which cannot hand them over
+      hostPID: true   # for the host's modprobe, and to take the devices from an agent of 0.1.0
       hostNetwork: true   # I/O must not depend on other pods
       dnsPolicy: ClusterFirstWithHostNet
+      affinity:
+        {{- include "curve.nodeAffinity" (dict "root" $ "role" "agent") | nindent 8 }}
       {{- with .Values.csi.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -52,11 +54,19 @@ spec:
             - |
               umask 077
               rm -f /run/curve/ready
+              {{- $type := .Values.csi.agentDeviceType | default "auto" }}
+              {{- $load := "nsenter --target 1 --mount modprobe" }}
+              {{- if eq $type "auto" }}
+              # Before Linux 6.9, only nbd devices survive a restart of the agent.
+              { echo 6.9; uname -r; } | sort -VC || {{ $load }} nbd max_part=0
+              {{- else if ne $type "fuse" }}
+              {{ $load }} {{ eq $type "nbd" | ternary "nbd max_part=0" "ublk_drv" }}
+              {{- end }}
               {{- with .Values.csi.agentMetricsPort }}
               case "$HOST_IP" in *:*) any='[::]' ;; *) any=0.0.0.0 ;; esac
               {{- end }}
               exec curve-agent --config /etc/curve/config/agent.toml --node-id "$NODE_NAME" --share-address "$HOST_IP" \
-                --device-type {{ .Values.csi.agentDeviceType | default "auto" }} \
+                --device-type {{ $type }} \
                 {{- with .Values.csi.agentIoThreads }}
                 --io-threads {{ int . }} \
                 {{- end }}
@@ -120,6 +130,8 @@ spec:
       terminationGracePeriodSeconds: 90   # the keeper waits a minute if no agent runs
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
+      affinity:
+        {{- include "curve.nodeAffinity" (dict "root" $ "role" "plugin") | nindent 8 }}
       {{- with merge (dict) (default dict .nodeSelector) $.Values.csi.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}

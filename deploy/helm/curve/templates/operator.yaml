@@ -86,6 +86,7 @@ spec:
             - --replace-after-seconds={{ dig "replaceAfterSeconds" 300 $operator | int }}
             {{- end }}
             - --metaserver-ids=$(OPERATOR_METASERVER_IDS)
+            {{- include "curve.checkFlags" . | nindent 12 }}
             - --budget={{ $name }}-servers
             - --pod-name=$(POD_NAME)
             - --pod-ip=$(POD_IP)
@@ -170,7 +171,10 @@ rules:
   # Kubernetes may ask for `delete` from a client that adds owners to an object.
   - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founding], verbs: [get, patch, delete] }
   - { apiGroups: [""], resources: [secrets], resourceNames: {{ list .Values.existingSecret $security.caSecret | compact | toJson }}, verbs: [get] }
-  - { apiGroups: [""], resources: [secrets], resourceNames: [{{ $name }}-keyring, {{ $name }}-clients], verbs: [get, update] }
+  - { apiGroups: [""], resources: [secrets], resourceNames: [{{ $name }}-keyring, {{ $name }}-clients], verbs: [get, update, patch] }
+  {{- if .Values.createSecret }}
+  - { apiGroups: [""], resources: [secrets], resourceNames: [{{ quote .Values.existingSecret }}], verbs: [patch] }   # for annotations
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -190,7 +194,7 @@ metadata:
 rules:
   - { apiGroups: [""], resources: [persistentvolumes], verbs: [get, list, create, patch, delete] }
   - { apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [list] }
-  - { apiGroups: [""], resources: [nodes], verbs: [get, list, watch] }
+  - { apiGroups: [""], resources: [nodes], verbs: [get, list, watch, patch] }
   - { apiGroups: [""], resources: [events], verbs: [create] }
   {{- if $failover }}
   - { apiGroups: [""], resources: [nodes/status], verbs: [patch] }

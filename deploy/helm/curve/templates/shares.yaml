@@ -11,7 +11,7 @@
 {{- range $key, $value := merge (dict) (default dict .nodeSelector) $.Values.csi.nodeSelector }}
 {{- $labels = append $labels (dict "key" $key "operator" "In" "values" (list (toString $value))) }}
 {{- end }}
-{{- if $labels }}{{ $terms = append $terms (dict "matchExpressions" $labels) }}{{ end }}
+{{- if $labels }}{{ $terms = append $terms $labels }}{{ end }}
 {{- end }}
 {{- $tolerations := list }}
 {{- range .Values.metaserver.tolerations }}
@@ -53,12 +53,8 @@ spec:
       terminationGracePeriodSeconds: 90
       hostNetwork: true   # Ganesha admits nodes by their addresses, which a Pod network may hide.
       dnsPolicy: ClusterFirstWithHostNet
-      {{- with $terms }}
-      affinity:
-        nodeAffinity:   # The nodes of the node plugin have an agent, in a Pod or under systemd.
-          requiredDuringSchedulingIgnoredDuringExecution:
-            nodeSelectorTerms: {{- toYaml . | nindent 14 }}
-      {{- end }}
+      affinity:   # The nodes of the node plugin have an agent, in a Pod or under systemd.
+        {{- include "curve.nodeAffinity" (dict "root" $ "role" "agent" "terms" $terms) | nindent 8 }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1

@@ -42,6 +42,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch   # A repository on a volume has many files.
         seccompProfile: {{- include "curve.seccomp" . | nindent 10 }}
       affinity:
+        {{- include "curve.nodeAffinity" (dict "root" $ "role" "servers") | nindent 8 }}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100

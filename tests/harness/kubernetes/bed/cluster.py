@@ -150,6 +150,11 @@ class Bed:
         """Installs the checkout's chart as the manual says, and returns Helm's output."""
         place = ["-n", NAMESPACE, "--create-namespace"]
         image = ["--set", f"image.repository={self.image_repository}"]
+        if "sys_resource" not in run("setpriv", "--dump"):  # runc cannot grant what it lacks
+            options = (
+                "--set=chunkserver.besideClients=false,gateways.besideClients=false",
+                *options,
+            )
         return self.helm("install", RELEASE, self.chart, *place, *image, *options)
 
     def upgrade_chart(self, *options: Word) -> None:

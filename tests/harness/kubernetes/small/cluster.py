@@ -30,6 +30,7 @@ _WATCHED = """
     volumeattachments
 """
 _SMALL_VALUES = {
+    "checkNodes": False,  # It needs "preflight" and "node-check" among the real Pods.
     "chunkserver": {"dataBytes": "256MiB"},
     "metaserver": {"walBytes": "64MiB"},
     "pool": {"copysets": 4},

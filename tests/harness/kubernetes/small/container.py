@@ -119,7 +119,15 @@ class Container:
             command = map(self._expand, spec["command"] + spec.get("args", []))
             self.process = Process(
                 [*self._pod.host.prefix, "unshare", "--mount", "--uts", "--pid", "--fork"],
-                ["sh", "-ec", _ENTER_ROOT, "sh", *places, *command],
+                [
+                    "sh",
+                    "-ec",
+                    _ENTER_ROOT,
+                    "sh",
+                    *places,
+                    *self._pod.machine.command_prefix,
+                    *command,
+                ],
                 self._pod.log,
                 self._environment,
             )

@@ -47,6 +47,8 @@ class Machine:
         self.disk = sandbox.directory / "data/machines" / name
         self.pod_directory = sandbox.directory / "data/pods" / name
         self.is_connected = True  # whether the kubelet reaches the API server
+        self.kubelet_directory = "var/lib/kubelet"
+        self.command_prefix = []  # of its containers, to take a system call away from them
         self.pods = {}
         self._info = {
             "architecture": "amd64",
@@ -63,7 +65,7 @@ class Machine:
         assert not self._thread
         shutil.rmtree(self.disk, ignore_errors=True)
         for name in ("plugins", "plugins_registry", "pods"):
-            (self.disk / "var/lib/kubelet" / name).mkdir(parents=True)
+            (self.disk / self.kubelet_directory / name).mkdir(parents=True)
         self._info["machineID"] = uuid.uuid4().hex
 
     def power_on(self):

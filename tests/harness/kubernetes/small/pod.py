@@ -26,6 +26,8 @@ class Pod:
             metadata["uid"],
         )
         self.directory = machine.pod_directory / self.uid
+        on_disk = machine.disk / machine.kubelet_directory / "pods" / self.uid
+        on_disk.mkdir(parents=True, exist_ok=True)
         self.log = machine.sandbox.logs / f"{self.name}.log"
         self.volumes = Volumes(machine, self.namespace, self.directory / "volumes")
         self._is_real = machine.runtime.runs(pod)

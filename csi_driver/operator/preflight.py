@@ -1,0 +1,111 @@
+"""Refuses a new installation that could not start: `curve-operator preflight`.
+
+It runs in a Job before Helm creates anything else, and Helm prints what it writes. It never refuses
+an installation that exists, although tools that only render the chart run it at every change.
+Blocks, and raises ConfigError or the Kubernetes client's errors.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+
+from lightkube import ApiError
+from lightkube.models.meta_v1 import ObjectMeta
+from lightkube.resources.core_v1 import Node, Pod
+
+from csi_driver.operator import fitness, managed_nodes
+from csi_driver.operator.fitness import Plan
+from csi_driver.operator.host_directories import kept_volumes
+from csi_driver.operator.node_checks import PATIENCE_SECONDS, NodeChecks
+from csi_driver.operator.node_life import NodeState, state_of
+from csi_driver.operator.release import Release
+from curve_py.errors import ConfigError
+
+_STRAGGLER_SECONDS = 30.0  # After this, enough fit nodes suffice. The operator checks the rest.
+_SECONDS_MAX = PATIENCE_SECONDS + 10.0  # Helm waits for 300 s by default.
+_AGAIN = "Then repeat the command as `helm upgrade --install`."
+
+
+def preflight(
+    release: Release,
+    plan: Plan,
+    own_pod: str,
+    priority_classes: Sequence[str],
+    accepts_local_disks: bool,
+) -> list[str]:
+    """Returns a sentence for each problem that does not prevent the installation."""
+    if _exists(release):
+        return []
+    if refusals := list(_admission_problems(release, plan, priority_classes)):
+        raise ConfigError("\n".join(refusals), _AGAIN)
+    if not accepts_local_disks:
+        local = [need for need in plan.needs if need.uses_host_directory]
+        nodes = _nodes(release)
+        usable = {name for name, node in nodes.items() if any(n.may_use(node) for n in local)}
+        managed_nodes.refuse(release, nodes, usable)
+    nodes = _checked_nodes(release, plan, own_pod)
+    sentences = [
+        f"Curve cannot use {fitness.listed(names)}: {problem}"
+        for problem, names in fitness.complaints(plan, nodes).items()
+    ]
+    if shortages := fitness.shortages(plan, nodes):
+        raise ConfigError("\n".join(sentences + shortages), f"Mend or add nodes. {_AGAIN}")
+    return sentences
+
+
+def _exists(release: Release) -> bool:
+    if any(claim.spec and claim.spec.volumeName for claim in release.server_claims()):
+        return True
+    prefix = f"data-{release.name[:40].removesuffix('-')}-metaserver-"  # as in curve.name
+    return any(claim.startswith(prefix) for claim in kept_volumes(release))
+
+
+def _admission_problems(release: Release, plan: Plan, classes: Sequence[str]) -> Iterator[str]:
+    """Only the API server knows all policies, so it is asked with Pods that it does not store."""
+
+    def refusal(**fields: object) -> str:
+        metadata = ObjectMeta(name=f"{release.name}-check", namespace=release.namespace)
+        pod = Pod(metadata=metadata, spec=fitness.pod_spec(plan.pod, **fields))
+        try:
+            release.api.create(pod, dry_run=True)
+        except ApiError as error:
+            return str(error.status.message)
+        return ""
+
+    if cause := refusal(hostNetwork=True):
+        remedy = f"Exempt the namespace {release.namespace} from that policy."
+        if "PodSecurity" in cause:
+            label = "pod-security.kubernetes.io/enforce=privileged"
+            remedy = f"Run: kubectl label --overwrite namespace {release.namespace} {label}"
+        yield f"Kubernetes refuses Curve's privileged Pods: {cause}\n{remedy}"
+        return
+    for name in classes:
+        if cause := refusal(priorityClassName=name):
+            remedy = "Set the value priorityQuota to true" if "scopes" in cause else "Correct that"
+            yield (
+                f"Kubernetes refuses the priority class {name}: {cause}\n"
+                f"{remedy}, or name another class in the values."
+            )
+
+
+def _checked_nodes(release: Release, plan: Plan, own_pod: str) -> dict[str, NodeState]:
+    checks, began = NodeChecks(release, plan, own_pod), time.monotonic()
+    while True:
+        nodes, seconds = _nodes(release), time.monotonic() - began
+        # `kubectl apply` starts the operator beside this Job, and servers may have nodes by now.
+        if _exists(release):
+            return {}
+        checks.tend(nodes, (), release.pods())
+        if (
+            not any(checks.is_due(name, node) for name, node in nodes.items())
+            or (seconds > _STRAGGLER_SECONDS and not fitness.shortages(plan, nodes))
+            or seconds > _SECONDS_MAX
+        ):
+            return nodes
+        time.sleep(1.0)
+
+
+def _nodes(release: Release) -> dict[str, NodeState]:
+    listed = release.api.list(Node)
+    return {node.metadata.name or "": state_of(node) for node in listed if node.metadata}

@@ -1,0 +1,113 @@
+"""What the chart renders for the checks of nodes, and for the platforms' peculiarities."""
+
+import os
+import re
+import subprocess
+
+import pytest
+import yaml
+from harness.chart import CHART, pods, render, template
+from lightkube.models.core_v1 import PodSpec
+
+from csi_driver.operator.fitness import Plan
+from csi_driver.operator.managed_nodes import NETWORK_PROVISIONERS
+from csi_driver.operator.node_life import MANAGED_LABEL, MANAGERS, NodeState, admits
+
+GATEWAYS = {"gateways": {"enabled": True}}
+
+
+def plan_of(objects, pod="curve-operator"):
+    flags = dict(each.partition("=")[::2] for each in pods(objects)[pod]["containers"][0]["args"])
+    return Plan.parse(flags["--node-checks"])
+
+
+def test_the_chart_and_the_operator_know_the_same_providers():
+    text = (CHART / "templates/_managed.tpl").read_text()
+    lists = dict(re.findall(r'define "curve\.(\w+)" -}}([^{]*)', text))
+    assert yaml.safe_load(lists["managers"]) == MANAGERS
+    assert tuple(yaml.safe_load(lists["networkProvisioners"])) == NETWORK_PROVISIONERS
+    assert f'"{MANAGED_LABEL}"' in text
+
+
+@pytest.mark.parametrize(
+    ("role", "kept_away"),
+    [
+        ("servers", "metaserver chunkserver worker gateway"),
+        ("agent", "agent share-server"),
+        ("plugin", "csi-node"),
+    ],
+)
+def test_a_label_keeps_away_only_the_pods_of_its_role(role, kept_away):
+    objects = render(GATEWAYS)
+    node = NodeState(labels={plan_of(objects).label(role): "true"})
+    specs = {name: PodSpec.from_dict(pod) for name, pod in pods(objects).items()}
+    refused = {name for name, spec in specs.items() if not admits(node, spec)}
+    assert refused == {f"curve-{name}" for name in kept_away.split()}
+
+
+def test_the_operator_need_not_repeat_the_checks_of_the_job():
+    assert plan_of(render()) == plan_of(render(), "curve-preflight")
+
+
+def test_without_checks_no_label_has_an_effect():
+    rendered = template({"checkNodes": False}).stdout
+    assert "kind: DaemonSet" in rendered
+    assert not re.search("preflight|--node-checks|storage/no-", rendered)
+
+
+def test_a_node_is_checked_only_for_the_pods_that_select_it():
+    values = {name: {"nodeSelector": {"meta": "y"}} for name in ("metaserver", "workers")}
+    values["chunkserver"] = {"replicas": 0, "autoNodeSelector": {"disks": "y"}}
+    plan = plan_of(render(values | {"csi": {"nodeSelector": {"apps": "y"}}}))
+    roles = [plan.roles(NodeState(labels={key: "y"})) for key in ("meta", "disks", "apps", "other")]
+    assert roles == [{"servers"}, {"servers"}, {"agent", "plugin"}, set()]
+
+
+@pytest.mark.parametrize(("value", "user"), [("auto", 0), (False, 7100)])
+def test_the_files_and_the_check_follow_the_chunkservers_user(value, user):
+    values = {"besideClients": value, "storageClassName": "local", "volumeMode": "Block"}
+    objects = render({"chunkserver": values})
+    pod = pods(objects)["curve-chunkserver"]
+    [owner], [server] = pod["initContainers"], pod["containers"]
+    check = plan_of(objects).pod["containers"][0]["securityContext"]
+    assert pod["securityContext"]["runAsUser"] == check["runAsUser"] == user
+    assert check["capabilities"] == server["securityContext"]["capabilities"]
+    assert f"chown -R {user}:7100" in owner["command"][-1]
+    assert owner["volumeMounts"] == server["volumeMounts"][:1]
+
+
+@pytest.mark.parametrize("name", ["curve-chunkserver", "curve-gateway"])
+def test_the_defaults_prevent_the_memory_deadlock(name):
+    [container] = pods(render(GATEWAYS))[name]["containers"]
+    assert container["securityContext"]["capabilities"]["add"] == ["IPC_LOCK", "SYS_RESOURCE"]
+
+
+def test_gke_gets_a_quota_for_every_priority_class():
+    key, objects = ("ResourceQuota", "curve-priority"), render(apis=["networking.gke.io/v1"])
+    [scope] = objects[key]["spec"]["scopeSelector"]["matchExpressions"]
+    assert {*scope["values"], None} == {p.get("priorityClassName") for p in pods(objects).values()}
+    assert key not in render()
+
+
+@pytest.mark.parametrize(
+    ("values", "ports"),
+    [
+        (GATEWAYS, set()),  # A policy would close all other ports.
+        ({"gateways": {"enabled": True, "allowedNetworks": ["10.0.0.0/8"]}}, {"4420"}),
+        ({"networkPolicy": {"enabled": True, "clientNetworks": ["10.0.0.0/8"]}}, {"7101", "7401"}),
+    ],
+)
+def test_cilium_admits_nodes_where_a_policy_names_their_networks(values, ports):
+    objects = render(values, apis=["cilium.io/v2/CiliumNetworkPolicy"])
+    rules = [each["spec"]["ingress"][0] for (kind, _), each in objects.items() if "Cilium" in kind]
+    assert {rule["toPorts"][0]["ports"][0]["port"] for rule in rules} == ports
+
+
+@pytest.mark.parametrize(("kernel", "loads"), [("6.8.0-45-generic", True), ("6.12.1", False)])
+def test_the_agent_tries_to_load_nbd_only_on_a_kernel_that_needs_it(kernel, loads):
+    *shell, script = pods(render())["curve-agent"]["containers"][0]["command"]
+    host = f'rm() {{ :; }}; uname() {{ echo {kernel}; }}; nsenter() {{ echo "$@"; false; }}\n'
+    command = [*shell, host + script.replace("exec curve-agent", "echo")]
+    said = subprocess.check_output(command, env={"PATH": os.defpath}, text=True)
+    assert ("modprobe nbd max_part=0" in said) == loads
+    assert "--device-type auto" in said
