@@ -235,7 +235,8 @@ install_programs_for() {
   [[ $* != *unit* ]] || install_seaweedfs
   [[ $* != *cluster* ]] || install_chromium
   [[ $* != *@(unit|cluster)* ]] || tools/install-deps systemd
-  [[ $* != *deploy* ]] || install_helm
+  [[ $* != *@(deploy|nodes)* ]] || install_helm
+  [[ $* != *nodes* ]] || PYTHONPATH=tests "$bin/python" -P -m harness.kubernetes.small.control_plane
   [[ $* != *@(csi|deploy)* ]] || install_promtool
   if [[ $* == *csi* ]]; then
     install_csi_sanity
@@ -259,7 +260,7 @@ stage_python_system() {
 
 # Here every server is executed and does its own imports, as it does for users.
 stage_long() {
-  local status=0 folders=(basic unit cluster csi faults deploy)
+  local status=0 folders=(nodes basic unit cluster csi faults deploy)
   tools/install-deps openjdk-17-jre-headless
   install_conda_program postgres postgresql=17
   install_programs_for "${folders[@]}"
