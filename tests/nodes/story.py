@@ -117,7 +117,11 @@ class Story:
     def _settled_identities(self):
         """The ids of all stores, members and claims. Raises while anything is amiss."""
         bed = self.bed
-        servers, chunkservers = bed.servers(), bed.pods("chunkserver")
+        # The set of automatic stores keeps a gated Pod and an unbound claim for a vacant ordinal.
+        servers = {
+            n: pod for n, pod in bed.servers().items() if "schedulingGates" not in pod["spec"]
+        }
+        chunkservers = {name: pod for name, pod in servers.items() if "chunkserver" in name}
         _expect(bed.pods("operator"), "there is no operator")
         for name, pod in (servers | bed.pods("operator")).items():
             _expect(is_ready(pod) and bed.container(name).status["ready"], f"{name} is not ready")
@@ -129,7 +133,11 @@ class Story:
         for group in (chunkservers, bed.pods("metaserver")):
             nodes = {name: pod["spec"]["nodeName"] for name, pod in group.items()}
             _expect(len({*nodes.values()}) == len(nodes), f"servers share a node: {nodes}")
-        claims = [each["metadata"] for each in bed.api.list("persistentvolumeclaims", NAMESPACE)]
+        claims = [
+            each["metadata"]
+            for each in bed.api.list("persistentvolumeclaims", NAMESPACE)
+            if "volumeName" in each["spec"] or "-auto-" not in each["metadata"]["name"]
+        ]
         names = {each["name"] for each in claims}
         _expect(names == {f"data-{name}" for name in servers}, f"claims: {names}")
 

@@ -98,7 +98,7 @@ class Machine:
         status = {"capacity": {"cpu": "8", "memory": "32Gi", "pods": "110"}, "nodeInfo": self._info}
         node = {"metadata": metadata, "spec": {"taints": self.taints}, "status": status}
         self.api.create("nodes", node, tolerated=[409])
-        self.api.create("leases", {"metadata": {"name": self.name}}, _LEASES, tolerated=[409])
+        self.api.create("leases", self._lease(), _LEASES, tolerated=[409])
         self._report()
 
     def _run(self):
@@ -114,11 +114,15 @@ class Machine:
                 continue
             with contextlib.suppress(ApiError):
                 if time.monotonic() > renew_at:
-                    spec = {"holderIdentity": self.name, "renewTime": timestamp("microseconds")}
-                    self.api.patch("leases", self.name, {"spec": spec}, _LEASES)
+                    self.api.patch("leases", self.name, self._lease(), _LEASES)
                     renew_at = time.monotonic() + _HEARTBEAT_SECONDS
                 if not is_ready(node) or node["status"].get("volumesInUse", []) != self._in_use():
                     self._report()
+
+    def _lease(self):
+        """Once Kubernetes has seen a Lease without a time, it ignores all renewals."""
+        spec = {"holderIdentity": self.name, "renewTime": timestamp("microseconds")}
+        return {"metadata": {"name": self.name}, "spec": spec}
 
     def _in_use(self):
         return sorted({name for pod in self.pods.values() for name in pod.volumes.in_use})
