@@ -56,6 +56,13 @@ def not_found(message: str) -> CsiError:
     return CsiError(grpc.StatusCode.NOT_FOUND, message)
 
 
+def no_staging_directory(path: str) -> CsiError:
+    return failed_precondition(
+        f"The staging path {path} is not a directory that the driver can see. Set the chart's "
+        "value csi.kubeletDir to the kubelet's directory, which is this path up to /plugins."
+    )
+
+
 def already_exists(message: str) -> CsiError:
     return CsiError(grpc.StatusCode.ALREADY_EXISTS, message)
 

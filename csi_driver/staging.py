@@ -20,7 +20,13 @@ import time
 from csi_driver.capabilities import Access
 from csi_driver.devices import Devices, Owner, number_of
 from csi_driver.encryption import rules
-from csi_driver.failures import CsiError, already_exists, failed_precondition, not_found
+from csi_driver.failures import (
+    CsiError,
+    already_exists,
+    failed_precondition,
+    no_staging_directory,
+    not_found,
+)
 from csi_driver.full_pool import naming_a_full_pool, open_headroom
 from csi_driver.handle import Handle
 from csi_driver.mkfs_options import checked_mkfs_options, split_mkfs_options
@@ -110,10 +116,11 @@ class Staging:
             return
         kind, _, _ = await self._mounter.look(path, follow=False)
         if kind != "directory":
-            raise failed_precondition(f"The staging path {path} is not a directory.")
+            raise no_staging_directory(path)
         elsewhere = await self._devices.mounted(await self._mounter.mounts(), device)
         if elsewhere:
             raise failed_precondition(f"Volume {handle} is mounted at {elsewhere[0].target}.")
+        await self._thaw_unmounted(volume, device)
         reads_only = mode is AttachMode.READ_ONLY
         # The headroom is for deleting files: neither a new file system nor growth may use it up.
         has_files = volume.content != pb.VOLUME_CONTENT_NEW
@@ -126,6 +133,12 @@ class Staging:
             await self._mounter.mount(device.device, path, access.file_system, options)
         if not on_headroom:
             await self._grow(device, access, path, mode)
+
+    async def _thaw_unmounted(self, volume: pb.Volume, device: agent_pb2.Device) -> None:
+        """A file system that was unmounted while it was frozen still holds its device."""
+        kind = _KIND_OF.get(volume.content)
+        if kind and await self._mounter.thaw_unmounted(device.device, kind):
+            _log.warning("a frozen file system was thawed", extra={"volume": volume.name})
 
     async def _mount_first(
         self, handle: Handle, access: Access, path: str, passphrase: Passphrase | None
@@ -268,13 +281,16 @@ class Staging:
                 await self._mounter.unmount(mount.target, lazily=True)
             await self._mounter.renew_directory(path)
         if device is not None:
-            await self._detach_once_released(handle, force=lost)
+            await self._detach_once_released(handle, device, force=lost)
 
-    async def _detach_once_released(self, handle: Handle, *, force: bool) -> None:
+    async def _detach_once_released(
+        self, handle: Handle, device: agent_pb2.Device, *, force: bool
+    ) -> None:
         """A container that starts or exits holds a copy of the node's mounts for a moment. If its
         copy is the last, our unmount returns while that process still writes the file system back.
         """
         deadline = time.monotonic() + _RELEASE_SECONDS
+        may_be_frozen = not force
         while True:
             try:
                 await self._devices.detach(handle, force=force)
@@ -284,6 +300,11 @@ class Staging:
                 if not is_in_use or time.monotonic() >= deadline:
                     raise
             _log.info("the device is still in use", extra={"volume": str(handle)})
+            if may_be_frozen:
+                may_be_frozen = False
+                with contextlib.suppress(CsiError, CurveError):  # the next detach says what is left
+                    await self._devices.check_identity(device, handle)
+                    await self._thaw_unmounted(await self.volume(handle), device)
             await asyncio.sleep(_RELEASE_PAUSE_SECONDS)
 
     async def unmount(self, handle: Handle, path: str, *, leave_others: bool = False) -> None:

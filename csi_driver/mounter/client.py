@@ -180,6 +180,9 @@ class Mounter:
     async def check_unclaimed(self, device: str) -> None:
         await self._call("check_unclaimed", device=device)
 
+    async def thaw_unmounted(self, device: str, kind: str) -> bool:
+        return bool(await self._call("thaw_unmounted", _LONG_SECONDS, device=device, kind=kind))
+
     async def mount(self, source: str, target: str, kind: str, options: list[str]) -> None:
         await self._call(
             "mount",

@@ -18,8 +18,8 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from csi_driver.mounter import ext4, luks, mount_options, nfs, nvme, xfs
-from csi_driver.mounter.mount_table import parse_mount_table
+from csi_driver.mounter import ext4, luks, mount_options, nfs, nvme, thawing, xfs
+from csi_driver.mounter.mount_table import Mount, parse_mount_table
 from csi_driver.mounter.programs import CommandError, run, summary
 from curve_py.linux import kernel_ublk
 from curve_py.luks.mappings import is_mapping
@@ -128,6 +128,15 @@ def check_unclaimed(device: str) -> None:
     os.close(_claimed(device, os.O_RDONLY))
 
 
+def thaw_unmounted(device: str, kind: str) -> bool:
+    """Frees a device from a frozen file system without mounts, and returns whether it did."""
+    try:
+        check_unclaimed(device)
+    except CommandError as error:
+        return error.kind == "refused" and thawing.thaw_device(device, kind)
+    return False
+
+
 def _claimed(device: str, flags: int) -> int:
     """A descriptor that keeps others from mounting it. Raises "refused" where it is mounted, also
     in a mount namespace that this process does not see.
@@ -213,6 +222,7 @@ def make_read_only(target: str, seconds: float) -> None:
 
 def unmount(target: str, lazily: bool) -> None:
     """The uppermost mount there. Raises CommandError "busy" or "missing"."""
+    thawing.thaw_before_unmount(_mount_table(), target, is_dead=lazily)
     flags = _UMOUNT_NOFOLLOW | (_MNT_DETACH if lazily else 0)
     if _libc.umount2(os.fsencode(target), flags) == 0:
         return
@@ -396,8 +406,12 @@ def remove(path: str) -> None:
 
 
 def mounts() -> list[dict[str, Any]]:
+    return [asdict(each) for each in _mount_table()]
+
+
+def _mount_table() -> list[Mount]:
     table = Path("/proc/self/mountinfo").read_bytes().decode(errors="surrogateescape")
-    return [asdict(each) for each in parse_mount_table(table)]
+    return parse_mount_table(table)
 
 
 def backing_file(major: int, minor: int) -> str:
@@ -426,6 +440,7 @@ COMMANDS: dict[str, Callable[..., Any]] = {
         allocate_log,
         check,
         check_unclaimed,
+        thaw_unmounted,
         mount,
         bind,
         bound_read_only,

@@ -8,15 +8,11 @@ that mount flags may hold secrets: a message names an option, never its value. C
 
 from __future__ import annotations
 
-import ctypes
 import errno
-import os
 import re
 
-_libc = ctypes.CDLL(None, use_errno=True)
-_FSOPEN, _FSCONFIG = 430, 431  # system call numbers, the same on x86-64 and arm64
-_FSOPEN_CLOEXEC = 1
-_SET_FLAG, _SET_STRING, _CREATE = 0, 1, 6
+from csi_driver.mounter.mount_api import configured
+
 _OPTION = re.compile(r'(?:"[^"]*"|[^,])+')  # a comma in quotes belongs to the value
 # mount(8) handles these itself; the file system never sees them.
 _OF_THE_PROGRAM = re.compile(
@@ -81,19 +77,8 @@ def _try(kind: str, options: list[str], device: str | None) -> int:
     """The errno of giving the options to the kernel, 0 for success. With a device, the file system
     is also opened and closed again.
     """
-    context = _libc.syscall(_FSOPEN, kind.encode(), _FSOPEN_CLOEXEC)
-    if context < 0:
-        return ctypes.get_errno()
-    steps: list[tuple[int, bytes | None, bytes | None]] = []
-    for option in options:
-        name, equals, value = os.fsencode(option).partition(b"=")
-        steps.append((_SET_STRING, name, value.strip(b'"')) if equals else (_SET_FLAG, name, None))
-    if device is not None:
-        steps += [(_SET_STRING, b"source", os.fsencode(device)), (_CREATE, None, None)]
     try:
-        for step in steps:
-            if _libc.syscall(_FSCONFIG, context, *step, 0) < 0:
-                return ctypes.get_errno()
-        return 0
-    finally:
-        os.close(context)
+        with configured(kind, options, device):
+            return 0
+    except OSError as error:
+        return error.errno or errno.EIO

@@ -12,7 +12,13 @@ import asyncio
 import contextlib
 
 from csi_driver.capabilities import Access
-from csi_driver.failures import already_exists, failed_precondition, not_found, unavailable
+from csi_driver.failures import (
+    already_exists,
+    failed_precondition,
+    no_staging_directory,
+    not_found,
+    unavailable,
+)
 from csi_driver.handle import ShareHandle
 from csi_driver.mounter.client import Mounter
 from csi_driver.mounter.mount_table import Mount, mounts_at
@@ -95,7 +101,7 @@ class ShareNode:
     async def _check_directory(self, path: str) -> None:
         kind, _, _ = await self._mounter.look(path, follow=False)
         if kind != "directory":
-            raise failed_precondition(f"The staging path {path} is not a directory.")
+            raise no_staging_directory(path)
 
     async def _route(self, handle: ShareHandle) -> agent_pb2.RoutedShare:
         await wait_for_share(self._client, handle, lambda share: not share.problem, "started")

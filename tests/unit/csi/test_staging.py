@@ -134,6 +134,9 @@ class StandIns:
         last = [mount for mount in self.mounts_ if mount.target == target][-1]
         self.mounts_.remove(last)
 
+    async def thaw_unmounted(self, device: str, kind: str) -> bool:
+        return False
+
     async def renew_directory(self, path: str) -> None:
         assert not any(
             mount.target == path and mount.device == self.number for mount in self.mounts_
@@ -319,7 +322,7 @@ async def test_it_is_not_staged_at_two_paths(world: StandIns, access: Access) ->
 async def test_a_staging_path_is_a_directory(world: StandIns) -> None:
     for kind in ("link", "file", "missing"):
         world.kind = kind
-        with pytest.raises(CsiError, match="not a directory"):
+        with pytest.raises(CsiError, match=r"not a directory.*csi\.kubeletDir"):
             await stage(world, EXT4)
     assert world.mounts_ == []
 
