@@ -1,8 +1,8 @@
-"""Lets the Pods of a silent node start elsewhere with their volumes.
+"""Lets the Pods of a dead or deleted node start elsewhere with their volumes.
 
-Kubernetes waits for such a node, because its Pods may still write. Curve can rule that out. The
-operator therefore fences the node from the volumes, tells Kubernetes that the node no longer uses
-them, and deletes the Pods by force.
+Kubernetes waits for such a node, because its Pods may still write. Curve can rule that out. Where
+failover_rules.py allows it, the operator fences the node from the volumes, tells Kubernetes that
+the node no longer uses them, and deletes the Pods by force.
 
 Invariants: a Pod is marked for deletion before it is fenced, so a node that returns stops it. It
 disappears only after all its volumes are fenced (R12). A volume that a remaining Pod uses is not
@@ -14,17 +14,29 @@ from __future__ import annotations
 import contextlib
 import logging
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+import time
+from collections.abc import Iterator, Mapping, Sequence, Set
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 
 import httpx2
 from lightkube import Client
 from lightkube.models.core_v1 import Volume
+from lightkube.models.meta_v1 import ObjectMeta
+from lightkube.resources.coordination_v1 import Lease
 from lightkube.resources.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
+from lightkube.resources.storage_v1 import VolumeAttachment
 from lightkube.types import PatchType
 
 from csi_driver.handle import parse_handle, parse_share_handle
+from csi_driver.operator.events import record_event
+from csi_driver.operator.failover_rules import (
+    Tenant,
+    movable,
+    node_obstacle,
+    pod_obstacle,
+    renewed_at,
+)
+from csi_driver.operator.hearing import heard_nodes
 from csi_driver.operator.node_life import NodeState, state_of
 from csi_driver.operator.nodes import Nodes
 from csi_driver.operator.release import unless_gone
@@ -34,66 +46,22 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto.share_pb2 import UnpublishShareRequest
 from curve_py.service.meta_client import MetaClient
 
-OPT_OUT = "curve.storage/node-failover"  # an annotation or a label of a Pod, with the value false
-_UNREACHABLE = "node.kubernetes.io/unreachable"
 # What a Pod can have besides claims, and still run on any node.
 _PORTABLE = {"name", "configMap", "secret", "projected", "downwardAPI", "emptyDir", "image"}
-_AGAIN_SECONDS = 10.0
+_ASK_SECONDS = 1.0
+_AGAIN_SECONDS = 10.0  # between two looks at the Pods of a node of which nothing new is heard
+_RETURN_SECONDS = 30.0  # for all kubelets to report again after an outage
 _FENCES_AT_ONCE = 16
 _log = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True, slots=True)
-class Tenant:
-    """A Pod on a silent node that has volumes of Curve."""
-
-    namespace: str
-    name: str
-    uid: str
-    handles: frozenset[str]
-    may_move: bool
-
-
-def silent_nodes(states: Mapping[str, NodeState]) -> list[str]:
-    """None if half of all nodes are silent: the fault is then probably that of the network or of
-    the control plane, and there would be no room for their Pods.
-    """
-    silent = sorted(name for name, state in states.items() if state.ready == "Unknown")
-    return silent if 2 * len(silent) < len(states) else []
-
-
-def movable(tenants: Sequence[Tenant]) -> list[Tenant]:
-    """Those that may move, and share no volume with one that stays."""
-    moving = [each for each in tenants if each.may_move]
-    while True:
-        kept = {handle for each in tenants if each not in moving for handle in each.handles}
-        still = [each for each in moving if not each.handles & kept]
-        if still == moving:
-            return moving
-        moving = still
-
-
-def wants_to_move(pod: Pod) -> bool:
-    """A controller will create it again on another node, and it has not asked to stay."""
-    assert pod.metadata
-    assert pod.spec
-    marks = {**(pod.metadata.labels or {}), **(pod.metadata.annotations or {})}
-    owners = [each.kind for each in pod.metadata.ownerReferences or () if each.controller]
-    tolerates = any(
-        each.effect in (None, "", "NoExecute")
-        and each.tolerationSeconds is None
-        and (each.key == _UNREACHABLE or not each.key)
-        for each in pod.spec.tolerations or ()
-    )
-    is_opted_out = marks.get(OPT_OUT, "").lower() == "false"
-    return (
-        bool(owners) and owners[0] not in ("DaemonSet", "Node") and not (is_opted_out or tolerates)
-    )
 
 
 class Failover:
     def __init__(self, api: Client, nodes: Nodes, client: MetaClient, driver_name: str) -> None:
         self._api, self._nodes, self._client, self._driver_name = api, nodes, client, driver_name
+        self._listed: Set[str] = frozenset()  # the Nodes that existed when `_deleted` was found
+        self._deleted: set[str] = set()  # nodes that have attachments, but no Node
+        self._silent_at: dict[str, float] = {}  # when each node was last Unknown, if recently
+        self._looks: dict[tuple[str, bool | None], float] = {}  # by node and whether it was heard
 
     def start(self) -> None:
         threading.Thread(target=self._run, name="failover", daemon=True).start()
@@ -101,38 +69,109 @@ class Failover:
     def _run(self) -> None:
         while True:
             self._nodes.changed.clear()
-            pause = _AGAIN_SECONDS
-            for name in silent_nodes(self._nodes.states or {}):
-                try:
-                    self._release(name)
-                except (CurveError, httpx2.HTTPError) as error:
-                    _log.warning("the Pods stay for now", extra={"node": name, "error": str(error)})
-                    pause = 1.0
-            self._nodes.changed.wait(pause)
+            if nodes := self._nodes.states:
+                self._pass(nodes)
+            self._nodes.changed.wait(_ASK_SECONDS)
 
-    def _release(self, name: str) -> None:
-        tenants = list(self._tenants(name))
-        moving = movable(tenants)
-        kept = {handle for each in tenants if each not in moving for handle in each.handles}
-        node = self._api.get(Node, name)
-        in_use = self._in_use(node)
-        handles = {handle for each in moving for handle in each.handles} | (in_use.keys() - kept)
-        if not handles or state_of(node).ready != "Unknown":
+    def _pass(self, nodes: Mapping[str, NodeState]) -> None:
+        # The attachments also name a Node that was deleted before this operator started.
+        if nodes.keys() != self._listed:
+            with _retried_later():
+                self._deleted = {each.spec.nodeName for each in self._attachments()} - nodes.keys()
+                self._listed = nodes.keys()
+        silent = {name for name, state in nodes.items() if state.ready == "Unknown"}
+        now = time.monotonic()
+        recent = {name: at for name, at in self._silent_at.items() if now < at + _RETURN_SECONDS}
+        self._silent_at = recent | dict.fromkeys(silent, now)
+        self._looks = {key: at for key, at in self._looks.items() if now < at + _AGAIN_SECONDS}
+        for name, is_heard in heard_nodes(self._client, sorted(silent | self._deleted)).items():
+            if (name, is_heard) not in self._looks:
+                with _retried_later(node=name):
+                    self._look_at(name, is_heard)
+                    self._looks[name, is_heard] = time.monotonic()
+
+    def _look_at(self, name: str, is_heard: bool | None) -> None:
+        node = self._node(name)
+        if node and state_of(node).ready != "Unknown":
             return
+        attachments = {} if node else self._attachments_of(name)
+        if not node and not attachments:
+            self._deleted.discard(name)
+            return
+        tenants = list(self._tenants(name))
+        handles = set(self._in_use(node) if node else attachments)
+        handles.update(*(each.handles for each in tenants))
+        if not handles:
+            return
+        subject = node or Node(metadata=ObjectMeta(name=name))
+        if obstacle := self._obstacle(name, is_heard):
+            self._hold(subject, f"Curve leaves the volumes on node {name}, because {obstacle}.")
+            return
+        moving = movable(tenants)
+        for tenant in (each for each in tenants if each not in moving):
+            handles -= tenant.handles
+            cause = tenant.obstacle or "it shares a volume with a Pod that stays"
+            self._hold(tenant.pod, f"Curve leaves this Pod on dead node {name}, because {cause}.")
+        if handles:
+            self._release(name, moving, handles, attachments)
+            message = f"Curve has fenced dead node {name}, so that other nodes can use its volumes."
+            record_event(self._api, subject, "VolumesFenced", message, is_warning=True)
+
+    def _obstacle(self, name: str, is_heard: bool | None) -> str:
+        """Evidence of a death is collected anew, because the work on other nodes has taken time."""
+        renewals = {}
+        nodes = dict(self._nodes.states or {})
+        if is_heard is False:
+            leases = self._api.list(Lease, namespace="kube-node-lease")
+            renewals = {_name(each): renewed_at(each) for each in leases}
+            is_heard = heard_nodes(self._client, [name])[name]
+            if node := self._node(name):
+                nodes[name] = state_of(node)
+        return node_obstacle(name, nodes, is_heard, renewals, self._silent_at.keys(), time.time())
+
+    def _hold(self, subject: Node | Pod, message: str) -> None:
+        remedy = "To release it by hand, see docs/guides/kubernetes-recovering.md, A dead node."
+        record_event(self._api, subject, "FailoverWaits", f"{message} {remedy}", is_warning=True)
+
+    def _release(
+        self, name: str, moving: Sequence[Tenant], handles: Set[str], attachments: Mapping[str, str]
+    ) -> None:
         for tenant in moving:
-            self._delete(tenant, None)
+            self._delete(tenant.pod, None)
+            message = f"Node {name} is dead. Curve fences this Pod's volumes, and deletes it."
+            record_event(self._api, tenant.pod, "NodeFailover", message, is_warning=True)
         with ThreadPoolExecutor(_FENCES_AT_ONCE) as pool:
             fences = {handle: pool.submit(self._fence, handle, name) for handle in handles}
         fenced = {handle for handle, fence in fences.items() if fence.exception() is None}
         self._mark_unused(name, fenced)
         for tenant in (each for each in moving if each.handles <= fenced):
-            self._delete(tenant, 0)
-            _log.info(
-                "released a Pod of a silent node",
-                extra={"node": name, "pod": f"{tenant.namespace}/{tenant.name}"},
-            )
+            self._delete(tenant.pod, 0)
+        # Kubernetes believes a deleted Node's last report of its volumes for six minutes. But it
+        # verifies all attachments once a minute, and forgets those that have gone.
+        for handle in fenced & attachments.keys():
+            if self._node(name) is None:
+                with unless_gone():
+                    self._api.delete(VolumeAttachment, attachments[handle])
         for fence in fences.values():
             fence.result()
+
+    def _node(self, name: str) -> Node | None:
+        with unless_gone():
+            return self._api.get(Node, name)
+        return None
+
+    def _attachments(self) -> list[VolumeAttachment]:
+        listed = self._api.list(VolumeAttachment)
+        return [each for each in listed if each.spec.attacher == self._driver_name]
+
+    def _attachments_of(self, node: str) -> dict[str, str]:
+        """The names of its VolumeAttachments, by handle."""
+        return {
+            handle: _name(each)
+            for each in self._attachments()
+            if each.spec.nodeName == node
+            and (handle := self._handle_of_volume(each.spec.source.persistentVolumeName))
+        }
 
     def _tenants(self, node: str) -> Iterator[Tenant]:
         for pod in self._api.list(Pod, namespace="*", fields={"spec.nodeName": node}):
@@ -144,8 +183,10 @@ class Failover:
             others = [v for v in pod.spec.volumes or () if v.to_dict().keys() - _PORTABLE]
             handles = [self._handle_of(namespace, name, volume) for volume in others]
             if ours := frozenset(filter(None, handles)):
-                may_move = all(handles) and wants_to_move(pod)
-                yield Tenant(namespace, name, pod.metadata.uid or "", ours, may_move)
+                obstacle = (
+                    pod_obstacle(pod) if all(handles) else "Curve cannot fence all its volumes"
+                )
+                yield Tenant(pod, ours, obstacle)
 
     def _handle_of(self, namespace: str, pod: str, volume: Volume) -> str:
         """Empty unless it is a volume of Curve."""
@@ -157,8 +198,13 @@ class Failover:
             return ""
         with unless_gone():
             spec = self._api.get(PersistentVolumeClaim, name, namespace=namespace).spec
-            bound = spec and spec.volumeName and self._api.get(PersistentVolume, spec.volumeName)
-            if bound and bound.spec and (csi := bound.spec.csi) and csi.driver == self._driver_name:
+            return self._handle_of_volume(spec.volumeName if spec else None)
+        return ""
+
+    def _handle_of_volume(self, name: str | None) -> str:
+        with unless_gone():
+            spec = self._api.get(PersistentVolume, name).spec if name else None
+            if spec and (csi := spec.csi) and csi.driver == self._driver_name:
                 return csi.volumeHandle
         return ""
 
@@ -187,7 +233,8 @@ class Failover:
 
     def _mark_unused(self, name: str, handles: set[str]) -> None:
         """Kubernetes detaches a volume at once only if the node does not report it as in use."""
-        node = self._api.get(Node, name)
+        if (node := self._node(name)) is None:
+            return
         assert node.metadata
         assert node.status
         unused = {entry for handle, entry in self._in_use(node).items() if handle in handles}
@@ -199,11 +246,23 @@ class Failover:
             }
             self._api.patch(Node.Status, name, patch, patch_type=PatchType.MERGE)
 
-    def _delete(self, tenant: Tenant, grace_seconds: int | None) -> None:
+    def _delete(self, pod: Pod, grace_seconds: int | None) -> None:
         """A StatefulSet gives the Pod's successor the same name."""
+        assert pod.metadata
+        name, namespace = _name(pod), pod.metadata.namespace or ""
         with unless_gone():
-            found = self._api.get(Pod, tenant.name, namespace=tenant.namespace).metadata
-            if found and found.uid == tenant.uid:
-                self._api.delete(
-                    Pod, tenant.name, namespace=tenant.namespace, grace_period=grace_seconds
-                )
+            found = self._api.get(Pod, name, namespace=namespace).metadata
+            if found and found.uid == pod.metadata.uid:
+                self._api.delete(Pod, name, namespace=namespace, grace_period=grace_seconds)
+
+
+@contextlib.contextmanager
+def _retried_later(**fields: str) -> Iterator[None]:
+    try:
+        yield
+    except (CurveError, httpx2.HTTPError) as error:
+        _log.warning("the failover is tried again", extra=fields | {"error": str(error)})
+
+
+def _name(each: Pod | Lease | VolumeAttachment) -> str:
+    return (each.metadata.name if each.metadata else None) or ""

@@ -102,6 +102,9 @@ def test_the_pods_of_a_dead_node_return_although_the_operator_was_there(curve):
         for name in ("stays-0", "foreign-0"):
             left = curve.get("pod", name, "-n", workload.namespace)
             assert "deletionTimestamp" not in left["metadata"]
+        events = workload.kubectl("get", "events", "--field-selector=source=curve-operator")
+        assert "NodeFailover" in events
+        assert "Curve cannot fence all its volumes" in events
     finally:
         curve.reconnect(lost)
     wait_until_whole(curve)

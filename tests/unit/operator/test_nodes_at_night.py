@@ -1,4 +1,4 @@
-"""Which servers a drain may stop, and which Pods leave a silent node."""
+"""Which servers a drain may stop, and which nodes can take a server."""
 
 import pytest
 from lightkube.models.core_v1 import PodSpec, Taint
@@ -6,7 +6,6 @@ from lightkube.resources.core_v1 import Node, PersistentVolumeClaim, Pod
 
 from csi_driver.operator.auto_stores import AutoSet, free_nodes
 from csi_driver.operator.drains import exempt_pods
-from csi_driver.operator.failover import Tenant, movable, silent_nodes, wants_to_move
 from csi_driver.operator.node_life import NodeState, admits, state_of
 from csi_driver.operator.places import Place
 
@@ -50,49 +49,11 @@ def test_a_drain_stops_one_node_that_can_be_spared(stopped, cordoned, spare, exe
     assert found == set(exempt.split())
 
 
-@pytest.mark.parametrize(("silent", "expected"), [("a", ["a"]), ("ab", []), ("abc", [])])
-def test_nothing_is_released_when_half_of_the_nodes_are_silent(silent, expected):
-    assert (
-        silent_nodes({name: NodeState("Unknown" if name in silent else "True") for name in "abcd"})
-        == expected
-    )
-
-
 @pytest.mark.parametrize(("per_node", "expected"), [(1, "d"), (2, "dd"), (3, "abcddd")])
 def test_a_node_gets_the_stores_that_it_lacks(per_node, expected):
     nodes = {name: NodeState() for name in "abcd"}
     nodes["gpu"] = NodeState(taints=[Taint("NoSchedule", "gpu")])
     assert free_nodes(AutoSet("auto", {}, per_node), PodSpec([]), nodes, places()) == list(expected)
-
-
-def test_a_pod_stays_with_those_that_share_its_volumes():
-    tenants = [
-        Tenant("", name, "", frozenset(name), may_move=name != "a")
-        for name in ("a", "ab", "b", "c")
-    ]
-    assert [each.name for each in movable(tenants)] == ["c"]
-
-
-@pytest.mark.parametrize(
-    ("owner", "labels", "toleration", "moves"),
-    [
-        (
-            "StatefulSet",
-            {},
-            {"key": "node.kubernetes.io/unreachable", "tolerationSeconds": 300},
-            True,
-        ),
-        ("ReplicaSet", {"curve.storage/node-failover": "false"}, {"key": "other"}, False),
-        ("ReplicaSet", {}, {"operator": "Exists"}, False),
-        ("DaemonSet", {}, {"key": "other"}, False),
-        ("", {}, {"key": "other"}, False),
-    ],
-)
-def test_only_a_pod_that_will_return_is_released(owner, labels, toleration, moves):
-    reference = {"apiVersion": "", "kind": owner, "name": "", "uid": "", "controller": True}
-    metadata = {"labels": labels, "ownerReferences": [reference] if owner else []}
-    spec = {"containers": [], "tolerations": [toleration]}
-    assert wants_to_move(Pod.from_dict({"metadata": metadata, "spec": spec})) == moves
 
 
 @pytest.mark.parametrize(

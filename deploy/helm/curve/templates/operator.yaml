@@ -198,6 +198,8 @@ rules:
   - { apiGroups: [""], resources: [events], verbs: [create] }
   {{- if $failover }}
   - { apiGroups: [""], resources: [nodes/status], verbs: [patch] }
+  - { apiGroups: [coordination.k8s.io], resources: [leases], verbs: [list] }
+  - { apiGroups: [storage.k8s.io], resources: [volumeattachments], verbs: [list, delete] }
   - { apiGroups: [""], resources: [pods], verbs: [get, list, delete] }
   - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get] }
   {{- end }}
