@@ -14,7 +14,7 @@ from dataclasses import replace
 from lightkube.models.core_v1 import PodSpec
 
 from csi_driver.operator.events import record_event
-from csi_driver.operator.node_life import admits
+from csi_driver.operator.node_life import MANAGED_LABEL, admits
 from csi_driver.operator.places import (
     HANDS_OVER,
     LEAVING,
@@ -35,7 +35,11 @@ class NoRoomError(ConflictError):
     """Waiting does not help, until a node is added."""
 
     def __init__(self) -> None:
-        super().__init__("No node is free for it.", "Add a node that may run this server.")
+        super().__init__(
+            "No node is free for it.",
+            "Add a node that may run this server. If its own node only reboots, uncordon that, "
+            f"and give it the label {MANAGED_LABEL}=false.",
+        )
 
 
 class Stores:
