@@ -220,7 +220,9 @@ class Operator:
         ]
         if is_formed(record) and self._replacements:
             heirs = Heirs(release, sets, nodes, settings.budget)
-            self._replacing = self._replacements.tend([p for p in places if not p.is_vacant], heirs)
+            in_use = [place for place in places if not place.is_vacant]
+            expects_node = bool(self._checks and self._checks.has_newcomer)
+            self._replacing = self._replacements.tend(in_use, heirs, expects_node)
             report_findings(client, [*self._replacing.findings, *self._node_findings(places)])
         return all(have_returned)
 

@@ -67,6 +67,11 @@ class NodeChecks:
             for name, node in nodes.items()
         }
 
+    @property
+    def has_newcomer(self) -> bool:
+        """Whether a node waits for its first verdict."""
+        return not self._unchecked.isdisjoint(self._due_since)
+
     def admitted(self, claims: Sequence[PersistentVolumeClaim]) -> list[PersistentVolumeClaim]:
         """The claims that may be provisioned. For one on an unfit node, the scheduler is told to
         choose again. Call it after `tend`.

@@ -77,12 +77,15 @@ class Replacements:
         self._successors, self._drains, self._after_seconds = successors, drains, after_seconds
         self._release, self._cluster = successors.release, successors.cluster
         self._timers = _Timers()
+        self._expects_node = False
         self._voting: Mapping[int, str] = {}  # the successors, when they all last had their votes
         self._spread: dict[str, list[str]] = {}  # by Pod: the free nodes that it restarted for
         self._counts = [1]  # the cautious guess, until the pools are known
         self._pools_due = 0.0
 
-    def tend(self, places: Sequence[Place], heirs: Heirs) -> Outcome:
+    def tend(self, places: Sequence[Place], heirs: Heirs, expects_node: bool) -> Outcome:
+        """With `expects_node`, a new node is being checked, so a server without room waits."""
+        self._expects_node = expects_node
         self._timers.next_pass()
         scene, outcome = self._scene(places, heirs.nodes), Outcome()
         try:
@@ -293,7 +296,10 @@ class Replacements:
             cause, remedy = step(), _LOOK
             is_on_its_way = has_progress or self._timers.seconds(place.uid, cause) < STALL_SECONDS
         except NoRoomError as error:
-            cause, remedy, is_on_its_way = error.message, error.remedy, False
+            cause, remedy = error.message, error.remedy
+            is_on_its_way = (
+                self._expects_node and self._timers.seconds(place.uid, cause) < STALL_SECONDS
+            )
         except (CurveError, ApiError) as error:
             refusal = error if isinstance(error, CurveError) else ConflictError(f"{error}.")
             cause, remedy = refusal.message, refusal.remedy or _LOOK
