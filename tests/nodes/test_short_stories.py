@@ -1,4 +1,4 @@
-"""The stories that CI has time for. They share one cluster on the nodes of a managed pool."""
+"""The fixed stories of CI. They share one cluster on the nodes of a managed pool."""
 
 import pytest
 from nodes.events import EVENTS
