@@ -238,3 +238,13 @@ def test_metaservers_spread_over_zones_but_do_not_depend_on_them(bed):
     for value, user in (("auto", 7100), (True, 0), ("auto", 0)):
         said = bed.upgrade({"chunkserver": {"besideClients": value}}, "--no-hooks")
         assert (chunkservers_user(), "can deadlock" in said) == (user, bool(user))
+
+
+def test_orphaned_automatic_chunkservers_are_not_restarted_unasked(bed):
+    name = "curve-chunkserver-auto-1"
+    values = {"chunkserver": {"autoNodeSelector": {"disk": "ssd"}}}
+    bed.wait(lambda: bed.kubectl("run", name, "--image=none"), "an orphan")
+    with pytest.raises(BedError, match="would restart its chunkservers together"):
+        bed.install(values, "--dry-run=server")
+    bed.kubectl("delete", "pod", name)
+    assert "name: curve-chunkserver-auto" in bed.install(values, "--dry-run=server")

@@ -34,6 +34,13 @@ spec:
 {{- $selector := dict "root" $ "component" "chunkserver" "zone" . }}
 {{- $set := .set }}
 {{- $existing := lookup "apps/v1" "StatefulSet" $.Release.Namespace $set }}
+{{- if and .isAuto (not $existing) }}
+{{- /* A new StatefulSet has one replica until the operator scales it, and deletes the other Pods that it adopts. */}}
+{{- $second := lookup "v1" "Pod" $.Release.Namespace (print $set "-1") }}
+{{- if and $second (not (dig "metadata" "ownerReferences" list $second)) }}
+{{- fail (printf "Creating the StatefulSet %s again would restart its chunkservers together, and stop I/O meanwhile. Nothing was changed. When the volumes' users can wait, run this, and repeat the command: kubectl -n %s delete pods -l curve.storage/auto,app.kubernetes.io/instance=%s" $set $.Release.Namespace $.Release.Name) }}
+{{- end }}
+{{- end }}
 {{- $claims := dict "root" $ "component" "chunkserver" "existing" $existing }}
 {{- $onHost := include "curve.hasHostDirectories" $claims }}
 ---
