@@ -177,6 +177,8 @@ class Replacements:
             or place.heir_of
             or scene.fate_of(place, True) is not Fate.STAYS
         ]
+        # A metaserver that still runs cannot stop until a lost one is replaced.
+        unsure.sort(key=lambda place: scene.fate_of(place) is not Fate.IS_LOST)
         for place in (each for each in unsure if each.is_metaserver and not each.is_deleted):
             is_alone = len(self._cluster.metaservers) == 1
             if (fate := scene.fate_of(place, is_alone)) is not Fate.STAYS:
