@@ -124,6 +124,18 @@ class Bed:
     def network_namespace(self, node: str) -> Path:
         return Path(f"/proc/{self._node(node).pid}/ns/net")
 
+    def delete_node(self, node: str) -> None:
+        """Deletes the machine with its disks, and then its Node, as a cloud does."""
+        _stop([machine := self._node(node)])
+        run(*self.command("ip", "link", "delete", node), check=False)
+        shutil.rmtree(machine.directory)
+        self.kubectl("delete", "node", node)
+
+    def add_node(self, node: str, *further: oci.Image) -> None:
+        """Starts a new machine under the name of a deleted one."""
+        machine = Machine(int(node.removeprefix("node")))
+        self._start_nodes([machine], [*images.for_chart(), *further])
+
     def cut_off(self, node: str) -> None:
         """Silently drops all packets to and from a node. Its processes keep running."""
         run(*self.command("ip", "link", "set", self._node(node).name, "nomaster"))
@@ -203,7 +215,7 @@ class Bed:
         LOGS.mkdir()
         STATE.mkdir(0o700)
         settings = {"ip_family": ip_family, "had_termination_log": _TERMINATION_LOG.exists()}
-        SETTINGS.write_text(json.dumps({**settings, "beta_apis": beta_apis}))
+        SETTINGS.write_text(json.dumps({**settings, "beta_apis": beta_apis, "nodes": nodes}))
         note("   starting the control plane")
         _CONTROL.start(nodes, ip_family)
         ready = ["get", "--raw=/readyz", "--request-timeout=10s"]
@@ -211,12 +223,19 @@ class Bed:
             lambda: _running(_CONTROL) and self.kubectl(*ready), "the API server", seconds=300
         )
         note("   starting the nodes")
-        for node in map(Machine, range(1, nodes + 1)):
-            node.start(nodes, ip_family)
+        self._start_nodes([*map(Machine, range(1, nodes + 1))], needed)
+        eventually_on_bed(
+            lambda: self.get("serviceaccount", "default"), "the controller manager", seconds=300
+        )
+
+    def _start_nodes(self, machines: Sequence[Machine], needed: Sequence[oci.Image]) -> None:
+        for node in machines:
+            (LOGS / f"{node.name}-containerd.log").unlink(missing_ok=True)
+            node.start(json.loads(SETTINGS.read_text())["nodes"], self.ip_family)
             peer = ["peer", "name", "eth0", "netns", str(node.pid)]
             run(*self.command("ip", "link", "add", node.name, "type", "veth", *peer))
             self.reconnect(node.name)
-        for node in self._nodes():
+        for node in machines:
             # Until a node has mounted its own /run, ctr would find a containerd of the host.
             started = LOGS / f"{node.name}-containerd.log"
             eventually_on_bed(
@@ -231,9 +250,6 @@ class Bed:
         self.load(*needed)
         ready = ["wait", "--for=condition=Ready", *(f"node/{name}" for name in self.nodes)]
         eventually_on_bed(lambda: self.kubectl(*ready), "the nodes to be Ready", seconds=300)
-        eventually_on_bed(
-            lambda: self.get("serviceaccount", "default"), "the controller manager", seconds=300
-        )
 
     def _load(self, node: str, wanted: Sequence[oci.Image]) -> None:
         ctr = self.node_command(node, "ctr", "--namespace=k8s.io")
@@ -248,19 +264,22 @@ class Bed:
     def _clean_up(self) -> None:
         if not STATE.exists():
             return
-        machines = [*self._nodes(), _CONTROL]
-        devices = loop_devices.of_nodes(self._nodes())
-        for machine in machines:
-            machine.signal(signal.SIGTERM)
-        for machine in machines:
-            machine.wait_until_stopped()
-        loop_devices.detach(devices)
-        for machine in machines:
-            for cgroup in machine.cgroups():
-                cgroups.remove(cgroup)
+        _stop([*self._nodes(), _CONTROL])
         if SETTINGS.exists() and not json.loads(SETTINGS.read_text())["had_termination_log"]:
             _TERMINATION_LOG.unlink(missing_ok=True)
         shutil.rmtree(STATE)
+
+
+def _stop(machines: Sequence[Machine]) -> None:
+    devices = loop_devices.of_nodes([machine for machine in machines if machine.number])
+    for machine in machines:
+        machine.signal(signal.SIGTERM)
+    for machine in machines:
+        machine.wait_until_stopped()
+    loop_devices.detach(devices)
+    for machine in machines:
+        for cgroup in machine.cgroups():
+            cgroups.remove(cgroup)
 
 
 def _running(machine: Machine) -> bool:
