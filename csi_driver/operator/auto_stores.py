@@ -75,8 +75,7 @@ def tend(
     own = {place.ordinal: place for place in places if place.set_name == auto.name}
     for place in own.values():
         if _is_pinned_in_vain(place, nodes):
-            with unless_gone():  # its successor waits behind the gate again
-                release.api.delete(Pod, place.name, namespace=release.namespace)
+            release.delete_pod(place.name)  # its successor waits behind the gate again
     # The nodes of the earlier stores look free until their Pods are there.
     free = [] if earlier else free_nodes(auto, spec, nodes, places)
     settled = {ordinal for ordinal, place in own.items() if place.node or _is_placed(place)}

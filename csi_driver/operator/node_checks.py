@@ -213,10 +213,8 @@ class NodeChecks:
 
     def _delete(self, pod: Pod, grace_seconds: int | None = None) -> None:
         assert pod.metadata
-        name, namespace = pod.metadata.name or "", self._release.namespace
         if not pod.metadata.deletionTimestamp:
-            with unless_gone():
-                self._release.api.delete(Pod, name, namespace=namespace, grace_period=grace_seconds)
+            self._release.delete_pod(pod.metadata.name or "", grace_seconds)
 
 
 def forget_checks(release: Release, driver_name: str, nodes: Mapping[str, NodeState]) -> None:

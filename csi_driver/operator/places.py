@@ -209,8 +209,7 @@ def discard(release: Release, place: Place) -> None:
     if log := release.find(PersistentVolumeClaim, f"log-{place.name}"):
         release.delete_claim(log)
     release.delete_claim(claim)
-    with unless_gone():
-        release.api.delete(Pod, place.name, namespace=release.namespace, grace_period=0)
+    release.delete_pod(place.name, grace_seconds=0)
 
 
 def annotate(

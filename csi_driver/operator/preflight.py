@@ -12,13 +12,13 @@ from collections.abc import Iterator, Sequence
 
 from lightkube import ApiError
 from lightkube.models.meta_v1 import ObjectMeta
-from lightkube.resources.core_v1 import Node, Pod
+from lightkube.resources.core_v1 import Pod
 
 from csi_driver.operator import fitness, managed_nodes
 from csi_driver.operator.fitness import Plan
 from csi_driver.operator.host_directories import kept_volumes
 from csi_driver.operator.node_checks import PATIENCE_SECONDS, NodeChecks
-from csi_driver.operator.node_life import NodeState, state_of
+from csi_driver.operator.node_life import NodeState
 from csi_driver.operator.release import Release
 from curve_py.errors import ConfigError
 
@@ -41,7 +41,7 @@ def preflight(
         raise ConfigError("\n".join(refusals), _AGAIN)
     if not accepts_local_disks:
         local = [need for need in plan.needs if need.uses_host_directory]
-        nodes = _nodes(release)
+        nodes = release.nodes()
         usable = {name for name, node in nodes.items() if any(n.may_use(node) for n in local)}
         managed_nodes.refuse(release, nodes, usable)
     nodes = _checked_nodes(release, plan, own_pod)
@@ -92,7 +92,7 @@ def _admission_problems(release: Release, plan: Plan, classes: Sequence[str]) ->
 def _checked_nodes(release: Release, plan: Plan, own_pod: str) -> dict[str, NodeState]:
     checks, began = NodeChecks(release, plan, own_pod), time.monotonic()
     while True:
-        nodes, seconds = _nodes(release), time.monotonic() - began
+        nodes, seconds = release.nodes(), time.monotonic() - began
         # `kubectl apply` starts the operator beside this Job, and servers may have nodes by now.
         if _exists(release):
             return {}
@@ -104,8 +104,3 @@ def _checked_nodes(release: Release, plan: Plan, own_pod: str) -> dict[str, Node
         ):
             return nodes
         time.sleep(1.0)
-
-
-def _nodes(release: Release) -> dict[str, NodeState]:
-    listed = release.api.list(Node)
-    return {node.metadata.name or "": state_of(node) for node in listed if node.metadata}

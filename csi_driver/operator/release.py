@@ -17,7 +17,9 @@ from lightkube.models.core_v1 import PodSpec
 from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.operators import in_
 from lightkube.resources.apps_v1 import StatefulSet
-from lightkube.resources.core_v1 import ConfigMap, PersistentVolumeClaim, Pod, Secret
+from lightkube.resources.core_v1 import ConfigMap, Node, PersistentVolumeClaim, Pod, Secret
+
+from csi_driver.operator.node_life import NodeState, state_of
 
 Component = Literal["metaserver", "chunkserver"]
 
@@ -88,6 +90,14 @@ class Release:
         with unless_gone():
             return self.api.get(kind, name, namespace=self.namespace)
         return None
+
+    def nodes(self) -> dict[str, NodeState]:
+        listed = self.api.list(Node)
+        return {node.metadata.name or "": state_of(node) for node in listed if node.metadata}
+
+    def delete_pod(self, name: str, grace_seconds: int | None = None) -> None:
+        with unless_gone():
+            self.api.delete(Pod, name, namespace=self.namespace, grace_period=grace_seconds)
 
     def delete_claim(self, claim: PersistentVolumeClaim) -> None:
         """Once a claim is being deleted, its name may belong to a new one at any moment."""

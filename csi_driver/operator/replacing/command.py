@@ -12,9 +12,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lightkube.models.core_v1 import PodSpec
-from lightkube.resources.core_v1 import Node
 
-from csi_driver.operator.node_life import Life, NodeState, admits, life_of, state_of
+from csi_driver.operator.node_life import Life, admits, life_of
 from csi_driver.operator.places import Place, discard, places_of
 from csi_driver.operator.release import Release, pod_spec_of
 from csi_driver.operator.replacing.successors import Successors, successor_of
@@ -60,12 +59,8 @@ class Replacement:
         self.successors.admit()
         return [place.name for place in places]
 
-    def _nodes(self) -> dict[str, NodeState]:
-        listed = self.release.api.list(Node)
-        return {each.metadata.name or "": state_of(each) for each in listed if each.metadata}
-
     def _check_is_out(self, node: str) -> None:
-        if life_of(node, self._nodes(), None, time.time()) in (Life.SERVING, Life.UNREADY):
+        if life_of(node, self.release.nodes(), None, time.time()) in (Life.SERVING, Life.UNREADY):
             raise ConflictError(
                 f"The node {node} is in service, so its servers would come back to it.",
                 f"To give its data up, first run: kubectl drain {node}. If only its disk is "
@@ -73,7 +68,7 @@ class Replacement:
             )
 
     def _check_is_in(self, node: str) -> None:
-        if life_of(node, self._nodes(), None, time.time()) is not Life.SERVING:
+        if life_of(node, self.release.nodes(), None, time.time()) is not Life.SERVING:
             raise ConflictError(
                 f"The node {node} is missing, not ready or cordoned, so no server can start on it.",
                 f"Start it, and run: kubectl uncordon {node}",
@@ -94,7 +89,7 @@ class Replacement:
         taken = {store.server for store in stores if store.life != "removed"} - {node}
         if len(taken) >= max((pool.replica_count for pool in self.cluster.pools()), default=0):
             return
-        nodes = self._nodes()
+        nodes = self.release.nodes()
         for spec in self._specs(places):
             fitting = {name for name, each in nodes.items() if admits(each, spec)}
             if fitting and fitting <= taken:

@@ -28,7 +28,7 @@ from csi_driver.operator.places import (
     annotate,
     discard,
 )
-from csi_driver.operator.release import Release, unless_gone
+from csi_driver.operator.release import Release
 
 _REVISION = "curve.storage/revision"  # on an heir's Pod: of the template that it was made from
 
@@ -59,12 +59,12 @@ class Heirs:
         elif pod.metadata and pod.status and not heir.has_started:
             is_outdated = (pod.metadata.annotations or {}).get(_REVISION) != revision
             if is_outdated or pod.status.phase in ("Failed", "Succeeded"):
-                self._delete_pod(heir.name)
+                self.release.delete_pod(heir.name)
 
     def hand_over(self, heir: Place) -> bool:
         """Takes the next step, and returns whether the StatefulSet has the volumes."""
         if heir.pod:
-            self._delete_pod(heir.name)
+            self.release.delete_pod(heir.name)
             return False
         targets, is_bound = self._claims(heir.final_name), True
         for kind, claim in self._claims(heir.name).items():
@@ -73,7 +73,7 @@ class Heirs:
             is_bound &= _volume_of(target) == volume
             if target and _volume_of(target) not in ("", volume):
                 self.release.delete_claim(target)
-                self._delete_pod(heir.final_name, 0)
+                self.release.delete_pod(heir.final_name, 0)
         if is_bound:
             for key in DATA_NOTES:
                 annotate(self.release, targets["data"], key, heir.notes.get(key))
@@ -134,11 +134,6 @@ class Heirs:
         pod = Pod.from_dict(made)
         assert isinstance(pod, Pod)
         return pod
-
-    def _delete_pod(self, name: str, grace_seconds: int | None = None) -> None:
-        with unless_gone():
-            namespace = self.release.namespace
-            self.release.api.delete(Pod, name, namespace=namespace, grace_period=grace_seconds)
 
 
 def _claim_templates(statefulset: StatefulSet) -> dict[str, Any]:
