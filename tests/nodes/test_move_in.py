@@ -24,7 +24,7 @@ from csi_driver.move_in.move import abort, move_in
 from csi_driver.move_in.record import LABEL, key_of
 from curve_py.errors import CurveError
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
 GUIDE = Path(__file__).parents[2] / "docs/guides/kubernetes-moving-in.md"
 DRIVER, CLAIM, CLAIMS = "csi.curve.storage", "data-db-0", "persistentvolumeclaims"
@@ -207,6 +207,7 @@ class Shop:
         return self.bed.run("sh", "-ec", variables + script)
 
 
+@pytest.mark.long
 def test_a_move_is_killed_after_each_write_and_stops_one_pod_once(shop):
     shop.start(replicas=2)
     before = shop.ready_pods()
@@ -215,6 +216,7 @@ def test_a_move_is_killed_after_each_write_and_stops_one_pod_once(shop):
     assert shop.get("pods", "db-1")["metadata"]["uid"] in before
 
 
+@pytest.mark.long
 def test_the_guide_moves_a_shared_claim_of_a_deployment_and_goes_back(shop):
     shop.start("deployments", 2, "ReadWriteMany")
     before = shop.ready_pods()
@@ -230,6 +232,7 @@ def test_the_guide_moves_a_shared_claim_of_a_deployment_and_goes_back(shop):
     shop.check_writes_to_old()
 
 
+@pytest.mark.long
 def test_an_abort_is_killed_after_each_write(shop):
     shop.start()
     shop.move_until('"last"')
@@ -243,6 +246,7 @@ def test_an_abort_is_killed_after_each_write(shop):
     assert shop.policy(shop.old) == "Delete"
 
 
+@pytest.mark.long
 def test_failures_leave_the_application_on_the_old_volume(shop):
     shop.start()
     obstacle = shop.log(shop.old).with_name(".curve-move-in")
@@ -258,6 +262,7 @@ def test_failures_leave_the_application_on_the_old_volume(shop):
     shop.check_moved(stops=3)
 
 
+@pytest.mark.long
 def test_a_copy_does_not_count_once_the_gate_was_removed(shop):
     def remove_gate():
         delete_gate(shop.api, key_of(shop.name, CLAIM))
@@ -277,6 +282,7 @@ def test_a_copy_does_not_count_once_the_gate_was_removed(shop):
 
 
 @pytest.mark.parametrize("moment", ["phase stopping", '"last"'])
+@pytest.mark.long
 def test_an_abort_ends_a_running_command(shop, moment):
     shop.start()
     shop.at(moment, shop.abort)
@@ -286,6 +292,7 @@ def test_an_abort_ends_a_running_command(shop, moment):
     shop.check_tidy()
 
 
+@pytest.mark.long
 def test_the_volume_of_a_claim_that_is_deleted_meanwhile_is_retained(shop):
     shop.start(replicas=0)
     shop.at("phase stopping", lambda: shop.bed.api.delete(CLAIMS, CLAIM, shop.name))
@@ -308,6 +315,7 @@ def test_an_unused_claim_of_a_chart_moves_in_spite_of_a_finished_pod(shop):
     assert (shop.log(shop.volume()).read_text(), shop.policy(shop.volume())) == ("kept\n", "Retain")
 
 
+@pytest.mark.long
 def test_consents_and_the_tightest_quota(shop):
     def allow(claims):
         hard = {"pods": "2", CLAIMS: claims}
@@ -329,6 +337,7 @@ def test_consents_and_the_tightest_quota(shop):
     shop.check_moved()
 
 
+@pytest.mark.long
 def test_refusals_change_nothing(shop):
     def enforce(level):
         labels = {"pod-security.kubernetes.io/enforce": level}
