@@ -10,15 +10,22 @@ from __future__ import annotations
 
 import contextlib
 import logging
-from collections.abc import Callable, Sequence, Set
+from collections.abc import Callable, Mapping, Sequence, Set
 from functools import partial
 
+from lightkube.models.policy_v1 import PodDisruptionBudgetSpec
 from lightkube.resources.core_v1 import ConfigMap, Pod
 from lightkube.resources.policy_v1 import PodDisruptionBudget
 
 from csi_driver.operator.catch_up import DRAIN, ROLLOUT, View, look
 from csi_driver.operator.places import Place, places_of
-from csi_driver.operator.release import COMPONENT_LABEL, INSTANCE_LABEL, Release, unless_gone
+from csi_driver.operator.release import (
+    COMPONENT_LABEL,
+    INSTANCE_LABEL,
+    Release,
+    controlled_by,
+    unless_gone,
+)
 from curve_py.client.chunkservers.stops import end_turn, request_stop
 from curve_py.client.core.calls import run
 from curve_py.errors import ConflictError, CurveError
@@ -67,6 +74,25 @@ def _can_spare_any(client: MetaClient) -> bool:
         run(client, request_stop(pb.STOP_NEED_ALL, holder=DRAIN, stays_open=True))
         return True
     return False
+
+
+def update_budget(release: Release, name: str, spec: Mapping[str, object]) -> bool:
+    """Returns whether the budget exists."""
+    with unless_gone():
+        found = release.api.get(PodDisruptionBudget, name, namespace=release.namespace)
+        if any(getattr(found.spec, key) != value for key, value in spec.items()):
+            patch = {"spec": spec}
+            release.api.patch(PodDisruptionBudget, name, patch, namespace=release.namespace)
+        return True
+    return False
+
+
+def create_budget(release: Release, name: str, owner: ConfigMap, spec: dict[str, object]) -> None:
+    metadata = release.metadata(name)
+    metadata.ownerReferences = [controlled_by(owner)]
+    parsed = PodDisruptionBudgetSpec.from_dict(spec)
+    assert isinstance(parsed, PodDisruptionBudgetSpec)
+    release.api.create(PodDisruptionBudget(metadata=metadata, spec=parsed))
 
 
 class Drains:
@@ -118,48 +144,27 @@ class Drains:
         _take_turn(client, view, {place.name}, {p.name for p in places if not p.has_started})
 
     def _set_budget(self, unavailable_max: int) -> None:
-        api, namespace = self._release.api, self._release.namespace
-        with unless_gone():
-            found = api.get(PodDisruptionBudget, self._name, namespace=namespace)
-            if found.spec and found.spec.maxUnavailable != unavailable_max:
-                patch = {"spec": {"maxUnavailable": unavailable_max}}
-                api.patch(PodDisruptionBudget, self._name, patch, namespace=namespace)
+        if update_budget(self._release, self._name, {"maxUnavailable": unavailable_max}):
             return
         if owner := self._release.find(ConfigMap, self._name):
             self._create_budget(owner, unavailable_max)
 
     def _create_budget(self, owner: ConfigMap, unavailable_max: int) -> None:
-        assert owner.metadata
         release, servers = self._release, ["metaserver", "chunkserver"]
         # No Pod with two budgets can be evicted, and `kubectl apply` leaves those of 0.2.0.
         for server in servers:
             with unless_gone():
                 older = self._name.removesuffix("servers") + server
                 release.api.delete(PodDisruptionBudget, older, namespace=release.namespace)
-        reference = {"apiVersion": "v1", "kind": "ConfigMap", "name": self._name}
-        budget = PodDisruptionBudget.from_dict(
-            {
-                "metadata": {
-                    "name": self._name,
-                    "namespace": release.namespace,
-                    "labels": release.labels,
-                    "annotations": release.annotations,
-                    "ownerReferences": [{**reference, "uid": owner.metadata.uid}],
-                },
-                "spec": {
-                    "maxUnavailable": unavailable_max,
-                    "selector": {
-                        "matchLabels": {INSTANCE_LABEL: release.name},
-                        "matchExpressions": [
-                            {"key": COMPONENT_LABEL, "operator": "In", "values": servers},
-                            {"key": MAY_STOP, "operator": "DoesNotExist"},
-                        ],
-                    },
-                },
-            }
-        )
-        assert isinstance(budget, PodDisruptionBudget)
-        release.api.create(budget)
+        selector = {
+            "matchLabels": {INSTANCE_LABEL: release.name},
+            "matchExpressions": [
+                {"key": COMPONENT_LABEL, "operator": "In", "values": servers},
+                {"key": MAY_STOP, "operator": "DoesNotExist"},
+            ],
+        }
+        spec = {"maxUnavailable": unavailable_max, "selector": selector}
+        create_budget(release, self._name, owner, spec)
 
     def _label(self, places: Sequence[Place], exempt: Set[str]) -> None:
         """Exemptions end before others begin."""

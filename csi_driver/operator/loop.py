@@ -32,6 +32,7 @@ from csi_driver.operator.places import HANDS_OVER, Place, note_starts, places_of
 from csi_driver.operator.predecessors import stop_predecessors
 from csi_driver.operator.release import NotAppliedError, Release, ServerPod, pod_spec_of
 from csi_driver.operator.replacing.duty import Outcome, Replacements
+from csi_driver.operator.replacing.guards import Guards
 from csi_driver.operator.replacing.heirs import Heirs
 from csi_driver.operator.replacing.successors import Successors
 from csi_driver.operator.rollout import next_to_restart
@@ -136,7 +137,8 @@ class Operator:
             client = self._client = cluster.client
             ids, after_seconds = self._settings.metaserver_ids, self._settings.replace_after_seconds
             successors = Successors(self._release, cluster, self._founding.record_name, ids)
-            self._replacements = Replacements(successors, self._drains, after_seconds)
+            guards = Guards(self._release, self._settings.budget)
+            self._replacements = Replacements(successors, self._drains, guards, after_seconds)
             if self._settings.node_failover:
                 api, driver_name = self._release.api, self._founding.driver_name
                 own = MetaClient(self._metaservers, client.credential)
@@ -222,7 +224,7 @@ class Operator:
             heirs = Heirs(release, sets, nodes, settings.budget)
             in_use = [place for place in places if not place.is_vacant]
             expects_node = bool(self._checks and self._checks.has_newcomer)
-            self._replacing = self._replacements.tend(in_use, heirs, expects_node)
+            self._replacing = self._replacements.tend(in_use, pods, heirs, expects_node)
             report_findings(client, [*self._replacing.findings, *self._node_findings(places)])
         return all(have_returned)
 

@@ -14,7 +14,7 @@ from typing import Literal, TypeVar
 from lightkube import ApiError, Client
 from lightkube.core.client import LabelSelector
 from lightkube.models.core_v1 import PodSpec
-from lightkube.models.meta_v1 import ObjectMeta
+from lightkube.models.meta_v1 import ObjectMeta, OwnerReference
 from lightkube.operators import in_
 from lightkube.resources.apps_v1 import StatefulSet
 from lightkube.resources.core_v1 import ConfigMap, Node, PersistentVolumeClaim, Pod, Secret
@@ -138,6 +138,13 @@ class Release:
             and status is not None
             and status.observedGeneration == metadata.generation
         )
+
+
+def controlled_by(owner: ConfigMap) -> OwnerReference:
+    """The object is deleted with its owner. `kubectl drain` refuses a Pod without a controller."""
+    assert owner.metadata
+    name, uid = owner.metadata.name or "", owner.metadata.uid or ""
+    return OwnerReference("v1", "ConfigMap", name, uid, controller=True)
 
 
 def pod_spec_of(statefulset: StatefulSet) -> PodSpec:

@@ -1,6 +1,7 @@
 """Drains that the operator must hold up, and replacements that it must take back."""
 
 import pytest
+from harness.kubernetes.small.api import is_ready
 from harness.wait import WaitTimeoutError
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
@@ -50,6 +51,31 @@ def test_an_only_copy_holds_a_drain_until_a_node_is_free(bed):
     bed.delete_node("a")
     wait_until_settled(bed, "bcd")
     bed.wait(lambda: len(bed.api.all_seen("persistentvolumes")) == 6, "the old volumes are gone")
+
+
+def test_a_drain_that_finds_no_server_waits_for_the_only_copy(bed):
+    bed.add_node(*"abc", labels=MANAGED)
+    pool = {"name": "single", "replicas": 1, "copysets": 4}
+    bed.install({"acceptLocalDisks": True, "pools": [pool]})
+    bed.wait(lambda: any(map(is_ready, bed.pods("drain-guard", "a").values())), "a guard")
+    bed.wait_until_ready()
+
+    # Without the operator, the servers stay away for as long as the test needs.
+    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 0}})
+    bed.wait(lambda: not bed.pods("operator"), "the operator stops")
+    bed.cordon("a")
+    for server in bed.servers("a"):
+        bed.api.delete("pods", server)
+    bed.wait(lambda: not bed.servers("a"), "the servers stop")
+    with pytest.raises(WaitTimeoutError):
+        bed.drain("a", seconds=10)
+
+    bed.add_node("d", labels=MANAGED)
+    bed.api.patch("deployments", "curve-operator", {"spec": {"replicas": 1}})
+    bed.drain("a", seconds=300)
+    bed.delete_node("a")
+    wait_until_settled(bed, "bcd")
+    assert sorted(pod["spec"]["nodeName"] for pod in bed.pods("drain-guard").values()) == [*"bcd"]
 
 
 def test_a_node_that_is_spared_keeps_its_store(bed):

@@ -27,6 +27,7 @@ from csi_driver.operator.hearing import heard_nodes
 from csi_driver.operator.node_life import Life, NodeState, life_of
 from csi_driver.operator.places import HANDS_OVER, LEAVING, MACHINE, STORE, Place, annotate, discard
 from csi_driver.operator.release import pod_spec_of, unless_gone
+from csi_driver.operator.replacing.guards import Guards
 from csi_driver.operator.replacing.heirs import Heirs
 from csi_driver.operator.replacing.plan import Fate, Scene
 from csi_driver.operator.replacing.stores import NoRoomError, Stores
@@ -72,10 +73,13 @@ class _Timers:
 
 
 class Replacements:
-    def __init__(self, successors: Successors, drains: Drains, after_seconds: float | None) -> None:
+    def __init__(
+        self, successors: Successors, drains: Drains, guards: Guards, after_seconds: float | None
+    ) -> None:
         """With `after_seconds` None, no replacement begins."""
         self._successors, self._drains, self._after_seconds = successors, drains, after_seconds
         self._release, self._cluster = successors.release, successors.cluster
+        self._guards = guards
         self._timers = _Timers()
         self._expects_node = False
         self._voting: Mapping[int, str] = {}  # the successors, when they all last had their votes
@@ -83,7 +87,9 @@ class Replacements:
         self._counts = [1]  # the cautious guess, until the pools are known
         self._pools_due = 0.0
 
-    def tend(self, places: Sequence[Place], heirs: Heirs, expects_node: bool) -> Outcome:
+    def tend(
+        self, places: Sequence[Place], pods: Sequence[Pod], heirs: Heirs, expects_node: bool
+    ) -> Outcome:
         """With `expects_node`, a new node is being checked, so a server without room waits."""
         self._expects_node = expects_node
         self._timers.next_pass()
@@ -95,6 +101,7 @@ class Replacements:
             _log.debug("no server moves now", extra={"error": error.message})
             leaving = (p for p in places if scene.fate_of(p, has_only_copy=True) is Fate.LEAVES)
             outcome.held |= {place.node for place in leaving if self._may_move(place)}
+        self._guard(scene, pods, heirs, outcome)
         if outcome.moving:
             self._drains.hold(places)
         else:
@@ -138,6 +145,36 @@ class Replacements:
         # Among several cordoned nodes, only the first eviction shows which one is being drained.
         return managers != {"AKS"} and len(scene.evicting) < 2
 
+    def _at_stake(self, scene: Scene) -> list[Place]:
+        if self._after_seconds is None or not scene.at_stake(True, True):
+            return []
+        return scene.at_stake(1 in self._replica_counts(), len(self._cluster.metaservers) == 1)
+
+    def _guard(self, scene: Scene, pods: Sequence[Pod], heirs: Heirs, outcome: Outcome) -> None:
+        """A guard leaves with its node's servers. A rollout waits for one that is starting."""
+        kept = outcome.held | {place.node for place in scene.places if place.heir_of}
+        released = scene.evicting - kept - (self._guards.running if outcome.moving else set())
+        wanted = {
+            place.node: pod_spec_of(heirs.sets[place.set_name])
+            for place in self._at_stake(scene)
+            if place.node not in released and place.set_name in heirs.sets
+        }
+        for node, cause in self._guards.keep(wanted, pods).items():
+            if scene.nodes[node].ready != "True":
+                continue
+            text = f"The node {node} may have the only copy of some data, and has no drain guard."
+            if self._timers.seconds(node, "guard") < STALL_SECONDS:
+                outcome.moving.append(f"{text} {cause}")
+            else:
+                remedy = do(investigate("See that Pod's events, and the namespace's quotas."))
+                found = finding("node_replacement_waits", node, f"{text} {cause}", remedy)
+                outcome.findings.append(found)
+
+    def _take_turn(self, scene: Scene, view: View, place: Place) -> None:
+        if place.node not in self._guards.running and place in self._at_stake(scene):
+            raise ConflictError(f"The drain guard of the node {place.node} has not started.")
+        self._drains.take_turn(self._cluster.client, view, place)
+
     def _replica_counts(self) -> list[int]:
         if time.monotonic() >= self._pools_due:
             with contextlib.suppress(CurveError):
@@ -168,7 +205,7 @@ class Replacements:
         ]
         view = look(self._cluster.client)
         self._note_identities(places, scene, view)
-        take_turn = partial(self._drains.take_turn, self._cluster.client, view)
+        take_turn = partial(self._take_turn, scene, view)
         is_settled = self._settle_metaservers(places, outcome)
         unsure = [
             place

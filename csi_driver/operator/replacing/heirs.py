@@ -28,7 +28,7 @@ from csi_driver.operator.places import (
     annotate,
     discard,
 )
-from csi_driver.operator.release import Release
+from csi_driver.operator.release import Release, controlled_by
 
 _REVISION = "curve.storage/revision"  # on an heir's Pod: of the template that it was made from
 
@@ -106,16 +106,13 @@ class Heirs:
         return self.release.api.create(claim)
 
     def _pod(self, heir: Place, owner: ConfigMap, revision: str) -> Pod:
-        assert owner.metadata
         statefulset = self.sets[heir.set_name]
         made = copy.deepcopy(statefulset.spec.template.to_dict())
-        # `kubectl drain` refuses a Pod without a controller. Kubernetes cannot scale this one, and
-        # therefore keeps the disruption budget closed while the heir exists.
-        reference = {"apiVersion": "v1", "kind": "ConfigMap", "name": self.owner_name}
+        # Kubernetes cannot scale this owner, so it keeps the budget closed while the heir exists.
         made["metadata"] |= {
             "name": heir.name,
             "namespace": self.release.namespace,
-            "ownerReferences": [{**reference, "uid": owner.metadata.uid, "controller": True}],
+            "ownerReferences": [controlled_by(owner).to_dict()],
         }
         made["metadata"].setdefault("annotations", {})[_REVISION] = revision
         made["spec"]["volumes"] += [

@@ -54,6 +54,16 @@ class Scene:
         is_at_stake = life is Life.DRAINING and has_only_copy and self.manager_of(place)
         return Fate.LEAVES if is_at_stake else Fate.STAYS
 
+    def at_stake(self, has_one_replica: bool, has_one_metaserver: bool) -> list[Place]:
+        """The servers that may have an only copy, on nodes that a drain may lead to delete."""
+        return [
+            place
+            for place in self.places
+            if (has_one_metaserver if place.is_metaserver else has_one_replica)
+            if self.manager_of(place)
+            or (place.is_local and self.lives.get(place.node) is Life.DOOMED)
+        ]
+
     def _has_new_disk(self, place: Place) -> bool:
         """On a machine that people look after, an empty directory is more likely not mounted."""
         node = self.nodes.get(place.node)

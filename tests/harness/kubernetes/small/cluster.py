@@ -238,10 +238,14 @@ class SmallBed:
         return bool(self.api.create("pods", body, namespace, f"{pod}/eviction", [404, 429]))
 
     def drain(self, node, *, cordon=True, seconds=SECONDS):
-        """Evicts all Pods but those of DaemonSets. Raises WaitTimeoutError, and never forces."""
+        """Evicts all Pods but those of DaemonSets. Raises WaitTimeoutError, and never forces.
+
+        Like `kubectl drain`, it does not wait for Pods that arrive later.
+        """
 
         def remaining():
             pods = [pod["metadata"] for pod in self.pods(node=node).values()]
+            pods = [each for each in pods if each["uid"] in listed]
             pods = [each for each in pods if "DaemonSet" not in str(each.get("ownerReferences"))]
             for each in pods:
                 if "deletionTimestamp" not in each:
@@ -251,6 +255,7 @@ class SmallBed:
         self.note(f"draining {node}")
         if cordon:
             self.cordon(node)
+        listed = {pod["metadata"]["uid"] for pod in self.pods(node=node).values()}
         patience = {"seconds": seconds, "pause_seconds": 2}
         self.wait(remaining, f"{node} is drained", holds=lambda pods: pods == [], **patience)
 
