@@ -39,7 +39,10 @@ class _WatchedSnapshot:
 
     def block_status(self, offset: int, size: int, *, changed_since: int = 0) -> bytes:
         with self.watch.waiting_for(self.need):
-            return self.volume.block_status(offset, size, changed_since=changed_since)
+            try:
+                return self.volume.block_status(offset, size, changed_since=changed_since)
+            except NotFoundError as error:  # the next attempt chooses another base, or none
+                raise BusyError(f"{error.message} So the backup starts again.") from None
 
     def readinto(self, offset: int, buffer: memoryview) -> int:
         with self.watch.waiting_for(self.need):

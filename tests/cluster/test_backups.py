@@ -18,7 +18,15 @@ from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.repository import Repository
 from curve_py.client import AsyncCluster
 from curve_py.discovery.directory import ClusterDirectory
-from curve_py.errors import ConflictError, CorruptError, CurveIoError, UnavailableError
+from curve_py.errors import (
+    ConflictError,
+    CorruptError,
+    CurveIoError,
+    CurveTimeoutError,
+    InvalidError,
+    NotFoundError,
+    UnavailableError,
+)
 from curve_py.local.processes import console_script
 from curve_py.proto import transfer_pb2 as pb
 from metaserver.domain.state_file import restore
@@ -123,6 +131,61 @@ def test_a_chain_under_writes_and_discards(client, model, url, tmp_path):
         model.verify("link")
         model.delete("link")
     assert keys(url) == []
+
+
+def test_a_backup_starts_again_when_its_base_is_deleted(client, model, tmp_path):
+    url, far = (
+        f"file://{tmp_path}/repository",
+        2048 * MIB,
+    )  # it compares each GiB when it gets there
+    volumes, snapshots, data = client.volumes(), client.snapshots(), os.urandom(16 * MIB)
+    volumes.create("wide", far + MIB)
+    model.content.update(dict.fromkeys(["wide", "wide@b", "wide-again"]))
+    with volumes.open("wide") as volume:
+        volume.write(far, b"a" * 8192)
+        snapshots.create("wide@a")
+        volume.write(0, data)
+        volume.write(far, b"b" * 4096)
+    snapshots.create("wide@b")
+    back_up(client, "wide@a", url)
+    task_id = client.backups().create("wide@b", url, rate="2MiB/s").task_id
+    eventually(lambda: client.transfers().get(task_id).base)
+    base_id = snapshots.get("wide@a").snapshot_id
+    with volumes.open("wide@b") as newer:
+        with pytest.raises(InvalidError, match="aligned to 4096"):
+            newer.block_status(512, 4096, changed_since=base_id)
+        snapshots.delete("wide@a", force=True)
+        with pytest.raises(NotFoundError, match="'wide@b' is compared was deleted"):
+            eventually(lambda: not newer.block_status(far, 4096, changed_since=base_id), seconds=30)
+    client.transfers().wait(task_id)
+    assert [each.state for each in BackupCatalog(url).list()] == ["complete"] * 2
+    client.backups().restore("wide@b", "wide-again", url)
+    with volumes.open("wide-again") as volume:
+        assert volume.read(far, 8192) == b"b" * 4096 + b"a" * 4096
+        is_equal = volume.read(0, len(data)) == data
+    assert is_equal
+
+
+def test_flatten_ends_only_when_the_source_of_a_load_is_needless(cluster, client, model, tmp_path):
+    url, volumes = f"file://{tmp_path}/repository", client.volumes()
+    back_up(client, name := filled(model, "origin", 4 * MIB), url)
+    restored(client, model, name, "slow", url, rate=CRAWL)
+    said = cluster.run("volume", "flatten", "slow", "--no-wait", json=False).stdout
+    assert "is still loading" in said
+    with pytest.raises(CurveTimeoutError):
+        volumes.flatten("slow", seconds=0.1)
+    model.delete("slow")
+    restored(client, model, name, "loaded", url, rate="2MiB/s")
+    assert cluster.curve("volume", "flatten", "loaded")["volume"]["load_id"] == 0
+    back_up(client, name := filled(model, "long", 24 * MIB), url)
+    restored(client, model, name, "broken", url, rate="1MiB/s")
+    model.clone("broken", "child")
+    for pack in tmp_path.rglob("*.pack"):
+        pack.unlink()
+    for each in ("broken", "child"):
+        with pytest.raises((CorruptError, NotFoundError), match="pack"):
+            volumes.flatten(each)
+    model.verify("loaded")
 
 
 def test_an_encrypted_backup_restores_with_nothing_but_the_bucket(

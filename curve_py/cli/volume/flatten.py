@@ -8,6 +8,7 @@ import typer
 
 from curve_py.cli.options import DirOption, JsonOption
 from curve_py.cli.output import Output
+from curve_py.cli.task.transfers import wait_for
 from curve_py.cli.volume.fields import volume_fields
 from curve_py.client import Cluster
 
@@ -21,17 +22,23 @@ def run(
     """Copy into a clone the data that it shares with its source; it may be in use.
 
     The copy needs free space in the pool. The cluster goes on with it if the command is
-    interrupted.
+    interrupted. A volume that is still loading needs its source until the load is done, so the
+    command waits for that too.
     """
     output = Output(json)
     with Cluster.connect(dir) as cluster:
         volume = cluster.volumes().flatten(name, wait=False)
+        if volume.load_id and wait:
+            output.note(f"Waiting for task {volume.load_id}, which loads the data of '{name}'.")
+            wait_for(cluster, volume.load_id, output)
         if volume.flattening and wait:
             output.note(f"Copying the data of '{volume.source}'. Ctrl-C ends only the waiting.")
+        if (volume.load_id or volume.flattening) and wait:
             volume = cluster.volumes().flatten(name)
-    output.result(
-        {"volume": volume_fields(volume)},
-        f"Volume '{name}' is being flattened. See: curve volume show {name}"
-        if volume.flattening
-        else f"Volume '{name}' is flat: it shares no data with a source.",
-    )
+    if volume.load_id:
+        state = f"is still loading, and needs its source. See: curve task wait {volume.load_id}"
+    elif volume.flattening:
+        state = f"is being flattened. See: curve volume show {name}"
+    else:
+        state = "is flat: it shares no data with a source."
+    output.result({"volume": volume_fields(volume)}, f"Volume '{name}' {state}")

@@ -7,6 +7,7 @@ from functools import partial
 from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Operation, Pause, Rpc, feature_call
+from curve_py.client.transfers import operations as transfer_operations
 from curve_py.errors import CurveTimeoutError, InvalidError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
@@ -29,14 +30,22 @@ def clone(source: str, name: str, size: int | str | None, pool: str) -> Operatio
 
 
 def flatten(name: str, wait: bool, seconds: float | None) -> Operation[VolumeInfo]:
+    """A volume also depends on a source until its load, or that of its ancestor, is done."""
     volume = volume_info((yield from _call("FlattenVolume", pb.FlattenVolumeRequest(name=name))))
     began, pause = clock.monotonic(), _POLL_SECONDS_MIN
-    while wait and volume.flattening:
+
+    def check_time(_: object = None) -> None:
         if seconds is not None and clock.monotonic() - began >= seconds:
             raise CurveTimeoutError(
                 f"Volume '{name}' is not flattened after {seconds:g} s.",
                 f"The cluster goes on with it. See: curve volume show {name}",
             )
+
+    while wait and (volume.flattening or volume.load_id):
+        check_time()
+        if volume.load_id:
+            patience_seconds = transfer_operations.PATIENCE_SECONDS
+            yield from transfer_operations.wait(volume.load_id, check_time, patience_seconds)
         yield Pause(pause)
         pause = min(2 * pause, _POLL_SECONDS_MAX)
         request = meta_pb2.GetVolumeRequest(volume_id=volume.volume_id)

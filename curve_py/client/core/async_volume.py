@@ -17,7 +17,7 @@ from curve_py.client.core.calls import Operation, run_async
 from curve_py.client.core.map_watch import watch_map
 from curve_py.client.core.native import BLOCK_STATUS, FLUSH, READ, WRITE, WRITE_ZEROES, Buffer
 from curve_py.client.core.volume_base import VolumeBase
-from curve_py.errors import NoSpaceError, pool_full_error
+from curve_py.errors import InvalidError, NoSpaceError, pool_full_error
 from curve_py.records.volumes import AttachMode
 
 if TYPE_CHECKING:
@@ -85,7 +85,10 @@ class AsyncVolume(VolumeBase):
     async def block_status(self, offset: int, size: int, *, changed_since: int = 0) -> bytes:
         """Returns one bit per 4 KiB sector of an aligned range. See `Volume.block_status`."""
         bitmap = self._new_bitmap(size)
-        await self._submit(BLOCK_STATUS, offset, size, bitmap, changed_since=changed_since)
+        try:
+            await self._submit(BLOCK_STATUS, offset, size, bitmap, changed_since=changed_since)
+        except InvalidError:
+            raise self._block_status_error(offset, size, changed_since, self.size) from None
         return bytes(bitmap)
 
     async def _submit(

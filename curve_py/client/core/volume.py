@@ -31,7 +31,7 @@ from curve_py.client.core.native import (
     VolumeNode,
 )
 from curve_py.client.core.volume_base import VolumeBase
-from curve_py.errors import ClosedError, NoSpaceError, pool_full_error
+from curve_py.errors import ClosedError, InvalidError, NoSpaceError, pool_full_error
 from curve_py.records.volumes import AttachMode
 from curve_py.service.meta_client import MetaClient, check_not_forked
 
@@ -113,7 +113,10 @@ class Volume(VolumeBase):
         that snapshot. `Snapshots.diff` turns these bits into ranges.
         """
         bitmap = self._new_bitmap(size)
-        self._transfer(BLOCK_STATUS, offset, size, bitmap, changed_since=changed_since)
+        try:
+            self._transfer(BLOCK_STATUS, offset, size, bitmap, changed_since=changed_since)
+        except InvalidError:
+            raise self._block_status_error(offset, size, changed_since, self.size) from None
         return bytes(bitmap)
 
     def _transfer(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from curve_py.client.core.attachment import Attached
 from curve_py.client.core.native import FLUSH, VolumeNode
-from curve_py.errors import ClosedError, FencedError, InvalidError
+from curve_py.errors import ClosedError, CurveError, FencedError, InvalidError, NotFoundError
 from curve_py.records.volumes import AttachMode
 from curve_py.types import SECTOR_BYTES
 
@@ -77,6 +77,20 @@ class VolumeBase:
     def _new_bitmap(size: int) -> bytearray:
         """One bit for each sector of `size` bytes."""
         return bytearray((max(0, size) // SECTOR_BYTES + 7) // 8)
+
+    def _block_status_error(
+        self, offset: int, size: int, changed_since: int, end: int
+    ) -> CurveError:
+        """The core has one code for a bad range and for a comparison with a deleted snapshot."""
+        is_inside = 0 <= offset <= offset + size <= end
+        if changed_since and is_inside and not (offset % SECTOR_BYTES or size % SECTOR_BYTES):
+            return NotFoundError(
+                f"The snapshot with which '{self.name}' is compared was deleted.",
+                "Compare it with another snapshot, or with none.",
+            )
+        return InvalidError(
+            f"The range is outside the volume or not aligned to {SECTOR_BYTES} bytes."
+        )
 
     @staticmethod
     def _needs_io(operation: int, offset: int, size: int) -> bool:

@@ -81,6 +81,7 @@ class Volumes(VolumeOpener):
     def flatten(self, name: str, *, wait: bool = True, seconds: float | None = None) -> VolumeInfo:
         """Copies into a clone what it shares with its source. The clone may be in use. With `wait`,
         the call returns when the copy is complete, or raises CurveTimeoutError after `seconds`.
+        It also waits for the task `load_id`, and raises that task's error.
         """
         return run(self._client, clone_operations.flatten(name, wait, seconds))
 

@@ -84,6 +84,7 @@ class AsyncVolumes(AsyncVolumeOpener):
     ) -> VolumeInfo:
         """Copies into a clone what it shares with its source. The clone may be in use. With `wait`,
         the call returns when the copy is complete, or raises CurveTimeoutError after `seconds`.
+        It also waits for the task `load_id`, and raises that task's error.
         """
         return await run_async(self._client, clone_operations.flatten(name, wait, seconds))
 

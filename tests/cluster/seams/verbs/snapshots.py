@@ -81,7 +81,8 @@ def flatten(world):
     clones = [each for each in world.volumes if each.origin]
     volume = world.pick(clones) or clone_snapshot(world)
     world.note(volume.name)
-    world.client.volumes().flatten(volume.name, wait=world.chance(0.5))
+    info = world.client.volumes().flatten(volume.name, wait=(wait := world.chance(0.5)))
+    assert not (wait and (info.source or info.load_id))
 
 
 @check
