@@ -102,7 +102,7 @@ class Controller(SnapshotController):
             topology = await self._topology(wanted)
             backup, image = wanted.parameters.schedules.backup, wanted.parameters.image
             if backup and not await self._volume_named(name):
-                await remote.prepare(backup, for_schedule=True)
+                await remote.prepare(await remote.bound(self._client, backup), for_schedule=True)
             joining = await membership.prepare(self._client, wanted, request.secrets)
             if wanted.source:
                 wanted = await self._clone(name, request)
@@ -133,6 +133,7 @@ class Controller(SnapshotController):
         if existing := await self._volume_named(name):
             return request_like(existing)
         backup = parse_backup_handle(request.volume_content_source.snapshot.snapshot_id)
+        backup = await remote.bound(self._client, backup) if backup else None
         if backup is None:
             content = request.volume_content_source
             source, is_encrypted = await clones.need_source(self._client, content)

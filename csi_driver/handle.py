@@ -19,6 +19,7 @@ from enum import StrEnum
 
 from csi_driver.backups.parameters import repository_url
 from csi_driver.failures import invalid
+from curve_py.backup.location import is_name
 from curve_py.luks.header import HEADER_BYTES
 
 _NUMBER = r"([1-9][0-9]{0,18})"
@@ -98,7 +99,7 @@ def parse_snapshot_handle(text: str) -> SnapshotHandle | None:
 
 @dataclass(frozen=True, slots=True)
 class BackupHandle:
-    url: str  # in its normal form, which has no "#"
+    url: str  # in its normal form, which has no "#", or the name of a repository
     name: str  # VOLUME@NAME
 
     def __str__(self) -> str:
@@ -106,8 +107,8 @@ class BackupHandle:
 
 
 def parse_backup_handle(text: str) -> BackupHandle | None:
-    """None unless it has a URL. People write these ids, so a malformed one raises CsiError."""
-    if "://" not in text:
+    """None without a repository. People write these ids, so a malformed one raises CsiError."""
+    if "://" not in text and not ("@" in text and is_name(text.strip().partition("#")[0])):
         return None
     url, _, name = text.strip().rpartition("#")
     if not url or not re.fullmatch("[^@]+@[^@]+", name):

@@ -237,7 +237,7 @@ def content_source_of(volume: pb.Volume | share_pb2.Share) -> csi.VolumeContentS
     source = volume.labels.get(LABEL_SOURCE)
     if not source:
         return None
-    if parse_snapshot_handle(source) or "://" in source:
+    if parse_snapshot_handle(source) or "://" in source or "#" in source:
         return csi.VolumeContentSource(snapshot={"snapshot_id": source})
     return csi.VolumeContentSource(volume={"volume_id": source})
 

@@ -49,6 +49,7 @@ EVERY_SECONDS_MAX = 366 * 86400
 KEEP_MAX = 250  # by all schedules of a volume, so that a chain has room for the next snapshot
 
 # The limits of backups and loads.
+CSI_BACKUP_LABEL = "csi.backup"  # on a snapshot: the repository that its class names
 URL_CHARACTERS_MAX = 4096
 BACKUPS_KEPT_MAX = 10_000  # by one schedule
 TRANSFER_RATE_MIN = 64 * 1024  # bytes per second, of a rate limit

@@ -21,6 +21,7 @@ from csi_driver.snapshots.clones import size_of_copy
 from csi_driver.snapshots.records import call, find_snapshot, snapshot_named
 from csi_driver.volume_request import VolumeRequest
 from curve_py.backup.keys import Key, parse_key, read_key
+from curve_py.backup.named import BoundName
 from curve_py.backup.requests import restore_request
 from curve_py.client.core.calls import run_async
 from curve_py.client.core.requests import check_sectors_known
@@ -47,6 +48,10 @@ async def of_backup(
     handle: BackupHandle, secrets: Mapping[str, str], key_file: Path | None
 ) -> pb.LoadVolumeRequest:
     credentials = credentials_of(secrets)
+    if isinstance(handle.url, BoundName):  # the driver's own key may be that of other backups
+        credentials.Clear()
+        with contextlib.suppress(UnauthenticatedError):
+            return await remote.run(lambda: restore_request(handle.url, handle.name))
     try:
         load = await remote.run(
             lambda: restore_request(handle.url, handle.name, credentials, _key(secrets, key_file))

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from csi_driver.failures import invalid
 from curve_py.backup.keys import parse_key
-from curve_py.backup.location import parse_location
+from curve_py.backup.location import is_name, parse_location
 from curve_py.errors import CurveError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.sizes import parse_rate
@@ -22,7 +22,8 @@ from curve_py.types import URL_CHARACTERS_MAX
 
 # Every parameter of a VolumeSnapshotClass; tools/gen-docs makes a table of it.
 SNAPSHOT_MEANINGS = {
-    "backupTo": "Also [backs up](#backups) the class's snapshots, to `s3://BUCKET/PREFIX`, "
+    "backupTo": "Also [backs up](#backups) the class's snapshots, to the name of a repository, "
+    "`s3://BUCKET/PREFIX`, "
     "`s3://BUCKET/PREFIX?endpoint=URL&region=NAME` or `file:///DIRECTORY`. Default: no backups.",
     "backupPublicKey": "Encrypts the backups for this public age key (`age1...`). Default: no "
     "encryption.",
@@ -80,8 +81,10 @@ def parse_backup_class(given: Mapping[str, str], secrets: Mapping[str, str]) -> 
 
 def repository_url(what: str, text: str) -> str:
     """Returns the normal form. A relative path would mean another directory in each Pod."""
+    if is_name(text.strip()):
+        return text.strip()
     if not text.strip().lower().startswith(("s3://", "file:///")):
-        raise invalid(f"{what} is a URL like s3://BUCKET/PREFIX or file:///DIRECTORY.")
+        raise invalid(f"{what} is a URL like s3://BUCKET/PREFIX or file:///DIRECTORY, or a name.")
     with _naming(what):
         url = str(parse_location(text))
         return str(parse_location(url))  # the limit on its length applies after escaping, too

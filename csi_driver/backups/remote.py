@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from dataclasses import replace
+from typing import TypeVar
 
 from csi_driver.backups.parameters import BackupClass
 from csi_driver.failures import failed_precondition
@@ -18,11 +19,14 @@ from curve_py.backup.documents import Description
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.repository import Repository
 from curve_py.backup.requests import backup_target
+from curve_py.client.core.calls import blocking_call, run_async
+from curve_py.client.repositories.operations import locate
 from curve_py.errors import NotFoundError, UnavailableError
 from curve_py.proto.transfer_pb2 import TransferSecrets
 from curve_py.service.meta_client import AsyncMetaClient
 
 _Result = TypeVar("_Result")
+_Place = TypeVar("_Place", BackupClass, BackupHandle)
 _THREADS = ThreadPoolExecutor(8, "remote")
 
 
@@ -34,6 +38,19 @@ async def run(work: Callable[[], _Result]) -> _Result:
         return await asyncio.get_running_loop().run_in_executor(_THREADS, work)
     except UnavailableError as error:
         raise failed_precondition(str(error)) from None
+
+
+async def located(client: AsyncMetaClient, url: str) -> str:
+    """An unknown name must not pass for a missing backup, whose deletion would count as done."""
+    try:
+        return await run_async(client, locate(url))
+    except NotFoundError as error:
+        raise failed_precondition(str(error)) from None
+
+
+async def bound(client: AsyncMetaClient, place: _Place) -> _Place:
+    """The functions below need this for a class or a handle that may name its repository."""
+    return replace(place, url=await located(client, place.url))
 
 
 async def prepare(backup: BackupClass, *, for_schedule: bool = False) -> None:
@@ -61,11 +78,7 @@ async def delete(
     client: AsyncMetaClient | None = None,
 ) -> None:
     """Also deletes incomplete attempts. With `identity`, it spares backups of other snapshots."""
-    loop = asyncio.get_running_loop()
-
-    def call(method: str, request: Any) -> Any:
-        assert client is not None
-        return asyncio.run_coroutine_threadsafe(client.call(method, request), loop).result()
+    call = blocking_call(client) if client else None
 
     def delete_attempts() -> None:
         repository = Repository(handle.url, credentials)
@@ -75,6 +88,6 @@ async def delete(
             attempts = [each for each, m in manifests if not m or m.snapshot.identity == identity]
         elif attempts:
             attempts = repository.attempts(repository.find(handle.name))  # refused if ambiguous
-        ClusterNotes(repository, call if client else None).delete(attempts)
+        ClusterNotes(repository, call).delete(attempts)
 
     await run(delete_attempts)

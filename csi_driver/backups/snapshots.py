@@ -40,6 +40,7 @@ async def create(
 ) -> csi.Snapshot:
     name, sources = request.name, [request.source_volume_id]
     check_request(name, sources, request.parameters, as_group=False)
+    backup = await remote.bound(client, backup)
     is_first = not await taken_before(client, name, volume_name(name), "")
     if is_first:
         volume = await need_source_volume(client, request.source_volume_id)
@@ -85,7 +86,7 @@ async def describe(
     client: AsyncMetaClient, handle: BackupHandle, secrets: Mapping[str, str]
 ) -> csi.Snapshot | None:
     """None if there is neither a complete backup nor a local snapshot."""
-    stored = await remote.find_complete(handle, credentials_of(secrets))
+    stored = await remote.find_complete(await remote.bound(client, handle), credentials_of(secrets))
     if snapshot := await find_snapshot(client, str(handle)):
         (described,) = await describe_snapshots(client, [snapshot])
         described.ready_to_use = is_backup_of(stored, snapshot)
@@ -121,7 +122,9 @@ async def delete(client: AsyncMetaClient, handle: BackupHandle, secrets: Mapping
     if snapshot and await transfers.cancel(client, snapshot):
         await asyncio.sleep(_STOP_SECONDS)
     identity = identity_of(snapshot.uuid, snapshot.created_at_ms) if snapshot else ""
-    await remote.delete(handle, credentials_of(secrets), identity, client)
+    await remote.delete(
+        await remote.bound(client, handle), credentials_of(secrets), identity, client
+    )
     if snapshot:
         await delete_snapshot(client, snapshot)
 

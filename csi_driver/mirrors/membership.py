@@ -17,7 +17,7 @@ from csi_driver.volume_request import VolumeRequest, volume_name
 from curve_py.backup.keys import parse_key
 from curve_py.client.core.calls import feature_call, run_async
 from curve_py.errors import NotFoundError
-from curve_py.mirror.requests import enable_request
+from curve_py.mirror.requests import enable_request, key_for
 from curve_py.proto import meta_pb2
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
@@ -35,16 +35,19 @@ async def prepare(
     # A share's directories may belong to many namespaces, so it has a mirror of its own.
     owner = member if directory else wanted.claim.partition("/")[0] or member
     name = ".".join(filter(None, (owner, kind.group)))
-    if kind.encrypted and SECRET_PRIVATE_KEY not in secrets:
-        raise invalid(f"mirrorEncrypted needs {SECRET_PRIVATE_KEY} in the provisioner's Secret.")
-    key = parse_key(secrets[SECRET_PRIVATE_KEY], SECRET_PRIVATE_KEY) if kind.encrypted else None
+    has_key = kind.encrypted and SECRET_PRIVATE_KEY in secrets
+    key = parse_key(secrets[SECRET_PRIVATE_KEY], SECRET_PRIVATE_KEY) if has_key else None
     credentials, known = credentials_of(secrets), pb.Mirror()
     with contextlib.suppress(NotFoundError):
         asking = feature_call("mirrors", "GetMirror", pb.MirrorRequest(name=name))
         known = await run_async(client, asking)
+    url = await remote.located(client, kind.url)
+    key = key_for(url, key, known)
+    if kind.encrypted and not key:
+        raise invalid(f"mirrorEncrypted needs {SECRET_PRIVATE_KEY} in the provisioner's Secret.")
     rate, exists = kind.bytes_per_second, bool(known.name)
     request = await remote.run(
-        lambda: enable_request(name, kind.url, credentials, key, rate, exists=exists)
+        lambda: enable_request(name, url, credentials, key, rate, exists=exists)
     )
     if exists and all(each.name != member for each in known.members):
         _check_admits(known, request)

@@ -13,7 +13,7 @@ from curve_py.errors import CurveError
 from curve_py.sizes import parse_rate
 
 MIRROR_MEANINGS = {
-    "mirrorTo": "[Mirrors](#mirrors) the volumes through this repository, a URL as for `backupTo`. "
+    "mirrorTo": "[Mirrors](#mirrors) the volumes through this repository, named as for `backupTo`. "
     "Default: no mirror.",
     "mirrorEvery": "The interval of the mirror, from `10s` up. Default: `1m`.",
     "mirrorGroup": "Puts the volumes into the mirror `NAMESPACE.GROUP` instead of `NAMESPACE`.",

@@ -28,9 +28,10 @@ from curve_py.errors import InvalidError, NotFoundError
 from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.service.meta_client import DEFAULT_TIMEOUT_SECONDS, AsyncMetaClient
+from curve_py.types import CSI_BACKUP_LABEL
 
 GROUP_PREFIX = "curve-group-"  # the CSI id of a group is this and the group's name
-LABEL_BACKUP = "csi.backup"  # the URL of the repository that the snapshot's class names
+LABEL_BACKUP = CSI_BACKUP_LABEL
 _OWN_HOLDER_END = " curve-csi"
 
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 from curve_py.backup.damage import Flaws, mark_affected
 from curve_py.backup.documents import Frame
 from curve_py.backup.keys import read_key
+from curve_py.backup.named import bind
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.patience import Patience
@@ -73,11 +74,12 @@ class BackupCatalog:
         *,
         tell: Callable[[str], None] = lambda sentence: None,
     ) -> None:
-        """`cluster` is told of damage, and is asked for its restores before a deletion. `tell`
-        learns why a verification or a restore waits, and where a restore resumes.
+        """`cluster` is told of damage, and is asked for its restores before a deletion. With it,
+        `url` may be a name. `tell` learns why a verification or a restore waits, and where a
+        restore resumes.
         """
         self._tell = tell
-        self._repository = Repository(url)
+        self._repository = Repository(bind(url, cluster.client.call if cluster else None))
         self._notes = ClusterNotes(self._repository, cluster.client.call if cluster else None)
 
     @property
@@ -190,7 +192,7 @@ class BackupCatalog:
         if not (skip_damaged and COMPLETE in backup.files):
             check_complete(backup)
         manifest = repository.manifest(backup)
-        data_key = data_key_of(manifest, read_key(key_file))
+        data_key = data_key_of(manifest, read_key(key_file), repository.name)
         reader = BackupReader(repository, backup, manifest, data_key)
         try:
             with closing(RawFile(path, reader)) as file:

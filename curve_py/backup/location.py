@@ -38,6 +38,19 @@ class Location:
         return f"s3://{self.bucket}/{quote(self.path)}".rstrip("/") + (query and f"?{query}")
 
 
+def is_name(text: str) -> bool:
+    """Whether it has the form of a repository's name, which no URL and no accepted path has."""
+    return bool(re.fullmatch("[A-Za-z0-9][A-Za-z0-9._-]{0,127}", text))
+
+
+def absolute_location(text: str) -> Location:
+    """For a URL that another machine has sent. Raises InvalidError."""
+    location = parse_location(text)
+    if not location.bucket and not text.startswith(("/", "file:///")):
+        raise InvalidError("The directory is not an absolute path.", "Write file:///DIRECTORY.")
+    return location
+
+
 def parse_location(text: str) -> Location:
     """Also takes the path of a directory that begins with "/", "." or "~". Raises InvalidError."""
     text = text.strip()
@@ -51,7 +64,8 @@ def parse_location(text: str) -> Location:
     is_file_url = scheme.lower() == "file"
     path = unquote(re.sub("^//(localhost(?=/))?", "", rest)) if is_file_url else text
     if not path.startswith(("/", ".", "~")):
-        raise InvalidError(f"'{text}' names neither a bucket nor a directory.", _EXAMPLES)
+        more = " Only a running cluster knows the names of its repositories." * is_name(text)
+        raise InvalidError(f"'{text}' names neither a bucket nor a directory.", _EXAMPLES + more)
     return Location("", os.path.abspath(expand_home(path)))
 
 

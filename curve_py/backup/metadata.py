@@ -67,6 +67,15 @@ def store(
     """Backs up the present state. With `keep`, the backup is a scheduled one, and only so many of
     the cluster's scheduled backups stay.
     """
+    if repository.name:
+        named = repository.name.record
+        if named.pool:
+            message = f"Repository '{named.name}' takes only volumes of pool '{named.pool}'."
+            raise ConflictError(message, "Use another repository.")
+        if named.recipient and recipient not in ("", named.recipient):
+            message = f"Repository '{named.name}' encrypts for another key."
+            raise ConflictError(message, "Leave the key out.")
+        recipient = named.recipient or recipient
     cluster = client.call("GetClusterInfo", meta_pb2.GetClusterInfoRequest())
     data, piece = bytearray(), pb.MetadataPiece(more=True)
     while piece.more:

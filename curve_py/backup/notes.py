@@ -7,14 +7,13 @@ cluster, or with one of version 0.2.0, only the marks count. Calls block and rai
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from curve_py.backup.named import Call
 from curve_py.backup.repository import Backup, Repository, being_restored
 from curve_py.errors import CurveError, ForbiddenError, UnsupportedError
 from curve_py.proto import transfer_pb2 as pb
-
-Call = Callable[[str, Any], Any]  # like MetaClient.call
 
 
 class ClusterNotes:

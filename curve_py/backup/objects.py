@@ -11,10 +11,12 @@ import errno
 import os
 import secrets as random
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from curve_py.backup.location import Location, parse_location
+from curve_py.backup.named import BoundName
 from curve_py.errors import (
     ConflictError,
     CorruptError,
@@ -31,6 +33,9 @@ from curve_py.proto.transfer_pb2 import TransferSecrets
 if TYPE_CHECKING:
     from types_boto3_s3.type_defs import GetObjectOutputTypeDef
 
+    from curve_py.backup.s3 import Sign
+
+SIGNED_SECONDS = 900  # as much as S3 lets clocks differ
 OBJECT_BYTES_MAX = 1024**3
 BATCH_KEYS_MAX = 1000
 # What a network or FUSE file system answers while its server is away.
@@ -73,8 +78,12 @@ class Objects(Protocol):
 def open_objects(
     url: str, secrets: TransferSecrets | None = None, guard: Guard = contextlib.nullcontext
 ) -> Objects:
+    if isinstance(url, BoundName):
+        if url.record.has_credentials:
+            return _SignedByCluster(url)
+        url, secrets = url.record.url, None
     location = parse_location(url)
-    return _InBucket(location, secrets) if location.bucket else _InDirectory(location, guard)
+    return InBucket(location, secrets) if location.bucket else _InDirectory(location, guard)
 
 
 def check_abilities(objects: Objects) -> None:
@@ -93,11 +102,13 @@ def check_abilities(objects: Objects) -> None:
         )
 
 
-class _InBucket:
-    def __init__(self, location: Location, secrets: TransferSecrets | None) -> None:
+class InBucket:
+    def __init__(
+        self, location: Location, secrets: TransferSecrets | None, sign: Sign | None = None
+    ) -> None:
         from curve_py.backup.s3 import Bucket
 
-        self._bucket = bucket = Bucket(location, secrets)
+        self._bucket = bucket = Bucket(location, secrets, sign)
         self.location, self.secrets = bucket.location, bucket.secrets
         self.keeps_versions = False
         self._client, self._errors = bucket.client, bucket.errors
@@ -184,6 +195,46 @@ class _InBucket:
             for page in pages.paginate(Bucket=self.location.bucket, Prefix=self._root + prefix):
                 for found in page.get("Contents", ()):
                     yield found["Key"].removeprefix(self._root), found.get("Size", 0)
+
+    def exact_location(self) -> Location:
+        """With the region that a listing has shown, because a signed URL follows no redirect."""
+        return replace(self.location, region=self._bucket.stated_region or self.location.region)
+
+    def signed_url(self, action: str, key: str, continuation: str = "") -> str:
+        """Permits its holder this one request. It does not block."""
+        if action not in ("get", "put", "delete", "list") or (action == "list") != key.endswith(
+            "/"
+        ):
+            raise InvalidError("A request gets, puts or deletes an object, or lists a folder.")
+        with self._about(key) as arguments:
+            if action == "list":
+                arguments.update(Prefix=arguments.pop("Key"), EncodingType="url")
+                arguments.update({"ContinuationToken": continuation} if continuation else {})
+            method = "list_objects_v2" if action == "list" else f"{action}_object"
+            return self._client.generate_presigned_url(method, arguments, SIGNED_SECONDS)
+
+
+class _SignedByCluster(InBucket):
+    """The bucket of a named repository, whose credentials stay in the cluster."""
+
+    def __init__(self, name: BoundName) -> None:
+        super().__init__(parse_location(name.record.url), None, self._sign)
+        self._name = name
+
+    def _sign(self, method: str, arguments: Mapping[str, Any]) -> str:
+        if "Key" in arguments:
+            return self._name.use(method.lower(), arguments["Key"].removeprefix(self._root))
+        folder = arguments["Prefix"].removeprefix(self._root)
+        return self._name.use("list", folder, arguments.get("ContinuationToken", ""))
+
+    def put(self, key: str, data: bytes, *, replace: bool = True) -> None:
+        if key.startswith("backups/"):
+            self._name.use("mark", key, data=data)
+        else:
+            super().put(key, data, replace=replace)
+
+    def delete_batch(self, keys: Sequence[str]) -> list[str]:
+        return list(keys)  # a signature would not cover the keys
 
 
 class _InDirectory:

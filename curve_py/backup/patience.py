@@ -15,7 +15,12 @@ PATIENCE_SECONDS = 600.0
 # Only these prove that a source is gone, has changed or is corrupt. Any other error may pass.
 PROOFS = frozenset({ErrorKind.NOT_FOUND, ErrorKind.CONFLICT, ErrorKind.CORRUPT})
 # These need the person who waits for the download.
-_LASTING = PROOFS | {ErrorKind.UNSUPPORTED, ErrorKind.HOST_EXHAUSTED, ErrorKind.HOST_DENIED}
+_LASTING = PROOFS | {
+    ErrorKind.UNSUPPORTED,
+    ErrorKind.HOST_EXHAUSTED,
+    ErrorKind.HOST_DENIED,
+    ErrorKind.FORBIDDEN,
+}
 _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.1, 5.0
 
 

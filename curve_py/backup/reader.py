@@ -14,6 +14,7 @@ from curve_py.backup import documents
 from curve_py.backup.blocks import WINDOW_BYTES, Range
 from curve_py.backup.documents import SEGMENT_BYTES, SEGMENT_WINDOWS, Frame, Manifest, blocks_of
 from curve_py.backup.keys import Key, decrypt, parse_key
+from curve_py.backup.named import BoundName
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Backup, Repository
 from curve_py.errors import CorruptError, NotFoundError, UnavailableError
@@ -22,10 +23,12 @@ from curve_py.types import BLOCK_BYTES
 _INDEXES_CACHED = 8
 
 
-def data_key_of(manifest: Manifest, key: Key | None) -> Key | None:
+def data_key_of(manifest: Manifest, key: Key | None, name: BoundName | None = None) -> Key | None:
     """Returns None if the backup is not encrypted. Raises UnauthenticatedError."""
     if manifest.encryption is None:
         return None
+    if name and not key and (identity := name.unwrap(manifest.encryption.wrapped_key)):
+        return parse_key(identity)
     text = decrypt(manifest.encryption.wrapped_key, key, f"Backup '{manifest.snapshot.name}'")
     return parse_key(text.decode(errors="replace"), "The data key of the backup")
 

@@ -30,6 +30,7 @@ from typing import Any, TypeVar
 from curve_py.backup import documents
 from curve_py.backup.documents import ID_PATTERN, Document, Index, Manifest, Segment
 from curve_py.backup.location import NeedsVirtualHostError
+from curve_py.backup.named import BoundName
 from curve_py.backup.objects import Guard, open_objects
 from curve_py.backup.parallel import in_order
 from curve_py.errors import (
@@ -128,17 +129,20 @@ class Repository:
     ) -> None:
         """Raises NotFoundError if there is no repository at the URL, unless `create` is set."""
         self.objects = open_objects(url, secrets, guard)
+        self.name = url if isinstance(url, BoundName) else None
         # Carries out each read and each listing of backups, and may repeat them.
         self.patience: Callable[[Callable[[], Any]], Any] = lambda request: request()
         try:
             try:
                 self.check_present()
             except NeedsVirtualHostError:
+                if self.name:
+                    raise
                 virtual = replace(self.objects.location, addressing="virtual")
                 self.objects = open_objects(str(virtual), secrets)
                 self.check_present()
         except NotFoundError:
-            if not create:
+            if not create or self.name:
                 raise
             marker = {"format": "curve-backups", "version": documents.VERSION}
             self.objects.put(MARKER, json.dumps(marker).encode())
@@ -146,6 +150,11 @@ class Repository:
     @property
     def url(self) -> str:
         return str(self.objects.location)
+
+    @property
+    def reference(self) -> str:
+        """What an order to the cluster calls it: its name, or else its URL."""
+        return str(self.name or self.url)
 
     def check_present(self) -> None:
         """The marker tells a repository from a mistyped URL or a directory that is not mounted."""

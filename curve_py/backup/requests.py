@@ -8,6 +8,7 @@ the machine. Calls block and raise CurveError.
 from __future__ import annotations
 
 from curve_py.backup.keys import Key
+from curve_py.backup.named import BoundName
 from curve_py.backup.objects import check_abilities
 from curve_py.backup.reader import data_key_of
 from curve_py.backup.repository import Repository, check_complete
@@ -27,6 +28,14 @@ def backup_target(
     """Creates the repository if need be. `keep` is for a schedule."""
     if not 0 <= keep <= BACKUPS_KEPT_MAX:
         raise InvalidError(f"A schedule keeps 1 to {BACKUPS_KEPT_MAX} backups, not {keep}.")
+    target = pb.BackupTarget(
+        url=url,
+        recipient=key.recipient if key else "",
+        bytes_per_second=bytes_per_second,
+        keep=keep,
+    )
+    if isinstance(url, BoundName):  # it was tried when it got its name
+        return target
     repository = Repository(url, secrets, create=True)
     if repository.objects.location.bucket:
         check_abilities(repository.objects)
@@ -35,13 +44,9 @@ def backup_target(
             "These AWS credentials are temporary, so the schedule would fail when they expire.",
             "Use a lasting access key, or run this command and the workers under a machine's role.",
         )
-    return pb.BackupTarget(
-        url=repository.url,
-        secrets=repository.objects.secrets,
-        recipient=key.recipient if key else "",
-        bytes_per_second=bytes_per_second,
-        keep=keep,
-    )
+    target.url = repository.url
+    target.secrets.CopyFrom(repository.objects.secrets)
+    return target
 
 
 def restore_request(
@@ -62,16 +67,16 @@ def restore_request(
             labels=dict(described.labels.items() & {ENCRYPTED_LABEL}),
         ),
         source=pb.LoadSource(
-            url=repository.url,
+            url=repository.reference,
             format="backup",
             version=backup.unique_name,
             size_bytes=described.size_bytes,
-            secrets=repository.objects.secrets,
+            secrets=None if repository.name else repository.objects.secrets,
         ),
         content=content if content in dict(meta_pb2.VolumeContent.items()) else None,
         share=described.share,
         data_bytes=manifest.data_bytes,
     )
-    if data_key := data_key_of(manifest, key):
+    if data_key := data_key_of(manifest, key, repository.name):
         request.source.secrets.data_key = data_key.identities[0]
     return request

@@ -12,7 +12,7 @@ from __future__ import annotations
 import base64
 import contextlib
 import hashlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -41,6 +41,9 @@ from curve_py.proto.transfer_pb2 import TransferSecrets
 
 if TYPE_CHECKING:
     from types_boto3_s3 import S3Client
+
+# Takes the HTTP method and boto3's arguments of a request, and returns its signed URL.
+Sign = Callable[[str, Mapping[str, Any]], str]
 
 # These credentials belong to a machine or a Pod and expire soon, so a worker must have its own.
 _MACHINE_ROLES = ("iam-role", "container-role", "assume-role-with-web-identity")
@@ -102,8 +105,12 @@ class Bucket:
     `location` and `secrets` say what was found, so that a worker can reach the same bucket.
     """
 
-    def __init__(self, location: Location, secrets: TransferSecrets | None = None) -> None:
+    def __init__(
+        self, location: Location, secrets: TransferSecrets | None = None, sign: Sign | None = None
+    ) -> None:
+        """With `sign`, no credentials are looked for."""
         self.location = location
+        self.stated_region = ""  # in the answer to a listing
         self.secrets = TransferSecrets()
         given = secrets or self.secrets
         with self.errors():
@@ -117,11 +124,15 @@ class Bucket:
             )
             core.register_component("data_loader", _LOADER)
             style: Any = {"addressing_style": location.addressing} if location.addressing else None
+            own = Config(s3=style, signature_version=botocore.UNSIGNED if sign else "s3v4")
             self.client: S3Client = session.client(
-                "s3", endpoint_url=location.endpoint or None, config=_CONFIG.merge(Config(s3=style))
+                "s3", endpoint_url=location.endpoint or None, config=_CONFIG.merge(own)
             )
             self.client.meta.events.register("before-parse.s3.ListObjectsV2", self._check_listing)
             self.client.meta.events.register("before-sign.s3.DeleteObjects", _add_md5)
+            if sign:
+                self._delegate_signing(sign)
+                return
             found = session.get_credentials()
             if found is not None and found.method not in _MACHINE_ROLES:
                 frozen = found.get_frozen_credentials()
@@ -143,6 +154,16 @@ class Bucket:
             addressing="virtual" if is_virtual else location.addressing,
         )
 
+    def _delegate_signing(self, sign: Sign) -> None:
+        def remember(params: Mapping[str, Any], context: dict[str, Any], **_: object) -> None:
+            context["curve_arguments"] = params
+
+        def redirect(request: Any, **_: object) -> None:
+            request.url = sign(request.method, request.context["curve_arguments"])
+
+        self.client.meta.events.register("before-parameter-build.s3", remember)
+        self.client.meta.events.register("request-created.s3", redirect)
+
     def not_s3(self) -> UnavailableError:
         """For a success that lacks what S3 puts into one, such as a proxy's maintenance page."""
         return UnavailableError(
@@ -154,6 +175,7 @@ class Bucket:
         """boto3 would take any other well-formed page for an empty listing."""
         if response_dict["status_code"] < 300 and b"ListBucketResult" not in response_dict["body"]:
             raise self.not_s3()
+        self.stated_region = response_dict["headers"].get("x-amz-bucket-region", "")
 
     @contextlib.contextmanager
     def errors(self, key: str = "") -> Iterator[None]:

@@ -83,7 +83,16 @@ class _Root(_Group):
     }
     local: ClassVar[frozenset[str]] = frozenset({"up", "down"})
     sections: ClassVar[dict[str, list[str]]] = {
-        "Storing data": ["volume", "snapshot", "backup", "mirror", "share", "gateway", "trash"],
+        "Storing data": [
+            "volume",
+            "snapshot",
+            "backup",
+            "repository",
+            "mirror",
+            "share",
+            "gateway",
+            "trash",
+        ],
         "Watching the cluster": ["status", "health", "events", "top", "task", "dashboard"],
         "Setting up a cluster": ["up", "down", "init", "join", "join-token", "leave", "upgrade"],
         "Managing servers": [
@@ -199,6 +208,16 @@ _GROUPS = {
             "restore": "backup.restore",
             "adopt": "backup.adopt",
             "keygen": "backup.keygen",
+        },
+    ),
+    "repository": _group(
+        "Named repositories: a URL with its credentials and key, for backups and mirrors.",
+        {
+            "create": "repository.create",
+            "list": "repository.list_repositories",
+            "show": "repository.show",
+            "update": "repository.update",
+            "delete": "repository.delete",
         },
     ),
     "mirror": _group(

@@ -43,6 +43,7 @@ from curve_py.records.replicas import (
     TaskInfo,
     TaskList,
 )
+from curve_py.records.repositories import RepositoryInfo
 from curve_py.records.security import SecurityStatus
 from curve_py.records.shares import (
     ShareClientInfo,
@@ -75,6 +76,8 @@ if TYPE_CHECKING:
     from curve_py.client.members.async_api import AsyncMetaservers
     from curve_py.client.mirrors.api import Mirrors
     from curve_py.client.mirrors.async_api import AsyncMirrors
+    from curve_py.client.repositories.api import Repositories
+    from curve_py.client.repositories.async_api import AsyncRepositories
     from curve_py.client.shares.api import Shares
     from curve_py.client.shares.async_api import AsyncShares
     from curve_py.client.snapshots.api import Snapshots
@@ -108,6 +111,7 @@ __all__ = [
     "AsyncKeys",
     "AsyncMetaservers",
     "AsyncMirrors",
+    "AsyncRepositories",
     "AsyncSecurity",
     "AsyncShares",
     "AsyncSnapshots",
@@ -158,6 +162,8 @@ __all__ = [
     "Remedy",
     "RemedyStep",
     "ReplicaInfo",
+    "Repositories",
+    "RepositoryInfo",
     "RevokedKey",
     "ScheduleInfo",
     "Security",

@@ -23,6 +23,7 @@ from curve_py.client.pools import operations as pool_operations
 from curve_py.client.replicas import losses
 from curve_py.client.replicas import operations as replica_operations
 from curve_py.client.replicas.losses import Loss
+from curve_py.client.repositories.async_api import AsyncRepositories
 from curve_py.client.shares.async_api import AsyncShares
 from curve_py.client.snapshots.async_api import AsyncSnapshots
 from curve_py.client.status import health
@@ -71,6 +72,10 @@ class AsyncCluster(AsyncConnection):
     def mirrors(self) -> AsyncMirrors:
         """Returns the calls that set up mirrors and switch them over."""
         return AsyncMirrors(self.client)
+
+    def repositories(self) -> AsyncRepositories:
+        """Returns the calls for named repositories."""
+        return AsyncRepositories(self.client)
 
     def backups(self) -> AsyncBackups:
         """Returns the calls that back up snapshots and restore them."""

@@ -21,6 +21,7 @@ from curve_py.client.pools import operations as pool_operations
 from curve_py.client.replicas import losses
 from curve_py.client.replicas import operations as replica_operations
 from curve_py.client.replicas.losses import Loss
+from curve_py.client.repositories.api import Repositories
 from curve_py.client.shares.api import Shares
 from curve_py.client.snapshots.api import Snapshots
 from curve_py.client.status import health
@@ -72,6 +73,10 @@ class Cluster(Connection):
     def mirrors(self) -> Mirrors:
         """Returns the calls that set up mirrors and switch them over."""
         return Mirrors(self.client)
+
+    def repositories(self) -> Repositories:
+        """Returns the calls for named repositories."""
+        return Repositories(self.client)
 
     def backups(self) -> Backups:
         """Returns the calls that back up snapshots and restore them."""

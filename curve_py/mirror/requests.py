@@ -7,6 +7,7 @@ raise CurveError.
 from __future__ import annotations
 
 from curve_py.backup.keys import Key
+from curve_py.backup.named import BoundName
 from curve_py.backup.repository import Repository
 from curve_py.backup.requests import backup_target
 from curve_py.errors import (
@@ -18,21 +19,37 @@ from curve_py.errors import (
 )
 from curve_py.mirror.documents import SENDING_ROLES, Site
 from curve_py.mirror.store import MirrorStore, mirror_names
-from curve_py.proto.mirror_pb2 import CreateMirrorRequest
+from curve_py.proto.mirror_pb2 import CreateMirrorRequest, Mirror
 from curve_py.proto.transfer_pb2 import TransferSecrets
+
+
+def key_for(url: str, given: Key | None, known: Mirror) -> Key | None:
+    """A new mirror takes the key of its named repository, whose private half only the cluster has.
+    An existing mirror keeps its key, which the other cluster needs too.
+    """
+    if given or not isinstance(url, BoundName):
+        return given
+    if not known.name and url.record.recipient and not url.record.has_private_key:
+        raise InvalidError(
+            f"Repository '{url}' has only a public key, and a mirror needs the private one.",
+            "Give it to the mirror or to the repository: --key-file FILE",
+        )
+    recipient = known.target.recipient if known.name else url.record.recipient
+    return Key(recipient) if recipient else None
 
 
 def _request(
     name: str, url: str, secrets: TransferSecrets | None, key: Key | None, rate: int
 ) -> tuple[CreateMirrorRequest, MirrorStore]:
-    if key and not key.identities:
+    is_named = isinstance(url, BoundName)
+    if key and not (key.identities or is_named):
         raise InvalidError(
             "Both clusters read an encrypted mirror, so each needs the private key.",
             "Give the file that `curve backup keygen` has written.",
         )
     target = backup_target(url, secrets, key, rate, keep=1)
-    store = MirrorStore(Repository(target.url, target.secrets), name, key)
-    target.keep, target.secrets.data_key = 0, key.identities[0] if key else ""
+    store = MirrorStore(Repository(url if is_named else target.url, target.secrets), name, key)
+    target.keep, target.secrets.data_key = 0, key.identities[0] if key and key.identities else ""
     return CreateMirrorRequest(name=name, target=target), store
 
 
@@ -94,11 +111,17 @@ def follow_request(
 
 def _verified_sites(store: MirrorStore) -> dict[str, Site]:
     ids = store.site_ids()
-    if sites := {i: each for i, each in store.sites(ids).items() if each}:
+    # Without the private key, only the worker can check the signatures.
+    public = store.key.recipient if store.key and not store.key.identities else ""
+    found = store.sites(ids, verify=not public).items()
+    if sites := {i: each for i, each in found if each and public in ("", each.recipient)}:
         return sites
     for each in filter(None, store.sites(ids, verify=False).values()):
         if not each.recipient:
-            raise InvalidError(f"Mirror '{store.name}' is not encrypted.", "Leave --key-file out.")
+            raise InvalidError(
+                f"Mirror '{store.name}' is not encrypted.",
+                "Leave --key-file out, and use no repository that has a key.",
+            )
         raise UnauthenticatedError(
             f"Mirror '{store.name}' is encrypted{' with another key' * bool(store.key)}.",
             "Give the private key that the other cluster has: --key-file FILE",

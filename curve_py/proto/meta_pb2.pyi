@@ -6,6 +6,7 @@ from curve_py.proto import health_pb2 as _health_pb2
 from curve_py.proto import host_pb2 as _host_pb2
 from curve_py.proto import mirror_pb2 as _mirror_pb2
 from curve_py.proto import qos_pb2 as _qos_pb2
+from curve_py.proto import repository_pb2 as _repository_pb2
 from curve_py.proto import restore_pb2 as _restore_pb2
 from curve_py.proto import share_pb2 as _share_pb2
 from curve_py.proto import snapshot_pb2 as _snapshot_pb2

@@ -12,6 +12,7 @@ from curve_py.proto import host_pb2 as curve__py_dot_proto_dot_host__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
 from curve_py.proto import mirror_pb2 as curve__py_dot_proto_dot_mirror__pb2
 from curve_py.proto import qos_pb2 as curve__py_dot_proto_dot_qos__pb2
+from curve_py.proto import repository_pb2 as curve__py_dot_proto_dot_repository__pb2
 from curve_py.proto import restore_pb2 as curve__py_dot_proto_dot_restore__pb2
 from curve_py.proto import share_pb2 as curve__py_dot_proto_dot_share__pb2
 from curve_py.proto import snapshot_pb2 as curve__py_dot_proto_dot_snapshot__pb2
@@ -385,6 +386,36 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/UpdateSchedules',
                 request_serializer=curve__py_dot_proto_dot_snapshot__pb2.UpdateSchedulesRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
+        self.PutRepository = channel.unary_unary(
+                '/curve.v1.MetaService/PutRepository',
+                request_serializer=curve__py_dot_proto_dot_repository__pb2.PutRepositoryRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_repository__pb2.NamedRepository.FromString,
+                _registered_method=True)
+        self.GetRepository = channel.unary_unary(
+                '/curve.v1.MetaService/GetRepository',
+                request_serializer=curve__py_dot_proto_dot_repository__pb2.RepositoryRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_repository__pb2.NamedRepository.FromString,
+                _registered_method=True)
+        self.ListRepositories = channel.unary_unary(
+                '/curve.v1.MetaService/ListRepositories',
+                request_serializer=curve__py_dot_proto_dot_repository__pb2.ListRepositoriesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_repository__pb2.RepositoryList.FromString,
+                _registered_method=True)
+        self.DeleteRepository = channel.unary_unary(
+                '/curve.v1.MetaService/DeleteRepository',
+                request_serializer=curve__py_dot_proto_dot_repository__pb2.RepositoryRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
+        self.UseRepository = channel.unary_unary(
+                '/curve.v1.MetaService/UseRepository',
+                request_serializer=curve__py_dot_proto_dot_repository__pb2.UseRepositoryRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_repository__pb2.SignedRequest.FromString,
+                _registered_method=True)
+        self.UnwrapDataKey = channel.unary_unary(
+                '/curve.v1.MetaService/UnwrapDataKey',
+                request_serializer=curve__py_dot_proto_dot_repository__pb2.UnwrapDataKeyRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_repository__pb2.DataKey.FromString,
                 _registered_method=True)
         self.CreateBackup = channel.unary_unary(
                 '/curve.v1.MetaService/CreateBackup',
@@ -1064,6 +1095,43 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def PutRepository(self, request, context):
+        """Named repositories (repository.proto). With the last two calls, a client uses one without getting its secrets.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def GetRepository(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListRepositories(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DeleteRepository(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def UseRepository(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def UnwrapDataKey(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def CreateBackup(self, request, context):
         """Transfers (transfer.proto). Asked again for the same snapshot and URL, CreateBackup answers with the unfinished
         transfer, which takes the new settings and starts again if it has failed.
@@ -1700,6 +1768,36 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.UpdateSchedules,
                     request_deserializer=curve__py_dot_proto_dot_snapshot__pb2.UpdateSchedulesRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
+            'PutRepository': grpc.unary_unary_rpc_method_handler(
+                    servicer.PutRepository,
+                    request_deserializer=curve__py_dot_proto_dot_repository__pb2.PutRepositoryRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_repository__pb2.NamedRepository.SerializeToString,
+            ),
+            'GetRepository': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetRepository,
+                    request_deserializer=curve__py_dot_proto_dot_repository__pb2.RepositoryRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_repository__pb2.NamedRepository.SerializeToString,
+            ),
+            'ListRepositories': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListRepositories,
+                    request_deserializer=curve__py_dot_proto_dot_repository__pb2.ListRepositoriesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_repository__pb2.RepositoryList.SerializeToString,
+            ),
+            'DeleteRepository': grpc.unary_unary_rpc_method_handler(
+                    servicer.DeleteRepository,
+                    request_deserializer=curve__py_dot_proto_dot_repository__pb2.RepositoryRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
+            'UseRepository': grpc.unary_unary_rpc_method_handler(
+                    servicer.UseRepository,
+                    request_deserializer=curve__py_dot_proto_dot_repository__pb2.UseRepositoryRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_repository__pb2.SignedRequest.SerializeToString,
+            ),
+            'UnwrapDataKey': grpc.unary_unary_rpc_method_handler(
+                    servicer.UnwrapDataKey,
+                    request_deserializer=curve__py_dot_proto_dot_repository__pb2.UnwrapDataKeyRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_repository__pb2.DataKey.SerializeToString,
             ),
             'CreateBackup': grpc.unary_unary_rpc_method_handler(
                     servicer.CreateBackup,
@@ -3753,6 +3851,168 @@ class MetaService:
             '/curve.v1.MetaService/UpdateSchedules',
             curve__py_dot_proto_dot_snapshot__pb2.UpdateSchedulesRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def PutRepository(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/PutRepository',
+            curve__py_dot_proto_dot_repository__pb2.PutRepositoryRequest.SerializeToString,
+            curve__py_dot_proto_dot_repository__pb2.NamedRepository.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetRepository(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/GetRepository',
+            curve__py_dot_proto_dot_repository__pb2.RepositoryRequest.SerializeToString,
+            curve__py_dot_proto_dot_repository__pb2.NamedRepository.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListRepositories(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListRepositories',
+            curve__py_dot_proto_dot_repository__pb2.ListRepositoriesRequest.SerializeToString,
+            curve__py_dot_proto_dot_repository__pb2.RepositoryList.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DeleteRepository(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/DeleteRepository',
+            curve__py_dot_proto_dot_repository__pb2.RepositoryRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def UseRepository(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/UseRepository',
+            curve__py_dot_proto_dot_repository__pb2.UseRepositoryRequest.SerializeToString,
+            curve__py_dot_proto_dot_repository__pb2.SignedRequest.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def UnwrapDataKey(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/UnwrapDataKey',
+            curve__py_dot_proto_dot_repository__pb2.UnwrapDataKeyRequest.SerializeToString,
+            curve__py_dot_proto_dot_repository__pb2.DataKey.FromString,
             options,
             channel_credentials,
             insecure,

@@ -8,7 +8,8 @@ import time
 
 from curve_py.backup.damage import mark_affected
 from curve_py.backup.keys import parse_key
-from curve_py.backup.notes import Call, ClusterNotes
+from curve_py.backup.named import Call
+from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.reader import BackupReader, missing_as_away
 from curve_py.backup.repository import Repository, check_complete
 from curve_py.errors import CurveError

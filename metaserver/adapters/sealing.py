@@ -45,7 +45,8 @@ def unseal(credential: Credential, sealed: str) -> TransferSecrets:
             return TransferSecrets.FromString(plain)
     raise ConflictError(
         "The stored credentials were encrypted with a secret that the cluster no longer has.",
-        "Repeat the command that set up this schedule, backup, restore or import.",
+        "Repeat the command that set up this schedule, backup, restore or import. For a named "
+        "repository, run `curve repository update NAME --credentials`.",
     )
 
 

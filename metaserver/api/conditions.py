@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from curve_py.access.key import Role
+from curve_py.backup.location import is_name
 from metaserver.domain import key_scope
 from metaserver.domain.key_scope import forbid
 from metaserver.domain.results import Reason, RefusedError
@@ -56,6 +57,8 @@ def assigned(state: MetaState, key: KeyRecord, request: Any) -> None:
 def safe_remotes(state: MetaState, key: KeyRecord, request: Any) -> None:
     """Checks every URL in the request that a worker would open."""
     if hasattr(request, "url"):
+        if names_repository(request):  # the handler resolves it for this key
+            return
         if not getattr(request, "local", False) or request.format == "backup":
             secrets = request.secrets
             check_url(key, request.url, bool(secrets.access_key_id and secrets.secret_access_key))
@@ -64,6 +67,12 @@ def safe_remotes(state: MetaState, key: KeyRecord, request: Any) -> None:
         if field.message_type and not field.message_type.GetOptions().map_entry:
             for part in [value] if hasattr(value, "ListFields") else value:
                 safe_remotes(state, key, part)
+
+
+def names_repository(remote: Any) -> bool:
+    """Takes a BackupTarget or a LoadSource. The client of a local load would get the secrets."""
+    is_local = getattr(remote, "local", False)
+    return is_name(remote.url) and getattr(remote, "format", "backup") == "backup" and not is_local
 
 
 def check_url(key: KeyRecord, url: str, has_credentials: bool) -> None:

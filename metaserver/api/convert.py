@@ -12,6 +12,7 @@ from curve_py.proto.transfer_pb2 import BackupTarget
 from curve_py.qos import NO_LIMITS
 from curve_py.types import PROTOCOL_VERSION, volume_uuid
 from metaserver.domain.reach import copyset_count
+from metaserver.domain.repositories import resolved
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.transfers import is_paused
@@ -152,7 +153,7 @@ def target_message(state: MetaState, remote: Remote) -> BackupTarget:
     """Without the secrets."""
     return BackupTarget(
         url=remote.url,
-        recipient=remote.recipient,
+        recipient=resolved(state, remote).recipient,
         bytes_per_second=remote.bytes_per_second,
         keep=remote.keep,
         owner=remote.owner.key if remote.owner else None,

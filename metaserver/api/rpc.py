@@ -9,26 +9,29 @@ Thread: the asyncio loop.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple, TypeVar, get_type_hints
 
 from curve_py.access.credential import Credential
 from curve_py.access.key import Role
+from curve_py.backup.location import is_name
 from curve_py.durations import format_duration
+from curve_py.errors import ConflictError
 from curve_py.proto import meta_pb2
 from curve_py.proto.snapshot_pb2 import SnapshotSchedule
-from curve_py.proto.transfer_pb2 import BackupTarget
+from curve_py.proto.transfer_pb2 import BackupTarget, TransferSecrets
 from metaserver.adapters.sealing import seal
 from metaserver.api.convert import check_reference, volume_message
 from metaserver.domain.command import Command, Condition
 from metaserver.domain.key_scope import check_pool, forbid
+from metaserver.domain.repositories import need_repository
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, TOUCHES, Touches
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import Remote
 from metaserver.features.volumes.records import Volume
-from metaserver.service.acting_key import acting_owner
+from metaserver.service.acting_key import acting_key, acting_owner
 from metaserver.service.metaserver import Metaserver
 from metaserver.service.replicator import Replicator
 
@@ -120,10 +123,22 @@ class Calls:
     async def _change_volume(self, command: Command[Volume]) -> meta_pb2.Volume:
         return self._volume_message(await self._meta.change(command))
 
-    def _remote_of(self, target: BackupTarget) -> Remote:
-        sealed, owner = seal(self._credential, target.secrets), acting_owner(self._state)
-        rate = target.bytes_per_second
-        return Remote(target.url, sealed, rate, target.recipient, target.keep, owner)
+    def _remote_of(self, target: BackupTarget, *, fixed_key: bool = False) -> Remote:
+        """With `fixed_key`, the target's key stays, whichever a named repository has later."""
+        owner, rate = acting_owner(self._state), target.bytes_per_second
+        remote = Remote(target.url, "", rate, target.recipient, target.keep, owner)
+        if not is_name(target.url):
+            return replace(remote, secrets=seal(self._credential, target.secrets))
+        self._replicator.require_leader()
+        found = need_repository(self._state, target.url, acting_key.get())
+        remote = replace(remote, repository=found.name, fixed_key=fixed_key)
+        if fixed_key:
+            given = seal(self._credential, TransferSecrets(data_key=target.secrets.data_key))
+            return replace(remote, secrets=given or found.private_key(target.recipient))
+        if found.recipient and target.recipient not in ("", found.recipient):
+            message = f"Repository '{found.name}' encrypts for another key."
+            raise ConflictError(message, "Leave the key out.")
+        return replace(remote, recipient="") if found.recipient else remote
 
     async def _schedules_of(self, messages: Sequence[SnapshotSchedule]) -> tuple[Schedule, ...]:
         found = tuple(

@@ -85,6 +85,12 @@ MIRRORS = Undone(
     "and volumes, and have stopped.",
     "Check `curve mirror list` in both clusters before you use those volumes.",
 )
+REPOSITORIES = Undone(
+    "repositories",
+    "Later named repositories are gone, and deleted ones are back. The others have their earlier "
+    "URL, credentials and keys.",
+    "Check `curve repository list`, and repeat each `curve repository update`.",
+)
 TASKS = Undone(
     "tasks",
     "Later backups, flattenings and rollbacks that had not finished have stopped. Tasks that "

@@ -3,7 +3,8 @@
 Each feature declares its own commands (command.py). Invariants: a command that was answered is
 answered the same when it comes again with its request id; a refused command changes nothing but the
 memory of requests. Each command costs O(1) in the number of volumes, except for deleting a pool,
-renaming the source of clones, revoking a key and adopting backups. Thread: the asyncio loop.
+renaming the source of clones, revoking a key, adopting backups and changing repositories.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from curve_py.access.key import Role
-from metaserver.domain import key_scope
+from metaserver.domain import key_scope, repositories
 from metaserver.domain.codec import decode_command
 from metaserver.domain.command import Command, declarations
 from metaserver.domain.events import Entry, Recorded, Signed, keep_event
@@ -70,6 +71,7 @@ def execute(state: MetaState, command: Command[object]) -> object:
             "Make a new id for each request.",
         )
     try:
+        repositories.check_command(state, command)
         result = declarations()[type(command)].handler(state, command)
     except RefusedError as refused:
         result = refused.refusal

@@ -33,6 +33,7 @@ from metaserver.features.members.records import Agreement, Cluster, Roster
 from metaserver.features.mirrors.records import Mirror
 from metaserver.features.pools.records import Copyset, DeletedPool, Pool, VolumeIds
 from metaserver.features.replicas.records import FinishedMove, Move, WriteOff
+from metaserver.features.repositories.records import NamedRepository
 from metaserver.features.restore.records import Restoration
 from metaserver.features.shares.records import Share
 from metaserver.features.snapshots.records import Schedule
@@ -131,6 +132,7 @@ class MetaState:
         self.shares: dict[int, Share] = {}  # by volume
         self.gateways: dict[str, Gateway] = {}
         self.exports: dict[int, Export] = {}  # by volume
+        self.repositories: dict[str, NamedRepository] = {}
         self.transfers = TransferTable()
         self.damaged_backups: dict[str, DamagedBackup] = {}  # by VOLUME@ID
         self.claim_tokens: dict[int, ClaimTokens] = {}  # by volume

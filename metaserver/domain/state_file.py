@@ -35,6 +35,7 @@ from metaserver.features.pools.records import (
     VolumeIds,
 )
 from metaserver.features.replicas.records import FinishedMove, Move, WriteOff
+from metaserver.features.repositories.records import NamedRepository
 from metaserver.features.restore.records import Restoration
 from metaserver.features.shares.records import Share
 from metaserver.features.snapshots.records import Layer, Schedule
@@ -76,6 +77,7 @@ _TABLES: dict[type, tuple[str, str]] = {
     Export: ("exports", "put_export"),
     Layer: ("lineage.layers", "lineage.put"),
     Transfer: ("transfers.open transfers.ended", "transfers.put"),
+    NamedRepository: ("repositories", "name"),
     DamagedBackup: ("damaged_backups", "backup"),
     ClaimTokens: ("claim_tokens", "volume_id"),
     KeyRecord: ("keys", "name"),

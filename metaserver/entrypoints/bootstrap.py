@@ -68,6 +68,7 @@ from metaserver.features.replicas.loss_rpc import LossCalls
 from metaserver.features.replicas.lost_layers import LostLayers
 from metaserver.features.replicas.rpc import ReplicaCalls
 from metaserver.features.replicas.write_offs import WriteOffs
+from metaserver.features.repositories.rpc import RepositoryCalls
 from metaserver.features.restore.restoring import MetadataRestore
 from metaserver.features.restore.rpc import RestoreCalls
 from metaserver.features.restore.surveyor import Surveyor
@@ -261,6 +262,7 @@ def assemble(
         TrashCalls(*base),
         ConditionCalls(*base, workers, shares, gateways),
         SnapshotCalls(*base, taker, orders),
+        RepositoryCalls(*base),
         BackupCalls(*base, tasks, notes),
         CloneCalls(*base, clones, shares, notes),
         MirrorCalls(*base, sightings, taker, shares),

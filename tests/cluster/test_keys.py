@@ -38,16 +38,17 @@ RPCS = {
     "AaPpVvNSGW": """GetNodeStatus GetMemberView GetClusterInfo GetTrust GetOwnKey ListChunkservers
         ListPools ListCopysets GetVolume HoldName""",
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
+        ListRepositories
         ListTransfers ListTrash ListNodes ListShares ListExports ScrubStores GetMirror
         ListMirrors GetHealth""",
     "APV": "ListEvents ListKeys",
-    "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes",
+    "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes GetRepository UseRepository",
     "AaPpVvN": "GetVolumeConditions GetShare GetExport ListVolumes",
     "AaPp": """CreateVolume CloneVolume LoadVolume CreateBackup UpdateSchedules SetVolumeQos
         RenameVolume DeleteVolume RestoreVolume PurgeVolume PublishVolume UnpublishVolume
         CreateExport UpdateExport DeleteExport CreateSnapshots DeleteSnapshot RollbackVolume
         FlattenVolume CancelTransfer RetryTransfer PrepareWorker CreateShare UpdateShare
-        PublishShare UnpublishShare CreateShareDirectory ResizeShareDirectory
+        UnwrapDataKey PublishShare UnpublishShare CreateShareDirectory ResizeShareDirectory
         DeleteShareDirectory SetSectorSize CreateMirror SyncMirror DemoteMirror PromoteMirror
         ResyncMirror DisableMirror DrillMirror""",
     "AaPpNS": "ResizeVolume SetVolumeContent",
@@ -60,7 +61,7 @@ RPCS = {
     "AaPpW": "UpdateBackupNotes",
     "AW": "WorkerHeartbeat RenewBackupClaim StepMirror",
     "A": """CreatePool GrowPool UpdatePool DeletePool RecoverCopysets StartEvents DrainChunkserver
-        AssessLoss GetHistory ChooseHistory
+        AssessLoss GetHistory ChooseHistory PutRepository DeleteRepository
         RemoveChunkserver SetMaintenance RemoveGateway ChangeMetaservers ScheduleMetadata
         ReadMetadata RestoreMetadata CreateKey RevokeKey ChangeSecurity IssueJoinToken
         EnableFeature AdoptBackups OrderHost ListHosts RequestStop EndTurn""",
@@ -74,6 +75,7 @@ CHUNKSERVER_RPCS = """SetPeers FormCopysets FenceVolume DeleteVolume GetStoreSta
     GetSnapshotSpace DescribeCopyset TakeIoCounters GetKeyringState InstallKeyring"""
 ROUTES = {
     "AaPpVv": """get_status get_health get_activity list_pools list_chunkservers list_volumes
+        list_repositories get_repository
         get_family get_volume get_volume_usage list_snapshots get_snapshot list_backups get_task
         list_tasks list_shares get_share list_trash list_mirrors get_mirror get_session
         get_conditions list_metaservers""",
@@ -84,6 +86,7 @@ ROUTES = {
         purge_volume set_sector_size demote_mirror promote_mirror resync_mirror drill_mirror
         set_schedule remove_schedule retry_task""",
     "A": """create_pool update_pool delete_pool drain_chunkserver undrain_chunkserver
+        create_repository update_repository delete_repository
         begin_maintenance end_maintenance adopt_backups""",
 }
 SERVICES = {
@@ -141,6 +144,8 @@ def outcome_of(channel, method, letter):
     request = kind(**{f: own[f] for f in own if f in method.input_type.fields_by_name})
     if method.name == "GatewayHeartbeat":
         request.name = letter
+    if method.name == "UseRepository":
+        request.action, request.key = "list", "backups/"
     path = f"/{method.containing_service.full_name}/{method.name}"
     make = channel.unary_stream if method.server_streaming else channel.unary_unary
     with pytest.raises(grpc.RpcError) as raised:

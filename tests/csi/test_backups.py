@@ -122,6 +122,38 @@ def test_a_new_cluster_restores_a_claim_from_the_bucket(cluster, node, make_node
     refusal(Status.NOT_FOUND, node.call, "GetSnapshot", request)
 
 
+def test_classes_name_a_repository_and_need_no_secret(cluster, node, s3, tmp_path):
+    url, data = s3.url(s3.new_bucket()), os.urandom(MIB)
+    (key_file := tmp_path / "key").write_text(new_key().identities[0])
+    volume = with_data(node, "named", data)
+    unknown = Status.FAILED_PRECONDITION
+    assert "no repository" in refusal(unknown, node.ask_snapshot, "a", volume, backupTo="vault")
+    refusal(unknown, node.delete_snapshot, "vault#named@a")
+    with cluster.connect() as library:
+        pair = s3.access_key, s3.secret_key
+        library.repositories().create("vault", url, key_file=key_file, credentials=pair)
+        handle = node.back_up("a", volume, backupTo="vault")
+        assert handle == "vault#named@a"
+        assert library.repositories().get("vault").users == ("the VolumeSnapshot of 'named@a'",)
+        library.snapshots().delete("named@a")
+        plan = {"snapshotEvery": "1d", "snapshotKeep": "1", "backupTo": "vault"}
+        restored = node.create("by-name", BLOCK, MIB, handle, **plan)
+        assert node.create("by-name", BLOCK, MIB, handle, **plan) == restored
+        assert node.use(restored, BLOCK).read_bytes() == data
+        assert record(cluster, "by-name").schedules[0].backup.recipient
+        eventually(lambda: not record(cluster, "by-name").load_id)
+        mirrored = node.create("linked", BLOCK, MIB, mirrorTo="vault", mirrorEncrypted="true")
+        assert library.mirrors().get("linked").encrypted
+        library.mirrors().disable("linked")
+        eventually(lambda: not repository_of(s3, url).backups()[0].readers)
+        node.delete_snapshot(handle)
+        assert not repository_of(s3, url).backups()
+        remove(node, restored)
+        node.delete(volume)
+        node.delete(mirrored)
+        library.repositories().delete("vault")
+
+
 def test_a_class_that_cannot_work_takes_no_snapshot(node, s3):
     url, aws = s3.url(s3.new_bucket()), s3.environment
     volume = node.create("unsaved", BLOCK, MIB)

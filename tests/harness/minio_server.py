@@ -21,9 +21,14 @@ PROGRAM = Path(os.environ.get("CURVE_BUILD", ROOT / "build")) / "bin/minio"
 class Minio:
     def __init__(self, directory):
         self.directory = directory
-        self.access_key, self.secret_key = "curve-test", secrets.token_hex(16)
+        self.access_key = "curve-test"
         self.address, self._console = free_addresses(2)
         self.endpoint = f"http://{self.address}"
+        self._process = None
+        self._choose_secret()
+
+    def _choose_secret(self):
+        self.secret_key = secrets.token_hex(16)
         self.environment = {
             "AWS_ACCESS_KEY_ID": self.access_key,
             "AWS_SECRET_ACCESS_KEY": self.secret_key,
@@ -31,7 +36,11 @@ class Minio:
         self.client = boto3.Session(self.access_key, self.secret_key).client(
             "s3", endpoint_url=self.endpoint, config=Config(retries={"total_max_attempts": 1})
         )
-        self._process = None
+
+    def change_secret(self):
+        self.kill()
+        self._choose_secret()
+        self.start()
 
     def start(self):
         """Does nothing while the server runs."""

@@ -72,6 +72,12 @@ def empty(client):
         client.trash().purge(volume.volume_id)
     for snapshot in list(client.snapshots().list()):
         client.snapshots().delete(snapshot.name, force=True)
+    for each in client.repositories().list():
+        eventually(
+            lambda name=each.name: not client.repositories().delete(name),
+            retry_on=CurveError,
+            seconds=_RECOVERY_SECONDS,
+        )
     for pool in client.pools():
         if pool.name != DEFAULT_POOL:
             client.delete_pool(pool.name)

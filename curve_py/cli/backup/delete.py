@@ -30,7 +30,7 @@ def run(
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Delete a backup. The other backups stay whole. It needs no cluster."""
+    """Delete a backup. The other backups stay whole. A URL needs no cluster."""
     url = repository_url(url, dir)
     with reachable_cluster(dir) as cluster:
         catalog = BackupCatalog(url, cluster)

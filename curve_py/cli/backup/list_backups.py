@@ -11,6 +11,7 @@ from curve_py.backup.catalog import BackupCatalog
 from curve_py.cli.backup.options import (
     KEEPS_VERSIONS,
     FromOption,
+    located,
     repository_url,
 )
 from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
@@ -26,10 +27,11 @@ def run(
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """List the backups in a repository. It needs no cluster."""
-    url = repository_url(url, dir)
-    catalog, output = BackupCatalog(url), Output(json, wide)
-    backups = catalog.list(volume)
+    """List the backups in a repository. A URL needs no cluster."""
+    url, output = repository_url(url, dir), Output(json, wide)
+    with located(url, dir) as where:
+        catalog = BackupCatalog(where)
+        backups = catalog.list(volume)
     output.table(
         {"backups": [asdict(each) for each in backups]},
         ("backup", "taken", "state", "+#size", "#data", "#added"),

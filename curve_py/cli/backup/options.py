@@ -9,6 +9,8 @@ from typing import Annotated
 
 import typer
 
+from curve_py.backup.location import is_name
+from curve_py.backup.named import bind
 from curve_py.client import BackupOrders, Cluster
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import CurveError, InvalidError
@@ -23,13 +25,18 @@ KEEPS_VERSIONS = (
     "noncurrent versions, after any Object Lock has ended."
 )
 BackupArgument = Annotated[str, typer.Argument(metavar="VOLUME@SNAPSHOT", show_default=False)]
-ToOption = Annotated[str, typer.Option("--to", metavar="URL", help=f"{_URL}.", show_default=False)]
+ToOption = Annotated[
+    str,
+    typer.Option(
+        "--to", metavar="URL", help=f"The name of a repository, {_URL}.", show_default=False
+    ),
+]
 FromOption = Annotated[
     str,
     typer.Option(
         "--from",
         metavar="URL",
-        help="The repository; by default that of the cluster's recent backups.",
+        help="The repository's name or URL; by default that of the cluster's recent backups.",
     ),
 ]
 EncryptOption = Annotated[
@@ -72,11 +79,24 @@ def repository_url(given: str, directory: Path | None) -> str:
         check_running(ClusterDirectory(directory))
         with Cluster.connect(directory) as cluster:
             urls = sorted({each.url for each in cluster.tasks().transfers if each.kind != "load"})
+            urls = urls or [each.name for each in cluster.repositories().list()]
     if len(urls) != 1:
         raise InvalidError(
             "No repository is named.", f"Give --from {' or '.join(urls[:5]) or _URL}"
         )
     return urls[0]
+
+
+@contextlib.contextmanager
+def located(given: str, directory: Path | None) -> Iterator[str]:
+    """Like `repository_url`, ready to be opened. Only a name needs the cluster."""
+    url = repository_url(given, directory)
+    with (
+        reachable_cluster(directory)
+        if is_name(url.strip())
+        else contextlib.nullcontext() as cluster
+    ):
+        yield bind(url, cluster.client.call if cluster else None)
 
 
 def order_lines(found: BackupOrders) -> list[str]:

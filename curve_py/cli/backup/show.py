@@ -8,7 +8,7 @@ from curve_py.backup.catalog import BackupCatalog
 from curve_py.cli.backup.options import (
     BackupArgument,
     FromOption,
-    repository_url,
+    located,
 )
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
@@ -23,8 +23,9 @@ def run(
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Show one backup. It needs no cluster."""
-    backup = BackupCatalog(repository_url(url, dir)).get(name)
+    """Show one backup. A URL needs no cluster."""
+    with located(url, dir) as where:
+        backup = BackupCatalog(where).get(name)
     rows = [
         ("name", backup.name),
         ("id", backup.backup_id),

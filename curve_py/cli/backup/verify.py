@@ -33,7 +33,7 @@ def run(
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Read backups in full, and name each missing or corrupt object. It needs no cluster.
+    """Read backups in full, and name each missing or corrupt object. A URL needs no cluster.
 
     An encrypted backup is checked without its key; with the key, it is also decrypted. The exit
     code is 3 if a backup is damaged or incomplete. No new backup builds on damage that it finds.

@@ -6,6 +6,7 @@ from dataclasses import asdict
 
 from curve_py.backup import metadata
 from curve_py.backup.keys import read_key
+from curve_py.backup.named import bind
 from curve_py.backup.repository import Repository
 from curve_py.cli.backup.options import (
     EncryptOption,
@@ -23,11 +24,12 @@ def run(
     json: JsonOption = False,
 ) -> None:
     """Back up what the metaservers know: pools, volumes, snapshots and attachments, but no data."""
-    key, repository = read_key(key_file), Repository(to, create=True)
+    key = read_key(key_file)
     with Cluster.connect(dir) as cluster:
+        repository = Repository(bind(to, cluster.client.call), create=True)
         backup = metadata.store(cluster.client, repository, key.recipient if key else "")
     output = Output(json)
-    if key is None:
+    if not backup.encrypted:
         output.note("The backup is not encrypted, because no --key-file is given.")
     output.result(
         {"backup": asdict(backup)}, f"Metadata backup '{backup.name}' is in {repository.url}."

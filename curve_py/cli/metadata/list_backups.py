@@ -8,7 +8,7 @@ from curve_py.backup import metadata
 from curve_py.backup.repository import Repository
 from curve_py.cli.backup.options import (
     FromOption,
-    repository_url,
+    located,
 )
 from curve_py.cli.options import AnyDirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
@@ -21,9 +21,10 @@ def run(
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """List the metadata backups in a repository. It needs no cluster."""
-    repository = Repository(repository_url(url, dir))
-    backups = metadata.list_backups(repository)
+    """List the metadata backups in a repository. A URL needs no cluster."""
+    with located(url, dir) as where:
+        repository = Repository(where)
+        backups = metadata.list_backups(repository)
     Output(json, wide).table(
         {"backups": [asdict(each) for each in backups]},
         ("backup", "created", "+cluster", "encrypted"),

@@ -4,7 +4,7 @@ from dataclasses import asdict
 
 from curve_py.backup import metadata
 from curve_py.backup.repository import Repository
-from curve_py.cli.backup.options import FromOption, repository_url
+from curve_py.cli.backup.options import FromOption, located
 from curve_py.cli.options import AnyDirOption, JsonOption
 from curve_py.cli.output import Output
 from curve_py.cli.showing import named, show_record
@@ -16,6 +16,7 @@ def run(
     dir: AnyDirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
-    """Show one metadata backup. It needs no cluster."""
-    backups = metadata.list_backups(Repository(repository_url(url, dir)))
+    """Show one metadata backup. A URL needs no cluster."""
+    with located(url, dir) as where:
+        backups = metadata.list_backups(Repository(where))
     show_record(Output(json), "backup", named("metadata backup", name, map(asdict, backups)))

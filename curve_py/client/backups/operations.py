@@ -12,6 +12,7 @@ from pathlib import Path
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Blocking, Operation, Rpc, feature_call
 from curve_py.client.core.requests import get_volume
+from curve_py.client.repositories.operations import locate
 from curve_py.client.transfers.operations import has_ended, load
 from curve_py.durations import parse_duration
 from curve_py.errors import CurveError, InvalidError
@@ -48,6 +49,7 @@ def target(
 
         return backup_target(url, None, read_key(key_file), parse_rate(rate), keep or 0)
 
+    url = yield from locate(url)
     checked: pb.BackupTarget = yield Blocking(check)
     return checked
 
@@ -129,5 +131,6 @@ def restore(
             yield Blocking(partial(change_mark, transfer, notes.incarnation))
 
     yield from _call("PrepareWorker", pb.PrepareWorkerRequest())  # it starts during the look-up
+    url = yield from locate(url)
     yield Blocking(look_up)
     return (yield from load(request, mark))

@@ -10,6 +10,7 @@ An interruption (Ctrl-C, a cancelled await) does not reach the operation, which 
 from __future__ import annotations
 
 import asyncio
+import contextvars
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple, TypeVar
@@ -51,7 +52,13 @@ class Blocking(NamedTuple):
     work: Callable[[], Any]
 
 
-Step = Rpc | AskEach | Pause | Blocking
+class Calling(NamedTuple):
+    """Like `Blocking`, for work that makes RPCs itself. It gets a blocking `MetaClient.call`."""
+
+    work: Callable[[Callable[[str, Any], Any]], Any]
+
+
+Step = Rpc | AskEach | Pause | Blocking | Calling
 Operation = Generator[Step, Any, Result]
 
 
@@ -102,6 +109,17 @@ async def run_async(client: AsyncMetaClient, operation: Operation[Result]) -> Re
         return result
 
 
+def blocking_call(client: AsyncMetaClient) -> Callable[[str, Any], Any]:
+    """For other threads. Their calls have this task's context, which may name the acting key."""
+    loop, context = asyncio.get_running_loop(), contextvars.copy_context()
+
+    def call(method: str, request: Any) -> Any:
+        asking = client.call(method, request)
+        return context.copy().run(asyncio.run_coroutine_threadsafe, asking, loop).result()
+
+    return call
+
+
 def _take(client: MetaClient, step: Step) -> Any:
     if isinstance(step, Rpc):
         return client.call(*step)
@@ -109,6 +127,8 @@ def _take(client: MetaClient, step: Step) -> Any:
         return clock.sleep(step.seconds)
     if isinstance(step, Blocking):
         return step.work()
+    if isinstance(step, Calling):
+        return step.work(client.call)
 
     def ask(address: str) -> Any:
         try:
@@ -127,6 +147,8 @@ async def _take_async(client: AsyncMetaClient, step: Step) -> Any:
         return await asyncio.sleep(step.seconds)
     if isinstance(step, Blocking):
         return await asyncio.to_thread(step.work)
+    if isinstance(step, Calling):
+        return await asyncio.to_thread(step.work, blocking_call(client))
 
     async def ask(address: str) -> Any:
         try:

@@ -15,6 +15,7 @@ from curve_py import clock
 from curve_py.client.core.attachment import FENCE_SECONDS
 from curve_py.client.core.calls import Blocking, Operation, Pause, feature_call
 from curve_py.client.core.requests import get_volume
+from curve_py.client.repositories.operations import locate
 from curve_py.client.transfers.operations import PATIENCE_SECONDS
 from curve_py.durations import parse_duration
 from curve_py.errors import (
@@ -99,9 +100,10 @@ def _setup_request(
         from curve_py.mirror import requests
 
         make = requests.enable_request if verb == "enable" else requests.follow_request
-        key, exists = read_key(key_file), bool(known.name)
+        key, exists = requests.key_for(url, read_key(key_file), known), bool(known.name)
         return make(name, url, None, key, bytes_per_second, exists=exists, replace=replace)
 
+    url = yield from locate(url)
     request: pb.CreateMirrorRequest = yield Blocking(build)
     return request
 
@@ -161,6 +163,7 @@ def offered(url: str) -> Operation[list[str]]:
 
         return mirror_names(Repository(url))
 
+    url = yield from locate(url)
     names: list[str] = yield Blocking(read)
     return names
 

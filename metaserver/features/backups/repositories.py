@@ -3,24 +3,19 @@
 Invariant: stored credentials, and those of the metaserver's host, are used only for the endpoint,
 bucket and prefix of a schedule or an unfinished transfer that uses them itself. For any other
 bucket, the caller brings credentials, and a key that is limited to a pool always does.
-Thread: the asyncio loop; `off_loop` runs what blocks.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
-import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from anyio import to_thread
-
 from curve_py.access.key import Role
-from curve_py.backup.location import Location, parse_location
-from curve_py.client.core.calls import Result
-from curve_py.errors import BusyError, InvalidError, UnauthenticatedError, UnavailableError
-from curve_py.host_errors import explain
+from curve_py.backup.location import Location, absolute_location, is_name, parse_location
+from curve_py.client.repositories.operations import locate
+from curve_py.errors import InvalidError, UnauthenticatedError
 from curve_py.proto.transfer_pb2 import TransferSecrets
 from metaserver.adapters.sealing import unseal
 from metaserver.api.conditions import check_url
@@ -28,15 +23,12 @@ from metaserver.api.gatekeeper import judging
 from metaserver.api.rest.backend import Backend
 from metaserver.api.rest.shapes import PAGE_MAX
 from metaserver.domain.key_scope import forbid
+from metaserver.domain.repositories import may_use
 from metaserver.domain.state import MetaState
 from metaserver.domain.transfers import is_paused
 from metaserver.features.transfers.records import Remote, Transfer, TransferKind
 from metaserver.service.acting_key import acting_key, is_visible
 from metaserver.service.passes import in_slices
-
-_ANSWER_SECONDS = 30.0
-_CALLS_MAX = 16
-_calls = threading.BoundedSemaphore(_CALLS_MAX)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -48,12 +40,18 @@ class Access:
 async def urls_of(state: MetaState, volume_name: str) -> list[str]:
     """The repositories of one volume or, without a name, of all."""
     remotes = await _remotes(state, volume_name, with_ended=True)
-    return list(dict.fromkeys(remote.url for remote in remotes))[:PAGE_MAX]
+    named = {n: e.url for n, e in state.repositories.items() if may_use(acting_key.get(), e)}
+    name_of = {url: name for name, url in named.items()}
+    used = (name_of.get(e.url, e.url) for e in remotes if not e.repository or e.url in named)
+    return list(dict.fromkeys([*used, *named]))[:PAGE_MAX]
 
 
 async def recipient_for(state: MetaState, volume_name: str, url: str) -> str:
     """The public key for which the volume's backups at `url` are encrypted, if there is one."""
     remotes = await _remotes(state, volume_name, with_ended=True)
+    if named := state.repositories.get(url):
+        own = (each.recipient for each in remotes if each.repository == url and each.recipient)
+        return named.recipient or next(own, "")
     found = await _first_at(_place(url), (each for each in remotes if each.recipient))
     return found.recipient if found else ""
 
@@ -62,9 +60,9 @@ async def access_to(
     backend: Backend, state: MetaState, url: str, given: TransferSecrets | None
 ) -> Access:
     """`given` are the caller's credentials. Raises CurveError."""
-    place = _place(url)
-    if not place.bucket and not url.startswith(("/", "file:///")):
-        raise InvalidError("The directory is not an absolute path.", "Write file:///DIRECTORY.")
+    if is_name(url.strip()):
+        return Access(await backend.run(locate(url)), None)
+    place = _place(str(absolute_location(url)))
     if key := acting_key.get():
         with judging(key.name):
             check_url(key, url, has_credentials=given is not None)
@@ -79,8 +77,8 @@ async def access_to(
     if remote is None:
         raise UnauthenticatedError(
             f"The cluster keeps no credentials for {place}, because no schedule backs up there.",
-            "Use `curve backup`, or send `url` with the headers S3-Access-Key-Id and "
-            "S3-Secret-Access-Key.",
+            "Use a named repository, or give an access key and its secret key (the headers "
+            "S3-Access-Key-Id and S3-Secret-Access-Key).",
         )
     return Access(remote.url, unseal(backend.credential, remote.secrets))
 
@@ -115,28 +113,3 @@ async def _first_at(place: Location, remotes: Iterable[Remote]) -> Remote | None
             if _place(remote.url) == place:
                 return remote
     return None
-
-
-async def off_loop(work: Callable[[], Result]) -> Result:
-    """Runs a call to a repository. One that hangs must not hold a thread of asyncio's own pool,
-    which the metaserver needs for its snapshots and its scheduler. Raises CurveError.
-    """
-
-    def counted() -> Result:
-        if not _calls.acquire(blocking=False):
-            raise BusyError(f"{_CALLS_MAX} calls to repositories are under way.", "Try again.")
-        try:
-            return work()
-        except OSError as error:
-            raise explain(error) from None
-        finally:
-            _calls.release()
-
-    try:
-        async with asyncio.timeout(_ANSWER_SECONDS):
-            return await to_thread.run_sync(counted, abandon_on_cancel=True)
-    except TimeoutError:
-        raise UnavailableError(
-            f"The repository has not answered within {_ANSWER_SECONDS:g} s.",
-            "Check that the metaserver's host can reach it.",
-        ) from None

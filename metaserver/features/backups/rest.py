@@ -17,6 +17,7 @@ from pydantic import Field
 
 from curve_py.backup.catalog import BackupCatalog, BackupInfo
 from curve_py.backup.keys import parse_key
+from curve_py.backup.location import is_name
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
 from curve_py.backup.requests import backup_target, restore_request
@@ -34,12 +35,13 @@ from curve_py.proto.transfer_pb2 import ChangeTransferRequest, CreateBackupReque
 from curve_py.records.transfers import BackupOrders, TransferInfo, transfer_info
 from curve_py.sizes import parse_rate
 from curve_py.types import URL_CHARACTERS_MAX
+from metaserver.adapters.repository_calls import off_loop
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
 from metaserver.api.rest.errors import Error, describe
 from metaserver.api.rest.permissions import needs
 from metaserver.features.backups import repositories
-from metaserver.features.backups.repositories import Access, access_to, off_loop
+from metaserver.features.backups.repositories import Access, access_to
 from metaserver.features.transfers.rest import TaskId
 from metaserver.features.volumes.rest import NewClone, Volume, volume_of
 
@@ -120,7 +122,7 @@ class _Catalog(BackupCatalog):
 
     def readers(self, volume: str) -> Sequence[Callable[[], Backup]]:
         """Returns for each backup a call that describes it."""
-        backups, url = self._repository.backups(volume), self._repository.url
+        backups, url = self._repository.backups(volume), self._repository.reference
 
         def read(index: int) -> Backup:
             return shapes.extended(Backup, self._info(backups[index]), url=url)
@@ -159,8 +161,8 @@ async def list_backups(
     after: shapes.After = 0,
     limit: shapes.Limit = shapes.PAGE_DEFAULT,
 ) -> BackupPage:
-    """The backups of one volume or of all, at `url`. Without `url`, it searches the repositories
-    that schedules and recent transfers name, and reports each one that it cannot read.
+    """The backups of one volume or of all, at `url`. Without `url`, it searches the named
+    repositories and those of schedules and recent transfers, and reports each that it cannot read.
     """
     if credentials and not url:
         raise InvalidError("S3 credentials are for one repository.", "Name it in `url`.")
@@ -266,7 +268,7 @@ async def retry_task(cluster: Cluster, credentials: Credentials, task_id: TaskId
 
 
 def _look_up(access: Access, backup: str) -> LoadVolumeRequest:
-    if _Catalog(access).get(backup).encrypted:
+    if not is_name(access.url) and _Catalog(access).get(backup).encrypted:
         raise InvalidError(
             f"Backup '{backup}' is encrypted, and its private key must not reach the cluster.",
             "Restore it with `curve backup restore --key-file FILE`.",

@@ -12,10 +12,11 @@ from curve_py.proto import meta_pb2
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.adapters.sealing import seal
-from metaserver.api.conditions import safe_remotes
+from metaserver.api.conditions import names_repository, safe_remotes
 from metaserver.api.convert import any_content_of, check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, Calls, rpc, to
 from metaserver.domain.cluster import automatic_features, has_layers
+from metaserver.domain.repositories import need_repository, resolved
 from metaserver.domain.touches import NEW_VOLUME_INSIDE, SNAPSHOT, VOLUME
 from metaserver.features.backups.notes import BackupNotes
 from metaserver.features.clones.commands.clones import (
@@ -32,7 +33,7 @@ from metaserver.features.transfers.records import Content, Remote
 from metaserver.features.transfers.room import check_fits
 from metaserver.features.volumes.records import facts_of
 from metaserver.features.volumes.rpc import create_volume_command, usable_sector_bytes
-from metaserver.service.acting_key import own_pool
+from metaserver.service.acting_key import acting_key, own_pool
 from metaserver.service.metaserver import DEFAULT_POOL
 
 
@@ -101,6 +102,11 @@ class CloneCalls(Calls):
         # What an import detects by itself must not rule out the downgrade of an upgraded cluster.
         may_detect = (state.agreement.required | automatic_features(state)) & GUARDS.bit
         asked_bytes = wanted.sector_bytes or (source.sector_bytes if may_detect else 0)
+        remote = Remote(source.url, seal(self._credential, source.secrets), source.bytes_per_second)
+        if names_repository(source):
+            state = await self._replicator.read_barrier()
+            named = need_repository(state, source.url, acting_key.get())
+            remote = replace(remote, repository=named.name)
         command = LoadVolume(
             request_id_of(request.header),
             replace(
@@ -109,10 +115,11 @@ class CloneCalls(Calls):
                 sector_bytes=await usable_sector_bytes(self._meta, asked_bytes),
                 schedules=await self._schedules_of(request.volume.schedules),
             ),
-            Remote(source.url, seal(self._credential, source.secrets), source.bytes_per_second),
+            remote,
             Content(source.format, source.version, source.size_bytes, source.local),
             request.share,
         )
-        with self._backup_notes.starting_restore(source.url, source.version, request.volume.name):
+        url = resolved(state, remote).url
+        with self._backup_notes.starting_restore(url, source.version, request.volume.name):
             volume = await self._clones.load(command, seconds_left(context))
         return self._volume_message(volume)

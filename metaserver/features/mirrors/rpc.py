@@ -83,8 +83,13 @@ class MirrorCalls(MirrorCallsBase):
         request_id, volumes = request_id_of(request.header), _named(request.volumes)
         if not re.fullmatch("([0-9a-f]{16})?", request.follows):
             raise InvalidError("The id of a mirror has 16 hexadecimal digits.")
-        if bool(request.target.recipient) != bool(request.target.secrets.data_key):
-            raise InvalidError("An encrypted mirror needs both halves of its key.")
+        named = self._remote_of(request.target, fixed_key=True)
+        private_key = named.secrets if named.repository else request.target.secrets.data_key
+        if bool(request.target.recipient) != bool(private_key):
+            raise InvalidError(
+                "An encrypted mirror needs both halves of its key.",
+                "Give the private key to the mirror or to its named repository: --key-file FILE",
+            )
         for each in volumes:  # a mistyped name must not begin the agreement
             await self._meta.get_volume(each.name, each.volume_id)
         await self._meta.features.require_guards()
@@ -93,7 +98,7 @@ class MirrorCalls(MirrorCallsBase):
             request_id=request_id,
             at_ms=clock.now_ms(),
             name=request.name,
-            remote=self._remote_of(request.target),
+            remote=self._remote_of(request.target, fixed_key=True),
             site=secrets.token_hex(8),
             pool_name=request.pool_name or ("" if has_pool else own_pool() or DEFAULT_POOL),
             every_seconds=request.every_seconds,

@@ -11,6 +11,7 @@ from curve_py.access.credential import Credential
 from curve_py.proto import transfer_pb2 as pb
 from metaserver.adapters.sealing import unseal
 from metaserver.api.convert import target_message
+from metaserver.domain import repositories
 from metaserver.domain.state import MetaState
 from metaserver.features.transfers.records import Progress, Transfer, TransferKind
 from metaserver.features.transfers.workers import Report, Workers
@@ -61,7 +62,8 @@ def transfer_messages(state: MetaState, workers: Workers, volume_id: int = 0) ->
 def assignment_message(
     state: MetaState, workers: Workers, transfer: Transfer, credential: Credential
 ) -> pb.TransferAssignment:
-    remote = transfer.remote
+    """Raises ConflictError or RefusedError if the transfer cannot run."""
+    remote = repositories.resolved(state, transfer.remote)
     message = pb.TransferAssignment(
         transfer=transfer_message(workers, transfer),
         run=transfer.run,
@@ -70,6 +72,11 @@ def assignment_message(
         loaded_bytes=transfer.progress.loaded_bytes,
     )
     secrets = unseal(credential, remote.secrets)
+    if remote.repository:
+        named = repositories.need_repository(state, remote.repository)
+        repositories.check_pools(named, repositories.pools_sent_by(state, transfer))
+        data_key, secrets = secrets.data_key, unseal(credential, named.secrets)
+        secrets.data_key = data_key
     if transfer.content is None:
         message.target.CopyFrom(target_message(state, remote))
         message.target.secrets.CopyFrom(secrets)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from metaserver.domain.log_version import LOG_0_3, since
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, since
 
 ENDED_MAX = 200
 
@@ -32,6 +32,7 @@ class Owner:
     created_at_ms: int = 0  # tells the key from a later one with its name
 
 
+@since(LOG_0_4, "repository", "fixed_key")
 @since(LOG_0_3, "owner")
 @dataclass(frozen=True, slots=True)
 class Remote:
@@ -43,6 +44,8 @@ class Remote:
     recipient: str = ""  # the public key for which backups are encrypted
     keep: int = 0  # of a schedule's backups; 0: as many as it keeps snapshots
     owner: Owner | None = None  # of a backup; none is recorded before version 10 of the log
+    repository: str = ""  # its name, which `url` then repeats; `secrets` has at most a data key
+    fixed_key: bool = False  # of a mirror: it does not follow the repository's key
 
     @property
     def place(self) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 from curve_py import clock
 from curve_py.access.key import Role
 from curve_py.backup.blocks import WINDOW_BYTES
-from curve_py.errors import ConflictError, InvalidError, NotFoundError
+from curve_py.errors import ConflictError, CurveError, InvalidError, NotFoundError
 from curve_py.proto import transfer_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
 from metaserver.adapters.sealing import seal, unseal
@@ -18,6 +18,7 @@ from metaserver.api.rpc import PROVISIONERS, SERVERS, VIEWERS, Calls, rpc, to
 from metaserver.domain import key_scope
 from metaserver.domain.command import Command
 from metaserver.domain.key_scope import forbid
+from metaserver.domain.results import RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import TASK, Touches
 from metaserver.features.access.records import KeyRecord
@@ -32,6 +33,7 @@ from metaserver.features.transfers.convert import (
 from metaserver.features.transfers.records import Transfer, TransferChanged
 from metaserver.features.transfers.workers import Miss, Worker, Workers
 from metaserver.service.acting_key import acting_key, is_task_visible, narrow, own_pool
+from metaserver.service.metaserver import error_of
 
 _MISSES_MAX = 1024
 
@@ -78,6 +80,11 @@ class TransferCalls(Calls):
     async def RetryTransfer(self, request: pb.ChangeTransferRequest, _: Any) -> pb.Transfer:
         request_id = request_id_of(request.header)
         transfer = await self._known_transfer(request.transfer_id)
+        if (name := transfer.remote.repository) and request.secrets.ByteSize():
+            raise InvalidError(
+                f"Task {transfer.transfer_id} uses the credentials of repository '{name}'.",
+                f"Change them with `curve repository update {name} --credentials`.",
+            )
         merged = unseal(self._credential, transfer.remote.secrets)
         if request.secrets.access_key_id:
             merged.session_token = ""
@@ -135,12 +142,15 @@ class TransferCalls(Calls):
 
     async def _assignments(self, transfers: Sequence[Transfer]) -> list[pb.TransferAssignment]:
         """A transfer whose secrets cannot be unsealed fails instead."""
-        state, assignments, failures = self._state, [], []
+        state, assignments = self._state, []
+        failures: list[tuple[Transfer, CurveError]] = []
         for each in transfers:
             try:
                 assignments.append(assignment_message(state, self._workers, each, self._credential))
             except ConflictError as error:
                 failures.append((each, error))
+            except RefusedError as refused:
+                failures.append((each, error_of(refused.refusal)))
         for failure in failures:
             await self._workers.fail(*failure)
         return assignments

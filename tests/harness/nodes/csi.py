@@ -61,7 +61,7 @@ def block_capability(mode: int = Mode.SINGLE_NODE_WRITER) -> csi.VolumeCapabilit
 
 
 def content_source(source: str) -> csi.VolumeContentSource:
-    if source.startswith("curve-snapshot-") or "://" in source:
+    if source.startswith("curve-snapshot-") or "://" in source or "#" in source:
         return csi.VolumeContentSource(snapshot={"snapshot_id": source})
     return csi.VolumeContentSource(volume={"volume_id": source})
 

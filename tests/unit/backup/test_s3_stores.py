@@ -199,7 +199,7 @@ def test_what_a_store_lacks_shows_before_the_first_upload(proxy, kind, fault, er
 def one_client(monkeypatch):
     """Each attempt opens the repository anew, and creating boto3's client costs many requests."""
     connect = functools.cache(s3.Bucket)
-    monkeypatch.setattr(s3, "Bucket", lambda location, _: connect(location))
+    monkeypatch.setattr(s3, "Bucket", lambda location, *_: connect(location))
 
 
 def until_it_passes(work):

@@ -26,6 +26,7 @@ REFERENCE = re.compile(r"(volume|snapshot|source|base)_(ids?|name)|pool_name|tra
 UNCHECKED = {
     # The name of something else.
     "name": "InitCluster CreatePool GrowPool UpdatePool DeletePool EnableFeature CreateKey "
+    "Repository PutRepository DeleteRepository UseRepository UnwrapDataKey "
     "RevokeKey RegisterGateway RemoveGateway GatewayHeartbeat CreateShareDirectory",
     "base_id": "CloneVolume",  # the leader chooses it
     "volume_ids": "CreatePool GetActivity GetVolumeConditions",  # a count; the others filter

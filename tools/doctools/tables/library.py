@@ -33,6 +33,7 @@ def blocks() -> dict[str, str]:
         "library/security": _calls(client.Security),
         "library/keys": _calls(client.Keys),
         "library/trash": _calls(client.Trash),
+        "library/repositories": _calls(client.Repositories),
         "library/catalog": _calls(BackupCatalog),
         "library/shares": _calls(client.Shares),
         "library/gateways": _calls(client.Gateways),

@@ -21,6 +21,7 @@ from metaserver.features.attachments.commands.publications import NODES_MAX, PUB
 from metaserver.features.clones.commands.loads import LOADS_MAX
 from metaserver.features.gateways.commands.gateways import EXPORTS_MAX, GATEWAYS_MAX, PATHS_MAX
 from metaserver.features.pools.growth import advised_count
+from metaserver.features.repositories.records import PRIVATE_KEYS_MAX, REPOSITORIES_MAX
 from metaserver.features.shares.commands.shares import CLIENTS_MAX, DIRECTORIES_MAX, NETWORKS_MAX
 from metaserver.features.snapshots.commands.snapshots import (
     CHAIN_SNAPSHOTS_MAX,
@@ -127,6 +128,10 @@ def _snapshots() -> Rows:
         ("Rate limit of a backup or load", f"at least {format_size(types.TRANSFER_RATE_MIN)}/s"),
         ("Mirrors", f"at most {types.MIRRORS_MAX}, with the intervals of schedules"),
         ("Volumes of a mirror", f"at most {types.MIRROR_VOLUMES_MAX}"),
+        (
+            "Named repositories",
+            f"at most {REPOSITORIES_MAX}, each with {PRIVATE_KEYS_MAX} private keys",
+        ),
         ("URL of a repository or image", f"at most {types.URL_CHARACTERS_MAX:,} characters"),
     )
 

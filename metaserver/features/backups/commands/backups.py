@@ -13,6 +13,7 @@ from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, schedule_text
 from metaserver.domain.limits import check_remote
 from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.repositories import check_pools
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, SNAPSHOT
@@ -79,6 +80,8 @@ def schedule_metadata(state: MetaState, command: ScheduleMetadata) -> Done:
     """The first backup is due at once, so that a mistake shows at once."""
     known, wanted = state.metadata_schedule, None
     if command.schedule is not None:
+        if (backup := command.schedule.backup) and backup.repository:
+            check_pools(state.repositories[backup.repository], [""])
         (wanted,) = schedules.merged([known] if known else [], [command.schedule], command.at_ms)
     if wanted == known:
         return Done(changed=False)

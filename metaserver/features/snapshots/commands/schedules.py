@@ -9,6 +9,7 @@ from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, joined, prefixed, schedule_text, volume_name
 from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.repositories import resolved
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME, VOLUME_ID
@@ -90,15 +91,19 @@ def completed(
     proposes the command, which thus keeps its released meaning (R16). Raises ConflictError.
     """
     old, new = transfers.remote_of(known) if known else None, wanted.backup
+    has_key = bool(new and resolved(state, new).recipient)
+    if new and new.repository and has_key and no_encryption:
+        message = f"Repository '{new.repository}' encrypts all its backups."
+        raise ConflictError(message, "Leave --no-encryption out, or use another repository.")
     if old is None:
         return wanted
     if new is None:
         return replace(wanted, backup=old)
-    if old.recipient and not (new.recipient or no_encryption):
+    if (recipient := resolved(state, old).recipient) and not (has_key or no_encryption):
         if transfers.is_paused(state, old):
             raise ConflictError(
                 f"Schedule '{wanted.name}' encrypts for an age key that a revoked key has chosen.",
                 "Give --key-file or --no-encryption.",
             )
-        new = replace(new, recipient=old.recipient)
+        new = replace(new, recipient=recipient)
     return replace(wanted, backup=replace(new, keep=new.keep or max(old.keep, wanted.keep)))

@@ -1,0 +1,52 @@
+"""The name of a repository, bound to its cluster. Calls block and raise CurveError."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from curve_py.backup.location import is_name
+from curve_py.errors import UnsupportedError
+from curve_py.proto import repository_pb2 as pb
+
+Call = Callable[[str, Any], Any]  # like MetaClient.call
+
+
+class BoundName(str):
+    """A name that `Repository` can open. In messages and texts it stands where a URL would."""
+
+    record: pb.NamedRepository
+    call: Call
+
+    def use(self, action: str, key: str, continuation: str = "", data: bytes = b"") -> str:
+        """Returns a signed URL for one request."""
+        request = pb.UseRepositoryRequest(
+            name=self,
+            url=self.record.url,
+            action=action,
+            key=key,
+            continuation=continuation,
+            data=data,
+        )
+        return str(self.call("UseRepository", request).url)
+
+    def unwrap(self, wrapped_key: bytes) -> str:
+        """Returns the data key of a backup, or nothing if the cluster lacks the private key."""
+        request = pb.UnwrapDataKeyRequest(name=self, wrapped_key=wrapped_key)
+        return str(self.call("UnwrapDataKey", request).identity)
+
+
+def bind(url: str, call: Call | None, *, with_users: bool = False) -> str:
+    """Returns a BoundName for a name, and a URL or a path as it is."""
+    if call is None or isinstance(url, BoundName) or not is_name(url.strip()):
+        return url
+    name = BoundName(url.strip())
+    try:
+        name.record = call("GetRepository", pb.RepositoryRequest(name=name, with_users=with_users))
+    except UnsupportedError:
+        raise UnsupportedError(
+            "The metaservers run a version that has no named repositories.",
+            "Upgrade all metaservers, or use the repository's URL.",
+        ) from None
+    name.call = call
+    return name

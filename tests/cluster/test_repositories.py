@@ -1,0 +1,192 @@
+"""Named repositories on a strict cluster. No process has S3 credentials in its environment."""
+
+import os
+
+import pytest
+from harness.keyed_cluster import keyed_cluster
+from harness.wait import eventually
+
+from curve_py.backup import metadata
+from curve_py.backup.catalog import BackupCatalog
+from curve_py.backup.keys import create_key_file, read_key
+from curve_py.backup.named import bind
+from curve_py.backup.repository import Repository
+from curve_py.errors import (
+    ConflictError,
+    ExistsError,
+    ForbiddenError,
+    InvalidError,
+    NotFoundError,
+    UnauthenticatedError,
+)
+from curve_py.proto import meta_pb2
+from curve_py.proto import transfer_pb2 as pb
+
+MIB = 1024**2
+DATA = os.urandom(MIB)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with keyed_cluster() as running:
+        running.root.create_pool("own", copyset_count=1)
+        running.admin = running.client("boss", "admin")
+        yield running
+
+
+@pytest.fixture
+def s3(minio_server):
+    minio_server.start()
+    return minio_server
+
+
+@pytest.fixture
+def key_file(tmp_path):
+    create_key_file(tmp_path / "key")
+    return tmp_path / "key"
+
+
+def create(cluster, s3, name, path="", **options):
+    url, pair = s3.url(path or f"{s3.new_bucket()}/a prefix"), (s3.access_key, s3.secret_key)
+    return cluster.root.repositories().create(name, url, credentials=pair, **options).url
+
+
+def backed_up(client, volume, to):
+    client.volumes().create(volume, MIB)
+    with client.volumes().open(volume) as opened:
+        opened.write(0, DATA)
+    client.snapshots().create(f"{volume}@a")
+    client.transfers().wait(client.backups().create(f"{volume}@a", to).task_id)
+
+
+def check_loaded(client, name):
+    with client.volumes().open(name) as opened:
+        assert opened.read(0, MIB) == DATA
+    eventually(lambda: not client.volumes().get(name).load_id)
+
+
+def test_the_name_is_enough_and_the_backups_outlive_it(cluster, s3, key_file, monkeypatch):
+    root, api = cluster.root, cluster.api(cluster.admin)
+    url = create(cluster, s3, "vault", key_file=key_file)
+    backed_up(root, "data", "vault")
+    assert cluster.curve("metadata", "backup", "--to", "vault")["backup"]["encrypted"]
+    create_key_file(later := key_file.with_name("later"))
+    root.repositories().update("vault", key_file=later)
+    with pytest.raises(ConflictError, match="another key"):
+        root.backups().create("data@a", "vault", key_file=key_file)
+    assert cluster.curve("backup", "list", "--from", "vault")["backups"][0]["encrypted"]
+    assert [each["url"] for each in api("GET /backups?volume=data").json()["backups"]] == ["vault"]
+    answer = api("POST /backups/restore", {"backup": "data@a", "url": "vault", "name": "back"})
+    assert answer.is_success, answer.text
+    check_loaded(root, "back")
+
+    plan = {"every": "1d", "keep": 1, "backup_to": "vault"}
+    [schedule] = api("POST /volumes/data/schedules", plan).json()["schedules"]
+    assert schedule["backup"]["recipient"] == read_key(later).recipient
+    assert "schedule '1d' of volume 'data'" in api("DELETE /repositories/vault").text
+    assert "another address" in api("PATCH /repositories/vault", {"url": s3.url("other")}).text
+    shown = str(cluster.curve("repository", "show", "vault")) + api("GET /events").text
+    root.snapshots().unschedule("data", ["1d"])
+    assert api("DELETE /repositories/vault").is_success
+
+    for variable, value in s3.environment.items():
+        monkeypatch.setenv(variable, value)
+    BackupCatalog(url).restore_to_file(
+        "data@a", raw := key_file.with_name("raw"), key_file=key_file
+    )
+    assert raw.read_bytes() == DATA
+    shown += b"".join(metadata.fetch(url, "", key_file)[1]).decode()
+    shown += "".join(each.read_text() for each in cluster.directory.rglob("*.log"))
+    assert "NamedRepository" in shown
+    assert s3.secret_key not in shown
+    assert "AGE-SECRET-KEY" not in shown
+
+
+def test_new_credentials_reach_stuck_tasks_after_a_rotation(cluster, s3, key_file):
+    root, tasks = cluster.root, cluster.root.transfers()
+    create(cluster, s3, "turning", key_file=key_file)
+    root.security().rotate_secret()
+    root.security().wait()
+    backed_up(root, "turned", "turning")
+    load_id = root.backups().restore("turned@a", "slow", "turning", rate="64KiB/s").load_id
+    old = s3.access_key, s3.secret_key
+    with pytest.raises(ConflictError, match="still read"):
+        root.repositories().update("turning", url=s3.url(s3.new_bucket()), credentials=old)
+    s3.change_secret()
+    root.snapshots().create("turned@b")
+    task_id = root.backups().create("turned@b", "turning").task_id
+    eventually(lambda: tasks.get(task_id).error_kind == "unauthenticated")
+    with pytest.raises(UnauthenticatedError):
+        root.repositories().update("turning", credentials=old)
+    root.repositories().update("turning", credentials=(s3.access_key, s3.secret_key))
+    assert tasks.wait(task_id).base == "turned@a"
+    with root.volumes().open("slow") as opened:
+        assert opened.read(0, MIB) == DATA
+    assert not tasks.get(load_id).error
+    root.volumes().delete("slow")
+
+
+def test_a_limited_key_has_only_the_repositories_of_its_pool(cluster, s3, key_file):
+    root, bucket = cluster.root, s3.new_bucket()
+    create(cluster, s3, "common", f"{bucket}/own-not")
+    create(cluster, s3, "mine", f"{bucket}/own", pool="own", key_file=key_file)
+    backed_up(root, "theirs", "common")
+    tenant = cluster.client("tenant", "admin", pool="own")
+    backed_up(tenant, "ours", "mine")
+    assert [each.name for each in tenant.repositories().list()] == ["mine"]
+    listed = cluster.api(tenant)("GET /backups").json()["backups"]
+    assert [each["name"] for each in listed] == ["ours@a"]
+    assert cluster.api(tenant)("GET /backups?url=common").status_code == 404
+
+    call, mine = tenant.client.call, bind("mine", tenant.client.call)
+    common = bind("common", root.client.call)
+    common.call = call
+    source = pb.LoadSource(url="common", format="backup", version="theirs@a", size_bytes=MIB)
+    load = meta_pb2.LoadVolumeRequest(volume={"name": "taken"}, source=source)
+    order = pb.CreateBackupRequest(name="ours@a", target={"url": "common"})
+    viewer = cluster.client("watcher", "viewer")
+    for error, refused in [
+        (NotFoundError, lambda: call("LoadVolume", load)),
+        (NotFoundError, lambda: call("CreateBackup", order)),
+        (NotFoundError, lambda: common.use("list", "backups/")),
+        (NotFoundError, lambda: common.unwrap(b"")),
+        (InvalidError, lambda: mine.use("list", "backups/../../own-not/")),
+        (ForbiddenError, lambda: mine.use("put", "data/x")),
+        (ForbiddenError, lambda: mine.use("list", "metadata/")),
+        (ForbiddenError, lambda: tenant.repositories().update("mine", no_encryption=True)),
+        (ForbiddenError, lambda: BackupCatalog("common", viewer).delete("theirs@a")),
+        (ForbiddenError, lambda: BackupCatalog("common", viewer).verify("theirs@a")),
+        (ConflictError, lambda: root.backups().create("theirs@a", "mine")),
+        (ConflictError, lambda: root.backups().schedule_metadata("mine", "1d", 1)),
+        (ConflictError, lambda: create(cluster, s3, "wide", bucket, pool="own")),
+        (ExistsError, lambda: create(cluster, s3, "mine")),
+    ]:
+        with pytest.raises(error):
+            refused()
+    assert mine.unwrap(read_key(key_file).encrypt(b"no key")) == ""
+
+    tenant.backups().restore("ours@a", "again", "mine")
+    check_loaded(tenant, "again")
+    catalog = BackupCatalog("mine", tenant)
+    assert catalog.verify("ours@a") == []
+    assert catalog.delete("ours@a") >= MIB
+    assert [each.state for each in BackupCatalog("common", viewer).list()] == ["complete"]
+
+
+def test_a_path_stays_a_path_beside_a_name(cluster, tmp_path, monkeypatch):
+    body = {"name": "here", "url": str(tmp_path / "elsewhere")}
+    assert cluster.api(cluster.admin)("POST /repositories", body).status_code == 201
+    monkeypatch.chdir(tmp_path)
+    backed_up(cluster.root, "local", "./here")
+    assert len(BackupCatalog(str(tmp_path / "here")).list()) == 1
+    assert BackupCatalog("here", cluster.root).list() == []
+    with pytest.raises(InvalidError, match="running cluster"):
+        BackupCatalog("here")
+
+
+@pytest.mark.long
+def test_a_signed_listing_has_pages(cluster, s3):
+    create(cluster, s3, "many", bucket := s3.new_bucket())
+    for key in (keys := [f"data/v/{number:04}@x" for number in range(1001)]):
+        s3.client.put_object(Bucket=bucket, Key=key)
+    assert list(Repository(bind("many", cluster.root.client.call)).objects.keys("data/")) == keys
