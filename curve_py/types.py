@@ -47,6 +47,7 @@ SCHEDULES_MAX = 8  # of one volume
 EVERY_SECONDS_MIN = 10
 EVERY_SECONDS_MAX = 366 * 86400
 KEEP_MAX = 250  # by all schedules of a volume, so that a chain has room for the next snapshot
+POLICY_MARK = "policy:"  # and a policy's name, as the name of the schedules that it gives
 
 # The limits of backups and loads.
 CSI_BACKUP_LABEL = "csi.backup"  # on a snapshot: the repository that its class names
@@ -57,6 +58,7 @@ TRANSFER_RATE_MIN = 64 * 1024  # bytes per second, of a rate limit
 MIRRORS_MAX = 500
 MIRROR_VOLUMES_MAX = 100
 MIRROR_EVERY_SECONDS_DEFAULT = 60
+MIRROR_CATCH_UP_SECONDS_DEFAULT, MIRROR_CATCH_UP_SECONDS_MAX = 30, 600  # of a forced promotion
 MIRROR_ROUNDS_MAX = 16  # that a primary keeps
 MIRROR_ROUND_PATTERN = r"[0-9]{6,12}-[0-9a-f]{8}"
 

@@ -66,7 +66,10 @@ def _check_admits(known: pb.Mirror, request: pb.CreateMirrorRequest) -> None:
         raise exhausted(f"Mirror '{known.name}' has {MIRROR_VOLUMES_MAX} volumes. {another}")
     old, new = ((t.url.partition("?")[0], t.recipient) for t in (known.target, request.target))
     if old != new:
-        raise failed_precondition(f"Mirror '{known.name}' has another repository or key. {another}")
+        raise failed_precondition(
+            f"Mirror '{known.name}' has another repository or key. {another} If the repository "
+            "has moved, give its new address to the class and to `curve mirror follow`."
+        )
 
 
 async def leave(client: AsyncMetaClient, volume_id: str) -> bool:

@@ -5,6 +5,7 @@ It can be repeated. Blocks, and raises CurveError.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 
 from csi_driver.listing import describe_volume
@@ -37,13 +38,19 @@ def promote_namespace(
             )
     promoted = []
     for each in own:
-        if force and each.role == "standby" and not each.round:
+        is_forced = force and each.role == "standby"
+        try:
+            mirror = calls.promote(each.name, force=force)
+        except ConflictError:
+            if not is_forced or calls.get(each.name).round_at_ms:
+                raise
             tell(f"Mirror '{each.name}' has no complete round, so its claims are missing.")
             continue
-        promoted.append(calls.promote(each.name, force=force))
-        age = f" Its data is {format_duration(round(promoted[-1].lag_seconds))} old."
-        is_forced = force and each.role == "standby"
+        promoted.append(mirror)
+        age = f" Its data is {format_duration(math.ceil(mirror.lag_seconds))} old."
         tell(f"This cluster is the primary of mirror '{each.name}'.{age * is_forced}")
+        for line in mirror.missing:
+            tell(line)
     return promoted
 
 

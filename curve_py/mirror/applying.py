@@ -2,7 +2,8 @@
 
 A standby that has round N gets the frames of later rounds, and loses the blocks that are no longer
 live in a segment with a later index. That also replaces all that an interrupted round between the
-two has written. Calls block and raise CurveError.
+two has written. Where it must read all data, it writes only the blocks that differ, because its
+snapshots would otherwise hold a second copy of the volume. Calls block and raise CurveError.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from curve_py.backup.changes import Changes, Snapshot
 from curve_py.backup.documents import SEGMENT_BYTES, Frame, block_ranges
 from curve_py.backup.parallel import in_order
 from curve_py.backup.reader import BackupReader, runs_of
+from curve_py.errors import CurveError
 from curve_py.mirror.documents import Member, RoundDocument, number_of
 from curve_py.mirror.sending import Pass
 from curve_py.mirror.store import MirrorStore
@@ -101,12 +103,13 @@ class _Applying:
 
     def _plan(self, number: int) -> list[_Step]:
         frames, dead = self._reader.frames(number), self._allocated.masks(number)
+        held = {} if self._applied else dict(dead)
         for frame in frames:
             dead[frame.window] = dead.get(frame.window, 0) & ~frame.live
         steps = [_Step(number, partial(self._erase, number, dead))] if any(dead.values()) else []
         for run in runs_of(each for each in frames if number_of(each.pack) > self._applied):
             size_bytes = sum(frame.live.bit_count() for frame in run) * BLOCK_BYTES
-            steps.append(_Step(number, partial(self._write, number, run), size_bytes))
+            steps.append(_Step(number, partial(self._write, number, run, held), size_bytes))
         return steps
 
     def _ranges(self, number: int, window: int, mask: int) -> Iterator[tuple[int, int, int]]:
@@ -121,9 +124,28 @@ class _Applying:
             for _, offset, size in self._ranges(number, window, mask):
                 self._standby.erase(offset, size)
 
-    def _write(self, number: int, run: list[Frame]) -> None:
+    def _write(self, number: int, run: list[Frame], held: dict[int, int]) -> None:
+        """`held` has, by window, the blocks that may be right already."""
         for frame, stored in self._reader.fetch(run):
             blocks = memoryview(self._reader.decode(frame, stored))
-            for first, offset, size in self._ranges(number, frame.window, frame.live):
-                at = (frame.stored & ((1 << first) - 1)).bit_count() * BLOCK_BYTES
-                self._standby.put(offset, blocks[at : at + size])
+            doubtful = frame.live & held.get(frame.window, 0)
+            changed = frame.live & ~self._equal(number, frame, blocks, doubtful)
+            for first, offset, size in self._ranges(number, frame.window, changed):
+                self._standby.put(offset, _from_block(frame, blocks, first)[:size])
+
+    def _equal(self, number: int, frame: Frame, blocks: memoryview, mask: int) -> int:
+        """Those blocks of the mask that the standby has as the frame has them."""
+        equal = 0
+        for first, offset, size in self._ranges(number, frame.window, mask):
+            present, wanted = bytearray(size), _from_block(frame, blocks, first)[:size]
+            try:
+                self._standby.readinto(offset, memoryview(present))
+            except CurveError:  # the write replaces a corrupt sector, and meets any other fault too
+                continue
+            for block, at in enumerate(range(0, size, BLOCK_BYTES), first):
+                equal |= present.startswith(wanted[at : at + BLOCK_BYTES], at) << block
+        return equal
+
+
+def _from_block(frame: Frame, blocks: memoryview, first: int) -> memoryview:
+    return blocks[(frame.stored & ((1 << first) - 1)).bit_count() * BLOCK_BYTES :]

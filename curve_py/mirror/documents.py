@@ -57,6 +57,8 @@ class Site(Document):
     rounds: Annotated[list[RoundEntry], Field(max_length=2 * MIRROR_ROUNDS_MAX)] = Field(default=[])
     reading: _Word = ""  # the round that a standby applies
     damaged: _Word = ""  # a round that it cannot apply
+    follows: bool = False  # as a standby, it takes over names and settings
+    gaps: Annotated[list[str], Field(max_length=16)] = Field(default=[])  # of a standby
 
     @property
     def round_ids(self) -> list[str]:

@@ -62,9 +62,13 @@ def enable_request(
     *,
     exists: bool,
     replace: bool = False,
+    known: Mirror | None = None,
 ) -> CreateMirrorRequest:
-    """`exists` says that the cluster has this mirror. The caller adds the volumes."""
+    """`exists` says that the cluster has this mirror. With that mirror as `known`, `url` may be a
+    new address. The caller adds the volumes.
+    """
     request, store = _request(name, url, secrets, key, rate)
+    _note_move(request, store, known, may_be_empty=replace)
     if not exists and store.site_ids():
         if not replace:
             raise ExistsError(
@@ -85,6 +89,7 @@ def follow_request(
     *,
     exists: bool,
     replace: bool = False,
+    known: Mirror | None = None,
 ) -> CreateMirrorRequest:
     repository = Repository(url, secrets)  # a mistyped URL must not create one
     request, store = _request(name, url, secrets, key, rate)
@@ -94,6 +99,7 @@ def follow_request(
             f"{repository.url} has no mirror '{name}'.",
             f"Its mirrors are: {', '.join(mirror_names(repository)[:20]) or 'none'}.",
         )
+    _note_move(request, store, known, may_be_empty=False)
     # Of two primaries, the one that was promoted later has taken over from the other.
     source_id = max(sites, key=lambda i: (sites[i].role in SENDING_ROLES, sites[i].since_ms))
     for site_id in () if exists else set(store.site_ids()) - {source_id}:
@@ -107,6 +113,24 @@ def follow_request(
     request.follows = sites[source_id].mirror_id
     request.every_seconds = sites[source_id].every_seconds
     return request
+
+
+def _note_move(
+    request: CreateMirrorRequest, store: MirrorStore, known: Mirror | None, *, may_be_empty: bool
+) -> None:
+    """A mistyped address must not part the two sides. A leader of version 0.3.0 gives no id."""
+    place = request.target.url.partition("?")[0]
+    if not (known and known.mirror_id) or known.target.url.partition("?")[0] == place:
+        return
+    found = {each.mirror_id for each in _verified_sites(store).values()}
+    if found - {known.mirror_id}:
+        raise ConflictError(f"{place} has another mirror '{known.name}'.", "Check the address.")
+    if not (found or may_be_empty):
+        raise ConflictError(
+            f"Mirror '{known.name}' uses the repository {known.target.url}, and is not in {place}.",
+            "To move it, copy that repository first, or give --replace to send all data again.",
+        )
+    request.moves = True
 
 
 def _verified_sites(store: MirrorStore) -> dict[str, Site]:

@@ -69,6 +69,8 @@ class Sender:
             saved = store.get(self._saved, work.cursor.partition(" ")[2], RoundDocument)
             document = saved if saved.full or not full else document
         previous = RoundDocument() if document.full else store.round(RoundEntry.of(work.rounds[-1]))
+        for member, part in zip(document.members, work.parts, strict=False):
+            member.volume = volume_fields(part.volume)  # an older worker may have begun the round
         for part in work.parts[len(document.members) :]:
             base = previous.member(part.key) if part.base_id else None
             with self._open(part) as snapshot:

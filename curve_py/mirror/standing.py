@@ -7,7 +7,7 @@ have, and the one that the standby reads.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from typing import NamedTuple
 
 from curve_py.mirror.documents import SENDING_ROLES, RoundEntry, Site
@@ -39,6 +39,8 @@ def own_site(work: MirrorWork, recipient: str, damaged: str) -> Site:
         rounds=[RoundEntry.of(each) for each in work.rounds],
         reading=work.current.id if is_standby else "",
         damaged=damaged if is_standby else "",
+        follows=work.follows,
+        gaps=list(work.gaps),
     )
 
 
@@ -99,16 +101,20 @@ def _descends(work: MirrorWork, peer: Site) -> bool:
     return {head, work.current.id or head} <= set(peer.round_ids)
 
 
-def rounds_to_apply(work: MirrorWork, peer: Site, damaged: str) -> list[RoundEntry]:
+def rounds_to_apply(work: MirrorWork, peer: Site, damaged: Set[str]) -> list[RoundEntry]:
     """The primary's rounds, up to the one that is next; none if the standby is up to date.
 
-    An interrupted round is finished first, so that a slow link makes progress.
+    An interrupted round is finished first, so that a slow link makes progress. If the newest
+    round is damaged, an earlier one is better than none.
     """
     ids, current = peer.round_ids, work.current.id
     if not ids or not _descends(work, peer) or (work.rounds and work.rounds[-1].id == ids[-1]):
         return []
-    end = ids.index(current) + 1 if current in ids and current != damaged else len(ids)
-    return peer.rounds[:end]
+    if current in ids and current not in damaged:
+        return peer.rounds[: ids.index(current) + 1]
+    newer = ids[ids.index(work.rounds[-1].id) + 1 :] if work.rounds else ids
+    untried = [each for each in newer if each not in damaged] if work.follows else []
+    return peer.rounds[: ids.index((untried or ids)[-1]) + 1]
 
 
 class Outlook(NamedTuple):

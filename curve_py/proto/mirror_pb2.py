@@ -23,10 +23,11 @@ _sym_db = _symbol_database.Default()
 
 
 from curve_py.proto import common_pb2 as curve__py_dot_proto_dot_common__pb2
+from curve_py.proto import qos_pb2 as curve__py_dot_proto_dot_qos__pb2
 from curve_py.proto import transfer_pb2 as curve__py_dot_proto_dot_transfer__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1b\x63urve_py/proto/mirror.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\x1a\x1d\x63urve_py/proto/transfer.proto\"g\n\x0cMirrorMember\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\x12\x12\n\nsize_bytes\x18\x03 \x01(\x04\x12\x10\n\x08is_share\x18\x04 \x01(\x08\x12\x10\n\x08snapshot\x18\x05 \x01(\t\"\xda\x03\n\x06Mirror\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04role\x18\x02 \x01(\t\x12\r\n\x05state\x18\x03 \x01(\t\x12&\n\x06target\x18\x04 \x01(\x0b\x32\x16.curve.v1.BackupTarget\x12\x15\n\revery_seconds\x18\x05 \x01(\x04\x12\x0c\n\x04pool\x18\x06 \x01(\t\x12\'\n\x07members\x18\x07 \x03(\x0b\x32\x16.curve.v1.MirrorMember\x12\x14\n\x0cvolume_count\x18\x15 \x01(\r\x12\r\n\x05round\x18\x08 \x01(\x04\x12\x13\n\x0bround_at_ms\x18\t \x01(\x04\x12\x14\n\x0csynced_at_ms\x18\n \x01(\x04\x12\x0e\n\x06lag_ms\x18\x0b \x01(\x04\x12\x11\n\tpeer_role\x18\x0c \x01(\t\x12\x14\n\x0cpeer_cluster\x18\r \x01(\t\x12\x0f\n\x07problem\x18\x0e \x01(\t\x12\x14\n\x0cproblem_kind\x18\x0f \x01(\t\x12\x0e\n\x06remedy\x18\x10 \x01(\t\x12\x0f\n\x07is_busy\x18\x17 \x01(\x08\x12\x12\n\nsize_bytes\x18\x11 \x01(\x04\x12\x12\n\ndone_bytes\x18\x12 \x01(\x04\x12\x0e\n\x06now_ms\x18\x13 \x01(\x04\x12\x15\n\rsettled_at_ms\x18\x14 \x01(\x04\x12\x0f\n\x07kept_as\x18\x16 \x01(\t\"/\n\nMirrorList\x12!\n\x07mirrors\x18\x01 \x03(\x0b\x32\x10.curve.v1.Mirror\"=\n\x12ListMirrorsRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\"F\n\rMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\"/\n\x0cMirrorSource\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\"\xd8\x01\n\x13\x43reateMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12&\n\x06target\x18\x03 \x01(\x0b\x32\x16.curve.v1.BackupTarget\x12\x15\n\revery_seconds\x18\x04 \x01(\x04\x12\'\n\x07volumes\x18\x05 \x03(\x0b\x32\x16.curve.v1.MirrorSource\x12\x0f\n\x07\x66ollows\x18\x06 \x01(\t\x12\x11\n\tpool_name\x18\x07 \x01(\t\"\\\n\x14PromoteMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x66orce\x18\x03 \x01(\x08\"\x85\x01\n\x14\x44isableMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\'\n\x07volumes\x18\x03 \x03(\x0b\x32\x16.curve.v1.MirrorSource\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\"[\n\x12\x44rillMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06suffix\x18\x03 \x01(\t\"2\n\x0cMirrorClones\x12\r\n\x05names\x18\x01 \x03(\t\x12\x13\n\x0bround_at_ms\x18\x02 \x01(\x04\"\xdb\x01\n\x0fMirrorDirectory\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x12\n\nsize_bytes\x18\x03 \x01(\x04\x12\x14\n\x0c\x65nforce_size\x18\x04 \x01(\x08\x12\x0c\n\x04keep\x18\x05 \x01(\x08\x12\x35\n\x06labels\x18\x06 \x03(\x0b\x32%.curve.v1.MirrorDirectory.LabelsEntry\x12\x10\n\x08\x64\x65leting\x18\x07 \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"q\n\x0bMirrorShare\x12\x17\n\x0f\x66or_directories\x18\x01 \x01(\x08\x12\x19\n\x11next_directory_id\x18\x02 \x01(\x04\x12.\n\x0b\x64irectories\x18\x03 \x03(\x0b\x32\x19.curve.v1.MirrorDirectory\"\x9e\x02\n\x0cMirrorVolume\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x12\n\nsize_bytes\x18\x03 \x01(\x04\x12\x19\n\x11stripe_unit_bytes\x18\x04 \x01(\r\x12\x14\n\x0cstripe_count\x18\x05 \x01(\r\x12\x14\n\x0csector_bytes\x18\x06 \x01(\r\x12\x0f\n\x07\x63ontent\x18\x07 \x01(\t\x12\x32\n\x06labels\x18\x08 \x03(\x0b\x32\".curve.v1.MirrorVolume.LabelsEntry\x12$\n\x05share\x18\t \x01(\x0b\x32\x15.curve.v1.MirrorShare\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"m\n\x0bMirrorRound\x12\n\n\x02id\x18\x01 \x01(\t\x12\x13\n\x0btaken_at_ms\x18\x02 \x01(\x04\x12\x10\n\x08\x64ocument\x18\x03 \x01(\t\x12\x0e\n\x06sha256\x18\x04 \x01(\t\x12\r\n\x05\x66inal\x18\x05 \x01(\x08\x12\x0c\n\x04\x66ull\x18\x06 \x01(\x08\"\x8a\x01\n\nMirrorPart\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x11\n\topen_name\x18\x02 \x01(\t\x12\x0f\n\x07open_id\x18\x03 \x01(\x04\x12\x0f\n\x07\x62\x61se_id\x18\x04 \x01(\x04\x12\x12\n\nbase_bytes\x18\x05 \x01(\x04\x12&\n\x06volume\x18\x06 \x01(\x0b\x32\x16.curve.v1.MirrorVolume\"\x80\x03\n\nMirrorWork\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tmirror_id\x18\x02 \x01(\t\x12\x0c\n\x04site\x18\x03 \x01(\t\x12\x0f\n\x07\x63luster\x18\x04 \x01(\t\x12\x0c\n\x04role\x18\x05 \x01(\t\x12\x0f\n\x07version\x18\x06 \x01(\x04\x12\r\n\x05token\x18\x07 \x01(\x04\x12\x0e\n\x06holder\x18\x08 \x01(\t\x12\x15\n\revery_seconds\x18\t \x01(\x04\x12\x10\n\x08since_ms\x18\n \x01(\x04\x12\x0e\n\x06halted\x18\x0b \x01(\x08\x12%\n\x06rounds\x18\x0c \x03(\x0b\x32\x15.curve.v1.MirrorRound\x12&\n\x07\x63urrent\x18\r \x01(\x0b\x32\x15.curve.v1.MirrorRound\x12\x0e\n\x06\x63ursor\x18\x0e \x01(\t\x12#\n\x05parts\x18\x0f \x03(\x0b\x32\x14.curve.v1.MirrorPart\x12\x11\n\tdue_in_ms\x18\x10 \x01(\x04\x12\x0e\n\x06now_ms\x18\x11 \x01(\x04\x12\x14\n\x0csynced_at_ms\x18\x12 \x01(\x04\"\xb2\x01\n\x0eMirrorSighting\x12\x10\n\x08\x61\x66ter_ms\x18\x01 \x01(\x04\x12\x11\n\tpeer_role\x18\x02 \x01(\t\x12\x14\n\x0cpeer_cluster\x18\x03 \x01(\t\x12\x13\n\x0bpeer_rounds\x18\x04 \x03(\t\x12\x0f\n\x07settled\x18\x05 \x01(\x08\x12\r\n\x05state\x18\x06 \x01(\t\x12\x0f\n\x07problem\x18\x07 \x01(\t\x12\x0e\n\x06remedy\x18\x08 \x01(\t\x12\x0f\n\x07version\x18\t \x01(\x04\"\xb1\x04\n\x11StepMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05token\x18\x03 \x01(\x04\x12\x30\n\x04wait\x18\x04 \x01(\x0b\x32 .curve.v1.StepMirrorRequest.WaitH\x00\x12\r\n\x03\x63ut\x18\x05 \x01(\tH\x00\x12\x32\n\x05\x62\x65gin\x18\x06 \x01(\x0b\x32!.curve.v1.StepMirrorRequest.BeginH\x00\x12\x10\n\x06\x63ursor\x18\x07 \x01(\tH\x00\x12%\n\x04sent\x18\x08 \x01(\x0b\x32\x15.curve.v1.MirrorRoundH\x00\x12\x30\n\x04trim\x18\t \x01(\x0b\x32 .curve.v1.StepMirrorRequest.TrimH\x00\x12\r\n\x03\x65nd\x18\n \x01(\x08H\x00\x1a\x46\n\x04Wait\x12*\n\x08sighting\x18\x01 \x01(\x0b\x32\x18.curve.v1.MirrorSighting\x12\x12\n\nat_most_ms\x18\x02 \x01(\r\x1an\n\x05\x42\x65gin\x12%\n\x06rounds\x18\x01 \x03(\x0b\x32\x15.curve.v1.MirrorRound\x12\'\n\x07volumes\x18\x02 \x03(\x0b\x32\x16.curve.v1.MirrorVolume\x12\x15\n\revery_seconds\x18\x03 \x01(\x04\x1a\'\n\x04Trim\x12\x0e\n\x06oldest\x18\x01 \x01(\t\x12\x0f\n\x07\x61pplied\x18\x02 \x01(\tB\x06\n\x04stepb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1b\x63urve_py/proto/mirror.proto\x12\x08\x63urve.v1\x1a\x1b\x63urve_py/proto/common.proto\x1a\x18\x63urve_py/proto/qos.proto\x1a\x1d\x63urve_py/proto/transfer.proto\"g\n\x0cMirrorMember\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\x12\x12\n\nsize_bytes\x18\x03 \x01(\x04\x12\x10\n\x08is_share\x18\x04 \x01(\x08\x12\x10\n\x08snapshot\x18\x05 \x01(\t\"]\n\tMirrorGap\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x0e\n\x06volume\x18\x02 \x01(\t\x12\x0f\n\x07problem\x18\x03 \x01(\t\x12\x0e\n\x06remedy\x18\x04 \x01(\t\x12\x11\n\tfree_name\x18\x05 \x01(\t\"\xdc\x04\n\x06Mirror\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04role\x18\x02 \x01(\t\x12\r\n\x05state\x18\x03 \x01(\t\x12&\n\x06target\x18\x04 \x01(\x0b\x32\x16.curve.v1.BackupTarget\x12\x15\n\revery_seconds\x18\x05 \x01(\x04\x12\x0c\n\x04pool\x18\x06 \x01(\t\x12\'\n\x07members\x18\x07 \x03(\x0b\x32\x16.curve.v1.MirrorMember\x12\x14\n\x0cvolume_count\x18\x15 \x01(\r\x12\r\n\x05round\x18\x08 \x01(\x04\x12\x13\n\x0bround_at_ms\x18\t \x01(\x04\x12\x14\n\x0csynced_at_ms\x18\n \x01(\x04\x12\x0e\n\x06lag_ms\x18\x0b \x01(\x04\x12\x11\n\tpeer_role\x18\x0c \x01(\t\x12\x14\n\x0cpeer_cluster\x18\r \x01(\t\x12\x0f\n\x07problem\x18\x0e \x01(\t\x12\x14\n\x0cproblem_kind\x18\x0f \x01(\t\x12\x0e\n\x06remedy\x18\x10 \x01(\t\x12\x0f\n\x07is_busy\x18\x17 \x01(\x08\x12\x12\n\nsize_bytes\x18\x11 \x01(\x04\x12\x12\n\ndone_bytes\x18\x12 \x01(\x04\x12\x0e\n\x06now_ms\x18\x13 \x01(\x04\x12\x15\n\rsettled_at_ms\x18\x14 \x01(\x04\x12\x0f\n\x07kept_as\x18\x16 \x01(\t\x12\x13\n\x0blag_unknown\x18\x18 \x01(\x08\x12!\n\x04gaps\x18\x19 \x03(\x0b\x32\x13.curve.v1.MirrorGap\x12\x0e\n\x06\x66ormer\x18\x1a \x03(\t\x12\x11\n\tmirror_id\x18\x1b \x01(\t\x12\x11\n\tis_halted\x18\x1c \x01(\x08\x12\x12\n\npeer_round\x18\x1d \x01(\x04\"/\n\nMirrorList\x12!\n\x07mirrors\x18\x01 \x03(\x0b\x32\x10.curve.v1.Mirror\"=\n\x12ListMirrorsRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\"F\n\rMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\"/\n\x0cMirrorSource\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tvolume_id\x18\x02 \x01(\x04\"\xe7\x01\n\x13\x43reateMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12&\n\x06target\x18\x03 \x01(\x0b\x32\x16.curve.v1.BackupTarget\x12\x15\n\revery_seconds\x18\x04 \x01(\x04\x12\'\n\x07volumes\x18\x05 \x03(\x0b\x32\x16.curve.v1.MirrorSource\x12\x0f\n\x07\x66ollows\x18\x06 \x01(\t\x12\x11\n\tpool_name\x18\x07 \x01(\t\x12\r\n\x05moves\x18\x08 \x01(\x08\"\x8c\x01\n\x14PromoteMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x66orce\x18\x03 \x01(\x08\x12\x1b\n\x0ewithin_seconds\x18\x04 \x01(\rH\x00\x88\x01\x01\x42\x11\n\x0f_within_seconds\"\x85\x01\n\x14\x44isableMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\'\n\x07volumes\x18\x03 \x03(\x0b\x32\x16.curve.v1.MirrorSource\x12\r\n\x05\x66orce\x18\x04 \x01(\x08\"[\n\x12\x44rillMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06suffix\x18\x03 \x01(\t\"2\n\x0cMirrorClones\x12\r\n\x05names\x18\x01 \x03(\t\x12\x13\n\x0bround_at_ms\x18\x02 \x01(\x04\"\xdb\x01\n\x0fMirrorDirectory\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x12\n\nsize_bytes\x18\x03 \x01(\x04\x12\x14\n\x0c\x65nforce_size\x18\x04 \x01(\x08\x12\x0c\n\x04keep\x18\x05 \x01(\x08\x12\x35\n\x06labels\x18\x06 \x03(\x0b\x32%.curve.v1.MirrorDirectory.LabelsEntry\x12\x10\n\x08\x64\x65leting\x18\x07 \x01(\x08\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"q\n\x0bMirrorShare\x12\x17\n\x0f\x66or_directories\x18\x01 \x01(\x08\x12\x19\n\x11next_directory_id\x18\x02 \x01(\x04\x12.\n\x0b\x64irectories\x18\x03 \x03(\x0b\x32\x19.curve.v1.MirrorDirectory\"\xb1\x01\n\x0eMirrorSchedule\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x15\n\revery_seconds\x18\x02 \x01(\x04\x12\x0c\n\x04keep\x18\x03 \x01(\r\x12\x10\n\x08\x62\x61\x63ks_up\x18\x04 \x01(\x08\x12\x17\n\x0frepository_name\x18\x05 \x01(\t\x12\x11\n\tencrypted\x18\x06 \x01(\x08\x12\x14\n\x0ckeep_backups\x18\x07 \x01(\r\x12\x18\n\x10\x62ytes_per_second\x18\x08 \x01(\x04\"q\n\x0eMirrorSettings\x12 \n\x03qos\x18\x01 \x01(\x0b\x32\x13.curve.v1.QosLimits\x12\x10\n\x08networks\x18\x02 \x03(\t\x12+\n\tschedules\x18\x03 \x03(\x0b\x32\x18.curve.v1.MirrorSchedule\"\xca\x02\n\x0cMirrorVolume\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x12\n\nsize_bytes\x18\x03 \x01(\x04\x12\x19\n\x11stripe_unit_bytes\x18\x04 \x01(\r\x12\x14\n\x0cstripe_count\x18\x05 \x01(\r\x12\x14\n\x0csector_bytes\x18\x06 \x01(\r\x12\x0f\n\x07\x63ontent\x18\x07 \x01(\t\x12\x32\n\x06labels\x18\x08 \x03(\x0b\x32\".curve.v1.MirrorVolume.LabelsEntry\x12$\n\x05share\x18\t \x01(\x0b\x32\x15.curve.v1.MirrorShare\x12*\n\x08settings\x18\n \x01(\x0b\x32\x18.curve.v1.MirrorSettings\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"m\n\x0bMirrorRound\x12\n\n\x02id\x18\x01 \x01(\t\x12\x13\n\x0btaken_at_ms\x18\x02 \x01(\x04\x12\x10\n\x08\x64ocument\x18\x03 \x01(\t\x12\x0e\n\x06sha256\x18\x04 \x01(\t\x12\r\n\x05\x66inal\x18\x05 \x01(\x08\x12\x0c\n\x04\x66ull\x18\x06 \x01(\x08\"\x8a\x01\n\nMirrorPart\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x11\n\topen_name\x18\x02 \x01(\t\x12\x0f\n\x07open_id\x18\x03 \x01(\x04\x12\x0f\n\x07\x62\x61se_id\x18\x04 \x01(\x04\x12\x12\n\nbase_bytes\x18\x05 \x01(\x04\x12&\n\x06volume\x18\x06 \x01(\x0b\x32\x16.curve.v1.MirrorVolume\"\x9f\x03\n\nMirrorWork\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tmirror_id\x18\x02 \x01(\t\x12\x0c\n\x04site\x18\x03 \x01(\t\x12\x0f\n\x07\x63luster\x18\x04 \x01(\t\x12\x0c\n\x04role\x18\x05 \x01(\t\x12\x0f\n\x07version\x18\x06 \x01(\x04\x12\r\n\x05token\x18\x07 \x01(\x04\x12\x0e\n\x06holder\x18\x08 \x01(\t\x12\x15\n\revery_seconds\x18\t \x01(\x04\x12\x10\n\x08since_ms\x18\n \x01(\x04\x12\x0e\n\x06halted\x18\x0b \x01(\x08\x12%\n\x06rounds\x18\x0c \x03(\x0b\x32\x15.curve.v1.MirrorRound\x12&\n\x07\x63urrent\x18\r \x01(\x0b\x32\x15.curve.v1.MirrorRound\x12\x0e\n\x06\x63ursor\x18\x0e \x01(\t\x12#\n\x05parts\x18\x0f \x03(\x0b\x32\x14.curve.v1.MirrorPart\x12\x11\n\tdue_in_ms\x18\x10 \x01(\x04\x12\x0e\n\x06now_ms\x18\x11 \x01(\x04\x12\x14\n\x0csynced_at_ms\x18\x12 \x01(\x04\x12\x0f\n\x07\x66ollows\x18\x13 \x01(\x08\x12\x0c\n\x04gaps\x18\x14 \x03(\t\"\x89\x02\n\x0eMirrorSighting\x12\x10\n\x08\x61\x66ter_ms\x18\x01 \x01(\x04\x12\x11\n\tpeer_role\x18\x02 \x01(\t\x12\x14\n\x0cpeer_cluster\x18\x03 \x01(\t\x12\x13\n\x0bpeer_rounds\x18\x04 \x03(\t\x12\x0f\n\x07settled\x18\x05 \x01(\x08\x12\r\n\x05state\x18\x06 \x01(\t\x12\x0f\n\x07problem\x18\x07 \x01(\t\x12\x0e\n\x06remedy\x18\x08 \x01(\t\x12\x0f\n\x07version\x18\t \x01(\x04\x12\x14\n\x0cpeer_follows\x18\n \x01(\x08\x12\x11\n\tpeer_gaps\x18\x0b \x03(\t\x12\x15\n\rpeer_since_ms\x18\x0c \x01(\x04\x12\x15\n\rpeer_is_final\x18\r \x01(\x08\"\xdd\x04\n\x11StepMirrorRequest\x12\'\n\x06header\x18\x01 \x01(\x0b\x32\x17.curve.v1.RequestHeader\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05token\x18\x03 \x01(\x04\x12*\n\x08sighting\x18\x0b \x01(\x0b\x32\x18.curve.v1.MirrorSighting\x12\x30\n\x04wait\x18\x04 \x01(\x0b\x32 .curve.v1.StepMirrorRequest.WaitH\x00\x12\r\n\x03\x63ut\x18\x05 \x01(\tH\x00\x12\x32\n\x05\x62\x65gin\x18\x06 \x01(\x0b\x32!.curve.v1.StepMirrorRequest.BeginH\x00\x12\x10\n\x06\x63ursor\x18\x07 \x01(\tH\x00\x12%\n\x04sent\x18\x08 \x01(\x0b\x32\x15.curve.v1.MirrorRoundH\x00\x12\x30\n\x04trim\x18\t \x01(\x0b\x32 .curve.v1.StepMirrorRequest.TrimH\x00\x12\r\n\x03\x65nd\x18\n \x01(\x08H\x00\x1a\x46\n\x04Wait\x12*\n\x08sighting\x18\x01 \x01(\x0b\x32\x18.curve.v1.MirrorSighting\x12\x12\n\nat_most_ms\x18\x02 \x01(\r\x1an\n\x05\x42\x65gin\x12%\n\x06rounds\x18\x01 \x03(\x0b\x32\x15.curve.v1.MirrorRound\x12\'\n\x07volumes\x18\x02 \x03(\x0b\x32\x16.curve.v1.MirrorVolume\x12\x15\n\revery_seconds\x18\x03 \x01(\x04\x1a\'\n\x04Trim\x12\x0e\n\x06oldest\x18\x01 \x01(\t\x12\x0f\n\x07\x61pplied\x18\x02 \x01(\tB\x06\n\x04stepb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -37,52 +38,58 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_MIRRORDIRECTORY_LABELSENTRY']._serialized_options = b'8\001'
   _globals['_MIRRORVOLUME_LABELSENTRY']._loaded_options = None
   _globals['_MIRRORVOLUME_LABELSENTRY']._serialized_options = b'8\001'
-  _globals['_MIRRORMEMBER']._serialized_start=101
-  _globals['_MIRRORMEMBER']._serialized_end=204
-  _globals['_MIRROR']._serialized_start=207
-  _globals['_MIRROR']._serialized_end=681
-  _globals['_MIRRORLIST']._serialized_start=683
-  _globals['_MIRRORLIST']._serialized_end=730
-  _globals['_LISTMIRRORSREQUEST']._serialized_start=732
-  _globals['_LISTMIRRORSREQUEST']._serialized_end=793
-  _globals['_MIRRORREQUEST']._serialized_start=795
-  _globals['_MIRRORREQUEST']._serialized_end=865
-  _globals['_MIRRORSOURCE']._serialized_start=867
-  _globals['_MIRRORSOURCE']._serialized_end=914
-  _globals['_CREATEMIRRORREQUEST']._serialized_start=917
-  _globals['_CREATEMIRRORREQUEST']._serialized_end=1133
-  _globals['_PROMOTEMIRRORREQUEST']._serialized_start=1135
-  _globals['_PROMOTEMIRRORREQUEST']._serialized_end=1227
-  _globals['_DISABLEMIRRORREQUEST']._serialized_start=1230
-  _globals['_DISABLEMIRRORREQUEST']._serialized_end=1363
-  _globals['_DRILLMIRRORREQUEST']._serialized_start=1365
-  _globals['_DRILLMIRRORREQUEST']._serialized_end=1456
-  _globals['_MIRRORCLONES']._serialized_start=1458
-  _globals['_MIRRORCLONES']._serialized_end=1508
-  _globals['_MIRRORDIRECTORY']._serialized_start=1511
-  _globals['_MIRRORDIRECTORY']._serialized_end=1730
-  _globals['_MIRRORDIRECTORY_LABELSENTRY']._serialized_start=1685
-  _globals['_MIRRORDIRECTORY_LABELSENTRY']._serialized_end=1730
-  _globals['_MIRRORSHARE']._serialized_start=1732
-  _globals['_MIRRORSHARE']._serialized_end=1845
-  _globals['_MIRRORVOLUME']._serialized_start=1848
-  _globals['_MIRRORVOLUME']._serialized_end=2134
-  _globals['_MIRRORVOLUME_LABELSENTRY']._serialized_start=1685
-  _globals['_MIRRORVOLUME_LABELSENTRY']._serialized_end=1730
-  _globals['_MIRRORROUND']._serialized_start=2136
-  _globals['_MIRRORROUND']._serialized_end=2245
-  _globals['_MIRRORPART']._serialized_start=2248
-  _globals['_MIRRORPART']._serialized_end=2386
-  _globals['_MIRRORWORK']._serialized_start=2389
-  _globals['_MIRRORWORK']._serialized_end=2773
-  _globals['_MIRRORSIGHTING']._serialized_start=2776
-  _globals['_MIRRORSIGHTING']._serialized_end=2954
-  _globals['_STEPMIRRORREQUEST']._serialized_start=2957
-  _globals['_STEPMIRRORREQUEST']._serialized_end=3518
-  _globals['_STEPMIRRORREQUEST_WAIT']._serialized_start=3287
-  _globals['_STEPMIRRORREQUEST_WAIT']._serialized_end=3357
-  _globals['_STEPMIRRORREQUEST_BEGIN']._serialized_start=3359
-  _globals['_STEPMIRRORREQUEST_BEGIN']._serialized_end=3469
-  _globals['_STEPMIRRORREQUEST_TRIM']._serialized_start=3471
-  _globals['_STEPMIRRORREQUEST_TRIM']._serialized_end=3510
+  _globals['_MIRRORMEMBER']._serialized_start=127
+  _globals['_MIRRORMEMBER']._serialized_end=230
+  _globals['_MIRRORGAP']._serialized_start=232
+  _globals['_MIRRORGAP']._serialized_end=325
+  _globals['_MIRROR']._serialized_start=328
+  _globals['_MIRROR']._serialized_end=932
+  _globals['_MIRRORLIST']._serialized_start=934
+  _globals['_MIRRORLIST']._serialized_end=981
+  _globals['_LISTMIRRORSREQUEST']._serialized_start=983
+  _globals['_LISTMIRRORSREQUEST']._serialized_end=1044
+  _globals['_MIRRORREQUEST']._serialized_start=1046
+  _globals['_MIRRORREQUEST']._serialized_end=1116
+  _globals['_MIRRORSOURCE']._serialized_start=1118
+  _globals['_MIRRORSOURCE']._serialized_end=1165
+  _globals['_CREATEMIRRORREQUEST']._serialized_start=1168
+  _globals['_CREATEMIRRORREQUEST']._serialized_end=1399
+  _globals['_PROMOTEMIRRORREQUEST']._serialized_start=1402
+  _globals['_PROMOTEMIRRORREQUEST']._serialized_end=1542
+  _globals['_DISABLEMIRRORREQUEST']._serialized_start=1545
+  _globals['_DISABLEMIRRORREQUEST']._serialized_end=1678
+  _globals['_DRILLMIRRORREQUEST']._serialized_start=1680
+  _globals['_DRILLMIRRORREQUEST']._serialized_end=1771
+  _globals['_MIRRORCLONES']._serialized_start=1773
+  _globals['_MIRRORCLONES']._serialized_end=1823
+  _globals['_MIRRORDIRECTORY']._serialized_start=1826
+  _globals['_MIRRORDIRECTORY']._serialized_end=2045
+  _globals['_MIRRORDIRECTORY_LABELSENTRY']._serialized_start=2000
+  _globals['_MIRRORDIRECTORY_LABELSENTRY']._serialized_end=2045
+  _globals['_MIRRORSHARE']._serialized_start=2047
+  _globals['_MIRRORSHARE']._serialized_end=2160
+  _globals['_MIRRORSCHEDULE']._serialized_start=2163
+  _globals['_MIRRORSCHEDULE']._serialized_end=2340
+  _globals['_MIRRORSETTINGS']._serialized_start=2342
+  _globals['_MIRRORSETTINGS']._serialized_end=2455
+  _globals['_MIRRORVOLUME']._serialized_start=2458
+  _globals['_MIRRORVOLUME']._serialized_end=2788
+  _globals['_MIRRORVOLUME_LABELSENTRY']._serialized_start=2000
+  _globals['_MIRRORVOLUME_LABELSENTRY']._serialized_end=2045
+  _globals['_MIRRORROUND']._serialized_start=2790
+  _globals['_MIRRORROUND']._serialized_end=2899
+  _globals['_MIRRORPART']._serialized_start=2902
+  _globals['_MIRRORPART']._serialized_end=3040
+  _globals['_MIRRORWORK']._serialized_start=3043
+  _globals['_MIRRORWORK']._serialized_end=3458
+  _globals['_MIRRORSIGHTING']._serialized_start=3461
+  _globals['_MIRRORSIGHTING']._serialized_end=3726
+  _globals['_STEPMIRRORREQUEST']._serialized_start=3729
+  _globals['_STEPMIRRORREQUEST']._serialized_end=4334
+  _globals['_STEPMIRRORREQUEST_WAIT']._serialized_start=4103
+  _globals['_STEPMIRRORREQUEST_WAIT']._serialized_end=4173
+  _globals['_STEPMIRRORREQUEST_BEGIN']._serialized_start=4175
+  _globals['_STEPMIRRORREQUEST_BEGIN']._serialized_end=4285
+  _globals['_STEPMIRRORREQUEST_TRIM']._serialized_start=4287
+  _globals['_STEPMIRRORREQUEST_TRIM']._serialized_end=4326
 # @@protoc_insertion_point(module_scope)

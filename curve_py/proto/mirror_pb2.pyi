@@ -1,4 +1,5 @@
 from curve_py.proto import common_pb2 as _common_pb2
+from curve_py.proto import qos_pb2 as _qos_pb2
 from curve_py.proto import transfer_pb2 as _transfer_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
@@ -22,8 +23,22 @@ class MirrorMember(_message.Message):
     snapshot: str
     def __init__(self, name: _Optional[str] = ..., volume_id: _Optional[int] = ..., size_bytes: _Optional[int] = ..., is_share: _Optional[bool] = ..., snapshot: _Optional[str] = ...) -> None: ...
 
+class MirrorGap(_message.Message):
+    __slots__ = ("kind", "volume", "problem", "remedy", "free_name")
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    VOLUME_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    REMEDY_FIELD_NUMBER: _ClassVar[int]
+    FREE_NAME_FIELD_NUMBER: _ClassVar[int]
+    kind: str
+    volume: str
+    problem: str
+    remedy: str
+    free_name: str
+    def __init__(self, kind: _Optional[str] = ..., volume: _Optional[str] = ..., problem: _Optional[str] = ..., remedy: _Optional[str] = ..., free_name: _Optional[str] = ...) -> None: ...
+
 class Mirror(_message.Message):
-    __slots__ = ("name", "role", "state", "target", "every_seconds", "pool", "members", "volume_count", "round", "round_at_ms", "synced_at_ms", "lag_ms", "peer_role", "peer_cluster", "problem", "problem_kind", "remedy", "is_busy", "size_bytes", "done_bytes", "now_ms", "settled_at_ms", "kept_as")
+    __slots__ = ("name", "role", "state", "target", "every_seconds", "pool", "members", "volume_count", "round", "round_at_ms", "synced_at_ms", "lag_ms", "peer_role", "peer_cluster", "problem", "problem_kind", "remedy", "is_busy", "size_bytes", "done_bytes", "now_ms", "settled_at_ms", "kept_as", "lag_unknown", "gaps", "former", "mirror_id", "is_halted", "peer_round")
     NAME_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
@@ -47,6 +62,12 @@ class Mirror(_message.Message):
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
     SETTLED_AT_MS_FIELD_NUMBER: _ClassVar[int]
     KEPT_AS_FIELD_NUMBER: _ClassVar[int]
+    LAG_UNKNOWN_FIELD_NUMBER: _ClassVar[int]
+    GAPS_FIELD_NUMBER: _ClassVar[int]
+    FORMER_FIELD_NUMBER: _ClassVar[int]
+    MIRROR_ID_FIELD_NUMBER: _ClassVar[int]
+    IS_HALTED_FIELD_NUMBER: _ClassVar[int]
+    PEER_ROUND_FIELD_NUMBER: _ClassVar[int]
     name: str
     role: str
     state: str
@@ -70,7 +91,13 @@ class Mirror(_message.Message):
     now_ms: int
     settled_at_ms: int
     kept_as: str
-    def __init__(self, name: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., target: _Optional[_Union[_transfer_pb2.BackupTarget, _Mapping]] = ..., every_seconds: _Optional[int] = ..., pool: _Optional[str] = ..., members: _Optional[_Iterable[_Union[MirrorMember, _Mapping]]] = ..., volume_count: _Optional[int] = ..., round: _Optional[int] = ..., round_at_ms: _Optional[int] = ..., synced_at_ms: _Optional[int] = ..., lag_ms: _Optional[int] = ..., peer_role: _Optional[str] = ..., peer_cluster: _Optional[str] = ..., problem: _Optional[str] = ..., problem_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., is_busy: _Optional[bool] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., now_ms: _Optional[int] = ..., settled_at_ms: _Optional[int] = ..., kept_as: _Optional[str] = ...) -> None: ...
+    lag_unknown: bool
+    gaps: _containers.RepeatedCompositeFieldContainer[MirrorGap]
+    former: _containers.RepeatedScalarFieldContainer[str]
+    mirror_id: str
+    is_halted: bool
+    peer_round: int
+    def __init__(self, name: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., target: _Optional[_Union[_transfer_pb2.BackupTarget, _Mapping]] = ..., every_seconds: _Optional[int] = ..., pool: _Optional[str] = ..., members: _Optional[_Iterable[_Union[MirrorMember, _Mapping]]] = ..., volume_count: _Optional[int] = ..., round: _Optional[int] = ..., round_at_ms: _Optional[int] = ..., synced_at_ms: _Optional[int] = ..., lag_ms: _Optional[int] = ..., peer_role: _Optional[str] = ..., peer_cluster: _Optional[str] = ..., problem: _Optional[str] = ..., problem_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., is_busy: _Optional[bool] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., now_ms: _Optional[int] = ..., settled_at_ms: _Optional[int] = ..., kept_as: _Optional[str] = ..., lag_unknown: _Optional[bool] = ..., gaps: _Optional[_Iterable[_Union[MirrorGap, _Mapping]]] = ..., former: _Optional[_Iterable[str]] = ..., mirror_id: _Optional[str] = ..., is_halted: _Optional[bool] = ..., peer_round: _Optional[int] = ...) -> None: ...
 
 class MirrorList(_message.Message):
     __slots__ = ("mirrors",)
@@ -101,7 +128,7 @@ class MirrorSource(_message.Message):
     def __init__(self, name: _Optional[str] = ..., volume_id: _Optional[int] = ...) -> None: ...
 
 class CreateMirrorRequest(_message.Message):
-    __slots__ = ("header", "name", "target", "every_seconds", "volumes", "follows", "pool_name")
+    __slots__ = ("header", "name", "target", "every_seconds", "volumes", "follows", "pool_name", "moves")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     TARGET_FIELD_NUMBER: _ClassVar[int]
@@ -109,6 +136,7 @@ class CreateMirrorRequest(_message.Message):
     VOLUMES_FIELD_NUMBER: _ClassVar[int]
     FOLLOWS_FIELD_NUMBER: _ClassVar[int]
     POOL_NAME_FIELD_NUMBER: _ClassVar[int]
+    MOVES_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     target: _transfer_pb2.BackupTarget
@@ -116,17 +144,20 @@ class CreateMirrorRequest(_message.Message):
     volumes: _containers.RepeatedCompositeFieldContainer[MirrorSource]
     follows: str
     pool_name: str
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., target: _Optional[_Union[_transfer_pb2.BackupTarget, _Mapping]] = ..., every_seconds: _Optional[int] = ..., volumes: _Optional[_Iterable[_Union[MirrorSource, _Mapping]]] = ..., follows: _Optional[str] = ..., pool_name: _Optional[str] = ...) -> None: ...
+    moves: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., target: _Optional[_Union[_transfer_pb2.BackupTarget, _Mapping]] = ..., every_seconds: _Optional[int] = ..., volumes: _Optional[_Iterable[_Union[MirrorSource, _Mapping]]] = ..., follows: _Optional[str] = ..., pool_name: _Optional[str] = ..., moves: _Optional[bool] = ...) -> None: ...
 
 class PromoteMirrorRequest(_message.Message):
-    __slots__ = ("header", "name", "force")
+    __slots__ = ("header", "name", "force", "within_seconds")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
+    WITHIN_SECONDS_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     name: str
     force: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., force: _Optional[bool] = ...) -> None: ...
+    within_seconds: int
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., force: _Optional[bool] = ..., within_seconds: _Optional[int] = ...) -> None: ...
 
 class DisableMirrorRequest(_message.Message):
     __slots__ = ("header", "name", "volumes", "force")
@@ -193,8 +224,38 @@ class MirrorShare(_message.Message):
     directories: _containers.RepeatedCompositeFieldContainer[MirrorDirectory]
     def __init__(self, for_directories: _Optional[bool] = ..., next_directory_id: _Optional[int] = ..., directories: _Optional[_Iterable[_Union[MirrorDirectory, _Mapping]]] = ...) -> None: ...
 
+class MirrorSchedule(_message.Message):
+    __slots__ = ("name", "every_seconds", "keep", "backs_up", "repository_name", "encrypted", "keep_backups", "bytes_per_second")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    EVERY_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    KEEP_FIELD_NUMBER: _ClassVar[int]
+    BACKS_UP_FIELD_NUMBER: _ClassVar[int]
+    REPOSITORY_NAME_FIELD_NUMBER: _ClassVar[int]
+    ENCRYPTED_FIELD_NUMBER: _ClassVar[int]
+    KEEP_BACKUPS_FIELD_NUMBER: _ClassVar[int]
+    BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    every_seconds: int
+    keep: int
+    backs_up: bool
+    repository_name: str
+    encrypted: bool
+    keep_backups: int
+    bytes_per_second: int
+    def __init__(self, name: _Optional[str] = ..., every_seconds: _Optional[int] = ..., keep: _Optional[int] = ..., backs_up: _Optional[bool] = ..., repository_name: _Optional[str] = ..., encrypted: _Optional[bool] = ..., keep_backups: _Optional[int] = ..., bytes_per_second: _Optional[int] = ...) -> None: ...
+
+class MirrorSettings(_message.Message):
+    __slots__ = ("qos", "networks", "schedules")
+    QOS_FIELD_NUMBER: _ClassVar[int]
+    NETWORKS_FIELD_NUMBER: _ClassVar[int]
+    SCHEDULES_FIELD_NUMBER: _ClassVar[int]
+    qos: _qos_pb2.QosLimits
+    networks: _containers.RepeatedScalarFieldContainer[str]
+    schedules: _containers.RepeatedCompositeFieldContainer[MirrorSchedule]
+    def __init__(self, qos: _Optional[_Union[_qos_pb2.QosLimits, _Mapping]] = ..., networks: _Optional[_Iterable[str]] = ..., schedules: _Optional[_Iterable[_Union[MirrorSchedule, _Mapping]]] = ...) -> None: ...
+
 class MirrorVolume(_message.Message):
-    __slots__ = ("key", "name", "size_bytes", "stripe_unit_bytes", "stripe_count", "sector_bytes", "content", "labels", "share")
+    __slots__ = ("key", "name", "size_bytes", "stripe_unit_bytes", "stripe_count", "sector_bytes", "content", "labels", "share", "settings")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -211,6 +272,7 @@ class MirrorVolume(_message.Message):
     CONTENT_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
     SHARE_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
     key: str
     name: str
     size_bytes: int
@@ -220,7 +282,8 @@ class MirrorVolume(_message.Message):
     content: str
     labels: _containers.ScalarMap[str, str]
     share: MirrorShare
-    def __init__(self, key: _Optional[str] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., content: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., share: _Optional[_Union[MirrorShare, _Mapping]] = ...) -> None: ...
+    settings: MirrorSettings
+    def __init__(self, key: _Optional[str] = ..., name: _Optional[str] = ..., size_bytes: _Optional[int] = ..., stripe_unit_bytes: _Optional[int] = ..., stripe_count: _Optional[int] = ..., sector_bytes: _Optional[int] = ..., content: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., share: _Optional[_Union[MirrorShare, _Mapping]] = ..., settings: _Optional[_Union[MirrorSettings, _Mapping]] = ...) -> None: ...
 
 class MirrorRound(_message.Message):
     __slots__ = ("id", "taken_at_ms", "document", "sha256", "final", "full")
@@ -255,7 +318,7 @@ class MirrorPart(_message.Message):
     def __init__(self, key: _Optional[str] = ..., open_name: _Optional[str] = ..., open_id: _Optional[int] = ..., base_id: _Optional[int] = ..., base_bytes: _Optional[int] = ..., volume: _Optional[_Union[MirrorVolume, _Mapping]] = ...) -> None: ...
 
 class MirrorWork(_message.Message):
-    __slots__ = ("name", "mirror_id", "site", "cluster", "role", "version", "token", "holder", "every_seconds", "since_ms", "halted", "rounds", "current", "cursor", "parts", "due_in_ms", "now_ms", "synced_at_ms")
+    __slots__ = ("name", "mirror_id", "site", "cluster", "role", "version", "token", "holder", "every_seconds", "since_ms", "halted", "rounds", "current", "cursor", "parts", "due_in_ms", "now_ms", "synced_at_ms", "follows", "gaps")
     NAME_FIELD_NUMBER: _ClassVar[int]
     MIRROR_ID_FIELD_NUMBER: _ClassVar[int]
     SITE_FIELD_NUMBER: _ClassVar[int]
@@ -274,6 +337,8 @@ class MirrorWork(_message.Message):
     DUE_IN_MS_FIELD_NUMBER: _ClassVar[int]
     NOW_MS_FIELD_NUMBER: _ClassVar[int]
     SYNCED_AT_MS_FIELD_NUMBER: _ClassVar[int]
+    FOLLOWS_FIELD_NUMBER: _ClassVar[int]
+    GAPS_FIELD_NUMBER: _ClassVar[int]
     name: str
     mirror_id: str
     site: str
@@ -292,10 +357,12 @@ class MirrorWork(_message.Message):
     due_in_ms: int
     now_ms: int
     synced_at_ms: int
-    def __init__(self, name: _Optional[str] = ..., mirror_id: _Optional[str] = ..., site: _Optional[str] = ..., cluster: _Optional[str] = ..., role: _Optional[str] = ..., version: _Optional[int] = ..., token: _Optional[int] = ..., holder: _Optional[str] = ..., every_seconds: _Optional[int] = ..., since_ms: _Optional[int] = ..., halted: _Optional[bool] = ..., rounds: _Optional[_Iterable[_Union[MirrorRound, _Mapping]]] = ..., current: _Optional[_Union[MirrorRound, _Mapping]] = ..., cursor: _Optional[str] = ..., parts: _Optional[_Iterable[_Union[MirrorPart, _Mapping]]] = ..., due_in_ms: _Optional[int] = ..., now_ms: _Optional[int] = ..., synced_at_ms: _Optional[int] = ...) -> None: ...
+    follows: bool
+    gaps: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., mirror_id: _Optional[str] = ..., site: _Optional[str] = ..., cluster: _Optional[str] = ..., role: _Optional[str] = ..., version: _Optional[int] = ..., token: _Optional[int] = ..., holder: _Optional[str] = ..., every_seconds: _Optional[int] = ..., since_ms: _Optional[int] = ..., halted: _Optional[bool] = ..., rounds: _Optional[_Iterable[_Union[MirrorRound, _Mapping]]] = ..., current: _Optional[_Union[MirrorRound, _Mapping]] = ..., cursor: _Optional[str] = ..., parts: _Optional[_Iterable[_Union[MirrorPart, _Mapping]]] = ..., due_in_ms: _Optional[int] = ..., now_ms: _Optional[int] = ..., synced_at_ms: _Optional[int] = ..., follows: _Optional[bool] = ..., gaps: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class MirrorSighting(_message.Message):
-    __slots__ = ("after_ms", "peer_role", "peer_cluster", "peer_rounds", "settled", "state", "problem", "remedy", "version")
+    __slots__ = ("after_ms", "peer_role", "peer_cluster", "peer_rounds", "settled", "state", "problem", "remedy", "version", "peer_follows", "peer_gaps", "peer_since_ms", "peer_is_final")
     AFTER_MS_FIELD_NUMBER: _ClassVar[int]
     PEER_ROLE_FIELD_NUMBER: _ClassVar[int]
     PEER_CLUSTER_FIELD_NUMBER: _ClassVar[int]
@@ -305,6 +372,10 @@ class MirrorSighting(_message.Message):
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     REMEDY_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
+    PEER_FOLLOWS_FIELD_NUMBER: _ClassVar[int]
+    PEER_GAPS_FIELD_NUMBER: _ClassVar[int]
+    PEER_SINCE_MS_FIELD_NUMBER: _ClassVar[int]
+    PEER_IS_FINAL_FIELD_NUMBER: _ClassVar[int]
     after_ms: int
     peer_role: str
     peer_cluster: str
@@ -314,10 +385,14 @@ class MirrorSighting(_message.Message):
     problem: str
     remedy: str
     version: int
-    def __init__(self, after_ms: _Optional[int] = ..., peer_role: _Optional[str] = ..., peer_cluster: _Optional[str] = ..., peer_rounds: _Optional[_Iterable[str]] = ..., settled: _Optional[bool] = ..., state: _Optional[str] = ..., problem: _Optional[str] = ..., remedy: _Optional[str] = ..., version: _Optional[int] = ...) -> None: ...
+    peer_follows: bool
+    peer_gaps: _containers.RepeatedScalarFieldContainer[str]
+    peer_since_ms: int
+    peer_is_final: bool
+    def __init__(self, after_ms: _Optional[int] = ..., peer_role: _Optional[str] = ..., peer_cluster: _Optional[str] = ..., peer_rounds: _Optional[_Iterable[str]] = ..., settled: _Optional[bool] = ..., state: _Optional[str] = ..., problem: _Optional[str] = ..., remedy: _Optional[str] = ..., version: _Optional[int] = ..., peer_follows: _Optional[bool] = ..., peer_gaps: _Optional[_Iterable[str]] = ..., peer_since_ms: _Optional[int] = ..., peer_is_final: _Optional[bool] = ...) -> None: ...
 
 class StepMirrorRequest(_message.Message):
-    __slots__ = ("header", "name", "token", "wait", "cut", "begin", "cursor", "sent", "trim", "end")
+    __slots__ = ("header", "name", "token", "sighting", "wait", "cut", "begin", "cursor", "sent", "trim", "end")
     class Wait(_message.Message):
         __slots__ = ("sighting", "at_most_ms")
         SIGHTING_FIELD_NUMBER: _ClassVar[int]
@@ -344,6 +419,7 @@ class StepMirrorRequest(_message.Message):
     HEADER_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    SIGHTING_FIELD_NUMBER: _ClassVar[int]
     WAIT_FIELD_NUMBER: _ClassVar[int]
     CUT_FIELD_NUMBER: _ClassVar[int]
     BEGIN_FIELD_NUMBER: _ClassVar[int]
@@ -354,6 +430,7 @@ class StepMirrorRequest(_message.Message):
     header: _common_pb2.RequestHeader
     name: str
     token: int
+    sighting: MirrorSighting
     wait: StepMirrorRequest.Wait
     cut: str
     begin: StepMirrorRequest.Begin
@@ -361,4 +438,4 @@ class StepMirrorRequest(_message.Message):
     sent: MirrorRound
     trim: StepMirrorRequest.Trim
     end: bool
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., token: _Optional[int] = ..., wait: _Optional[_Union[StepMirrorRequest.Wait, _Mapping]] = ..., cut: _Optional[str] = ..., begin: _Optional[_Union[StepMirrorRequest.Begin, _Mapping]] = ..., cursor: _Optional[str] = ..., sent: _Optional[_Union[MirrorRound, _Mapping]] = ..., trim: _Optional[_Union[StepMirrorRequest.Trim, _Mapping]] = ..., end: _Optional[bool] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., name: _Optional[str] = ..., token: _Optional[int] = ..., sighting: _Optional[_Union[MirrorSighting, _Mapping]] = ..., wait: _Optional[_Union[StepMirrorRequest.Wait, _Mapping]] = ..., cut: _Optional[str] = ..., begin: _Optional[_Union[StepMirrorRequest.Begin, _Mapping]] = ..., cursor: _Optional[str] = ..., sent: _Optional[_Union[MirrorRound, _Mapping]] = ..., trim: _Optional[_Union[StepMirrorRequest.Trim, _Mapping]] = ..., end: _Optional[bool] = ...) -> None: ...

@@ -23,12 +23,12 @@ class MirrorInfo:
 
     name: str
     role: str  # "primary", "demoting", "standby", "resyncing" or "ending"
-    state: str  # "ok", "lagging", "split" or "stopped"
+    state: str  # "ok", "lagging", "split", "stopped", "failing", "incomplete" or "unknown"
     url: str
     encrypted: bool
     every_seconds: int
     pool: str  # in which it creates standby volumes
-    lag_seconds: float  # the age of the standby's data
+    lag_seconds: float  # the age of the standby's data, if `lag_known`
     synced_at_ms: int  # the time of that data; 0: the standby has none
     round: int  # the newest one that this side has sent or applied
     round_at_ms: int  # the time of that round's data
@@ -42,6 +42,10 @@ class MirrorInfo:
     volume_count: int
     volumes: tuple[MirrorVolumeInfo, ...]  # empty in a list of mirrors
     kept_as: str = ""  # after a resync: the name of the snapshots that have the diverged data
+    lag_known: bool = True
+    missing: tuple[str, ...] = ()  # what a promotion would lack, each with its remedy
+    former: tuple[str, ...] = ()  # volumes that were members; empty in a list of mirrors
+    peer_round: int = 0  # the other side's newest round, as far as it is known
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,4 +85,8 @@ def mirror_info(message: pb.Mirror) -> MirrorInfo:
             for m in message.members
         ),
         kept_as=message.kept_as,
+        lag_known=bool(message.synced_at_ms) and not message.lag_unknown,
+        missing=tuple(f"{each.problem} {each.remedy}" for each in message.gaps),
+        former=tuple(message.former),
+        peer_round=message.peer_round,
     )

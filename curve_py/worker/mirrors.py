@@ -100,7 +100,8 @@ class MirrorJob(Job):
         self._work = pb.MirrorWork()
         self._site_ids: list[str] = []
         self._list_at = 0.0
-        self._damaged = ""  # the round that this standby could not read
+        self._damaged: set[str] = set()  # the rounds that this standby could not read
+        self._sighting = pb.MirrorSighting()
         self._needs_full = False  # this primary has found damage
 
     def _step(self, **step: Any) -> None:
@@ -131,14 +132,14 @@ class MirrorJob(Job):
             self._step(wait=_Step.Wait())
         work = self._work
         found = standing.judge(work, sites)
-        wanted = standing.own_site(work, self._assignment.target.recipient, self._damaged)
+        wanted = self._own_site()
         if found.may_publish and not standing.says_the_same(own, wanted):
             store.publish(work.site, wanted, is_new=work.site not in sites)
             self._list_at = 0.0
             return
         action, found = (None, found) if found.state else self._next(store, found)
         peer = found.peer
-        sighting = pb.MirrorSighting(
+        sighting = self._sighting = pb.MirrorSighting(
             after_ms=after_ms,
             peer_role=peer.role if peer else "",
             peer_cluster=peer.cluster if peer else "",
@@ -149,12 +150,20 @@ class MirrorJob(Job):
             remedy=found.remedy,
             version=work.version,
         )
+        if peer:
+            sighting.peer_follows, sighting.peer_since_ms = peer.follows, peer.since_ms
+            sighting.peer_is_final = any(each.final for each in peer.rounds[-1:])
+            sighting.peer_gaps.extend("".join(filter(str.isprintable, each)) for each in peer.gaps)
         if action is None:
             self._advance(size_bytes=0, done_bytes=0)
         self._step(wait=_Step.Wait(sighting=sighting, at_most_ms=0 if action else _pause_ms(work)))
         if action and self._work.token == work.token:
             action()
             self._advance()
+
+    def _own_site(self) -> Site:
+        damaged = max(self._damaged, key=number_of, default="")
+        return standing.own_site(self._work, self._assignment.target.recipient, damaged)
 
     def _read_sites(self, store: MirrorStore) -> dict[str, Site | None]:
         """A listing costs more than a read, and two sites are all that a mirror has."""
@@ -173,6 +182,7 @@ class MirrorJob(Job):
         work, peer = self._work, found.peer
         if work.role not in SENDING_ROLES:
             if work.role == "standby" and peer:
+                self._damaged &= set(peer.round_ids)
                 line = standing.rounds_to_apply(work, peer, self._damaged)
                 return (partial(self._apply, store, line, peer) if line else None), found
             return None, found
@@ -186,7 +196,9 @@ class MirrorJob(Job):
             problem = "The standby has not applied the last rounds, so no more are sent."
             remedy = f"See `curve mirror show {work.name}` in the other cluster."
             return None, found._replace(problem=problem, remedy=remedy)
-        is_due = work.role == "demoting" or not work.due_in_ms
+        # After a full round, the next waits for its time, so that lasting damage causes no flood.
+        is_healing = outlook.needs_full and not work.rounds[-1].full
+        is_due = work.role == "demoting" or is_healing or not work.due_in_ms
         return (partial(self._cut, store) if is_due else None), found
 
     # --- The primary ----------------------------------------------------------------------------
@@ -236,15 +248,15 @@ class MirrorJob(Job):
             self._step(begin=begin)
             work = self._work
             if not work.rounds:  # nothing else keeps the primary from deleting this round
-                own = standing.own_site(work, self._assignment.target.recipient, self._damaged)
+                own = self._own_site()
                 store.publish(work.site, own, is_new=False)
             apply_round(store, work, document, self, partial(self._open, work.holder))
         except (NotFoundError, CorruptError) as error:
             store.repository.check_present()
-            self._damaged = wanted.id
+            self._damaged.add(wanted.id)
             raise CorruptError(error.message, "The primary sends all data again.") from None
         self._step(cut=wanted.id)
-        self._damaged = ""
+        self._damaged = {each for each in self._damaged if number_of(each) > number_of(wanted.id)}
 
     # --- One pass over a round ------------------------------------------------------------------
 
@@ -268,7 +280,7 @@ class MirrorJob(Job):
         return self._turns.take(self._watch, (self._assignment.target.url,), self._throttle)
 
     def save(self, cursor: str) -> None:
-        self._step(cursor=cursor)
+        self._step(cursor=cursor, sighting=self._sighting)
 
     def show(self, done_bytes: int, size_bytes: int) -> None:
         has_advanced = done_bytes > self.report().done_bytes

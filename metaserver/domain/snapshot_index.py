@@ -29,6 +29,7 @@ class By(Enum):
     COPY_OF = auto()  # image copies, finished or not, by their original
     TRASH_NAME = auto()  # volumes in the trash
     MIRROR = auto()  # members, by the name of their mirror
+    FORMER_MIRROR = auto()  # former members, by the name of that mirror
     MIRROR_SNAPSHOT = auto()  # finished snapshots, by the name of the mirror that deletes them
 
 
@@ -99,6 +100,8 @@ def _keys_of(volume: Volume) -> Iterator[tuple[By, int | str]]:
         yield By.TRASH_NAME, volume.name
     if volume.mirror:
         yield By.MIRROR, volume.mirror.name
+    if volume.former:
+        yield By.FORMER_MIRROR, volume.former.name
     if volume.snapshot is None:
         return
     if volume.is_pending:

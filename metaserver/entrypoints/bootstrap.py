@@ -55,6 +55,7 @@ from metaserver.features.members.host_orders import HostCalls
 from metaserver.features.members.member_list import MemberList
 from metaserver.features.members.records import Member
 from metaserver.features.members.rpc import MemberCalls
+from metaserver.features.mirrors.duties import MirrorUpkeep
 from metaserver.features.mirrors.metrics import MirrorMetrics
 from metaserver.features.mirrors.rpc import MirrorCalls
 from metaserver.features.mirrors.sightings import Sightings
@@ -224,6 +225,7 @@ def assemble(
         Schedules(replicator, taker).run,
         ImageCopies(meta, taker, ClientImageCopier(staying, credential)).run,
         workers.supervise,
+        MirrorUpkeep(replicator, health, sightings).run,
         partial(back_up_metadata, replicator),
         security.lead,
         Observer(replicator, health).run,

@@ -33,7 +33,10 @@ def run(
     key_file: KeyOption = None,
     rate: RateOption = None,
     replace: Annotated[
-        bool, typer.Option("--replace", help="Delete an abandoned mirror of this name first.")
+        bool,
+        typer.Option(
+            "--replace", help="Delete an abandoned mirror of this name, or move to an empty URL."
+        ),
     ] = False,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import time
 from collections.abc import Iterator
 from dataclasses import asdict
@@ -35,16 +36,21 @@ RateOption = Annotated[
 
 def data_text(at_ms: int) -> str:
     """Like "2026-03-01 12:00:00, 1m5s ago"."""
-    age = format_duration(max(0, round(time.time() - at_ms / 1000)))
-    return f"{time_text(at_ms)}, {age} ago" if at_ms else "none yet"
+    seconds = round(time.time() - at_ms / 1000)
+    age = f"{format_duration(seconds)} ago" if seconds >= 0 else "which is ahead of this clock"
+    return f"{time_text(at_ms)}, {age}" if at_ms else "none yet"
 
 
 def lag_text(mirror: MirrorInfo) -> str:
-    return format_duration(round(mirror.lag_seconds)) if mirror.synced_at_ms else "-"
+    return format_duration(math.ceil(mirror.lag_seconds)) if mirror.lag_known else "-"
 
 
 def trouble_lines(mirror: MirrorInfo) -> list[str]:
     return [f"{mirror.problem} {mirror.remedy}".strip()] if mirror.problem else []
+
+
+def former_lines(mirror: MirrorInfo) -> list[str]:
+    return [f"No longer in the mirror: {', '.join(mirror.former)}."] if mirror.former else []
 
 
 def report(output: Output, mirror: MirrorInfo, *sentences: str) -> None:

@@ -37,7 +37,8 @@ def run(
 ) -> None:
     """Keep standby copies of another cluster's mirrored volumes.
 
-    Repeat the command to change the pool, the rate or the credentials.
+    Repeat the command to change the pool, the rate or the credentials. In either cluster, it also
+    follows the repository to a new address.
     """
     if bool(name) == every_mirror or (every_mirror and (replace or not url)):
         remedy = "Give NAME, or --all with --from and without --replace."

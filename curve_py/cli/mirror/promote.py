@@ -10,6 +10,7 @@ from curve_py.cli.mirror.fields import (
     MirrorArgument,
     data_text,
     following,
+    former_lines,
     report,
 )
 from curve_py.cli.options import DirOption, JsonOption
@@ -25,23 +26,35 @@ def run(
             "--force", help="Go on with the last complete round; later writes are missing."
         ),
     ] = False,
+    within: Annotated[
+        str | None,
+        typer.Option(
+            metavar="T",
+            help="With --force, apply newer rounds for at most this time first; by default 30s.",
+            show_default=False,
+        ),
+    ] = None,
     dir: DirOption = None,  # noqa: A002
     json: JsonOption = False,
 ) -> None:
     """Make this cluster the primary of a mirror, so that its volumes can be used.
 
     Without --force, it waits for the final round of the other cluster, and loses nothing. With
-    --force, it needs neither the other cluster nor the repository.
+    --force, it needs neither the other cluster nor the repository, and takes the newest round
+    that it can complete in time.
     """
     output = Output(json)
     with Cluster.connect(dir) as cluster, following(output) as progress:
         was_standby = cluster.mirrors().get(name).role == "standby"
-        mirror = cluster.mirrors().promote(name, force=force, progress=progress)
+        mirror = cluster.mirrors().promote(name, force=force, within=within, progress=progress)
     names = ", ".join(each.name for each in mirror.volumes) or "none"
     lines = [f"This cluster is the primary of mirror '{name}'. Its volumes are: {names}."]
     if force and was_standby:
-        lines += [
-            f"Their data is of {data_text(mirror.round_at_ms)}.",
-            f"Keep the other cluster's users stopped, and run `curve mirror resync {name}` there.",
-        ]
-    report(output, mirror, *lines)
+        source = f"round {mirror.round}" if mirror.round else "the snapshots of the resync"
+        lines.append(f"Their data is of {data_text(mirror.round_at_ms)}, from {source}.")
+        if mirror.peer_round > mirror.round:
+            lines.append(f"The repository had round {mirror.peer_round}, which was out of reach.")
+        lines.append(
+            f"Keep the other cluster's users stopped, and run `curve mirror resync {name}` there."
+        )
+    report(output, mirror, *lines, *mirror.missing, *former_lines(mirror))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from curve_py.cli.mirror.fields import (
     MirrorArgument,
+    former_lines,
     report,
 )
 from curve_py.cli.options import DirOption, JsonOption
@@ -28,4 +29,4 @@ def run(
         lines.append(f"Its own data is in the snapshots VOLUME@{mirror.kept_as}.")
     if not mirror.round:
         lines.append("The clusters have no round in common, so it reads all data again.")
-    report(Output(json), mirror, *lines)
+    report(Output(json), mirror, *lines, *former_lines(mirror))

@@ -35,6 +35,7 @@ def run(
             ("role", mirror.role),
             ("state", mirror.state),
             *(("note", line) for line in trouble_lines(mirror)),
+            *(("missing", line) for line in mirror.missing),
             ("other side", peer),
             ("repository", mirror.url + ", encrypted" * mirror.encrypted),
             ("every", format_duration(mirror.every_seconds)),
@@ -51,5 +52,6 @@ def run(
                 )
                 for each in mirror.volumes
             ),
+            *(("former member", each) for each in mirror.former),
         ],
     )

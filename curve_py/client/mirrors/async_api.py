@@ -51,7 +51,8 @@ class AsyncMirrors:
     ) -> MirrorInfo:
         """Makes this cluster the standby of a mirror in the repository at `url`.
 
-        With `replace`, it takes the place of a cluster that is lost.
+        With `replace`, it takes the place of a cluster that is lost. For a mirror that exists, on
+        either side, `url` may be a new address of its repository.
         """
         return await run_async(
             self._client, operations.follow(name, url, pool, key_file, rate, replace)
@@ -76,14 +77,22 @@ class AsyncMirrors:
         return await run_async(self._client, operations.demote(name, progress, wait=wait))
 
     async def promote(
-        self, name: str, *, force: bool = False, progress: OnMirror | None = None
+        self,
+        name: str,
+        *,
+        force: bool = False,
+        within: int | str | None = None,
+        progress: OnMirror | None = None,
     ) -> MirrorInfo:
         """Waits for the other cluster's final round, and frees the volumes.
 
-        With `force`, it takes the newest complete round, and needs neither the other cluster nor
-        the repository. `round_at_ms` is the time of that data.
+        With `force`, it needs neither the other cluster nor the repository. It takes the newest
+        round that it can complete `within` a time, by default 30 s. `round` and `round_at_ms` say
+        which, and `peer_round` is the newest one that it has seen.
         """
-        return await run_async(self._client, operations.promote(name, progress, force=force))
+        return await run_async(
+            self._client, operations.promote(name, progress, force=force, within=within)
+        )
 
     async def resync(self, name: str) -> MirrorInfo:
         """Keeps this cluster's diverged data in snapshots, and follows the other cluster."""

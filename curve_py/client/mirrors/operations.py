@@ -29,7 +29,7 @@ from curve_py.errors import (
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.records.mirrors import MirrorClones, MirrorInfo, OnMirror, mirror_info
 from curve_py.sizes import parse_rate
-from curve_py.types import EVERY_SECONDS_MIN
+from curve_py.types import EVERY_SECONDS_MIN, MIRROR_CATCH_UP_SECONDS_MAX
 
 DRILL_SUFFIX = "-drill"
 _POLL_SECONDS_MIN, _POLL_SECONDS_MAX = 0.02, 0.5
@@ -101,7 +101,9 @@ def _setup_request(
 
         make = requests.enable_request if verb == "enable" else requests.follow_request
         key, exists = requests.key_for(url, read_key(key_file), known), bool(known.name)
-        return make(name, url, None, key, bytes_per_second, exists=exists, replace=replace)
+        return make(
+            name, url, None, key, bytes_per_second, exists=exists, replace=replace, known=known
+        )
 
     url = yield from locate(url)
     request: pb.CreateMirrorRequest = yield Blocking(build)
@@ -208,11 +210,25 @@ def demote(name: str, progress: OnMirror | None = None, *, wait: bool) -> Operat
 
 
 def promote(
-    name: str, progress: OnMirror | None = None, *, force: bool, wait: bool = True
+    name: str,
+    progress: OnMirror | None = None,
+    *,
+    force: bool,
+    within: int | str | None = None,
+    wait: bool = True,
 ) -> Operation[MirrorInfo]:
+    seconds = None if within is None else parse_duration(0 if within == "0" else within)
+    if seconds is not None and not force:
+        raise InvalidError("Only a forced promotion has a time limit.", "Leave --within out.")
+    if seconds and seconds > MIRROR_CATCH_UP_SECONDS_MAX:
+        raise InvalidError(
+            f"A forced promotion waits for at most {MIRROR_CATCH_UP_SECONDS_MAX} seconds.",
+            f"To wait longer, run `curve mirror sync {name}` first.",
+        )
+
     def ask() -> Operation[Any]:
-        request = pb.PromoteMirrorRequest(name=name, force=force)
-        return (yield from _call("PromoteMirror", request, FENCE_SECONDS))
+        request = pb.PromoteMirrorRequest(name=name, force=force, within_seconds=seconds)
+        return (yield from _call("PromoteMirror", request, FENCE_SECONDS + 2 * (seconds or 0)))
 
     return (yield from _wait(ask, lambda found: found.role == "primary" or not wait, progress))
 

@@ -201,10 +201,14 @@ CODES: dict[str, tuple[Severity, str]] = {
     "backup_overdue": (_WARN, "A schedule has finished no backup for two intervals."),
     "mirror_split": (_WARN, "Both sides of a mirror are primaries, so it has stopped."),
     "mirror_stopped": (_WARN, "A mirror has stopped, and waits for an operator."),
+    "mirror_failing": (_WARN, "A mirror's worker has met an error, and tries again."),
+    "mirror_unknown": (_WARN, "The age of a standby's data is not known."),
+    "mirror_incomplete": (_WARN, "A promotion would not give the primary's volumes and names."),
+    "mirror_backups_missing": (_WARN, "A volume's schedule or policy does not follow a switch."),
     "mirror_lagging": (
         _WARN,
         f"A standby's data is older than {MIRROR_LAG_INTERVALS} intervals and "
-        f"{MIRROR_GRACE_SECONDS} s.",
+        f"{MIRROR_GRACE_SECONDS} s, or the standby has no complete round, or takes no more.",
     ),
     "pool_forming": (_WARN, "A chunkserver has not created its replicas of a new or growing pool."),
     "no_pool": (_WARN, "The cluster has no pool, so no volume can be created."),

@@ -3,30 +3,47 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import asdict, fields, replace
+from itertools import islice
 
 from curve_py import clock
-from curve_py.errors import InvalidError
+from curve_py.errors import ErrorKind, InvalidError
 from curve_py.proto import mirror_pb2 as pb
+from curve_py.qos import QosLimits, check_limits
 from curve_py.types import MIRROR_ROUND_PATTERN, REGION_CHUNKS
 from metaserver.api.convert import target_message
 from metaserver.domain import mirrors
 from metaserver.domain.limits import check_name
+from metaserver.domain.mirror_settings import place_of
 from metaserver.domain.schedules import is_due
 from metaserver.domain.state import MetaState
 from metaserver.features.mirrors.commands.rounds import PrepareStandby
-from metaserver.features.mirrors.records import Mirror, Round
+from metaserver.features.mirrors.records import (
+    MemberSchedule,
+    MemberSettings,
+    Mirror,
+    MirrorRole,
+    Round,
+    RoundPart,
+)
 from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.shares.commands.shares import (
     DIRECTORIES_MAX,
     DIRECTORY_LABELS_CHARACTERS_MAX,
+    NETWORKS_MAX,
 )
+from metaserver.features.shares.convert import networks_of
 from metaserver.features.shares.records import Share, ShareDirectory
 from metaserver.features.volumes.commands.lifecycle import CreateVolume
 from metaserver.features.volumes.records import Volume, VolumeContent, facts_of
+from metaserver.service.acting_key import is_visible
 
 _DIRECTORIES_AT_ONCE = 100
+_GAPS_MAX = 3  # of one kind in a message, and in all for the other cluster
+_FORMER_MAX = 100
+_SCHEDULES_MAX = 32  # with those of policies
 
 
 def mirror_message(
@@ -35,6 +52,7 @@ def mirror_message(
     found, verdict = sightings.of(mirror), sightings.verdict(mirror)
     progress = sightings.progress(mirror)
     volumes = mirrors.members(state, mirror.name).values() if with_members else ()
+    former = mirrors.former_members(state, mirror.name)[-_FORMER_MAX:] if with_members else ()
     return pb.Mirror(
         name=mirror.name,
         role=mirror.role,
@@ -45,8 +63,14 @@ def mirror_message(
         members=[_member_message(state, each) for each in volumes],
         volume_count=len(mirrors.member_ids(state, mirror.name)),
         round=mirror.head.number if mirror.head else 0,
-        round_at_ms=mirror.head.taken_at_ms if mirror.head else 0,
-        synced_at_ms=mirror.synced_at_ms,
+        round_at_ms=mirror.complete.taken_at_ms if mirror.complete else 0,
+        synced_at_ms=sightings.synced_at_ms(mirror),
+        lag_unknown=not sightings.is_lag_known(mirror),
+        gaps=_some_of_each_kind(sightings.gaps(mirror)),
+        former=[each.name for each in former if is_visible(state, each.volume_id)],
+        mirror_id=mirror.mirror_id,
+        is_halted=bool(mirror.halted) and not sightings.is_of_copy(mirror),
+        peer_round=newest_number(found),
         lag_ms=sightings.lag_ms(mirror),
         peer_role=found.peer_role,
         peer_cluster=found.peer_cluster,
@@ -61,13 +85,27 @@ def mirror_message(
     )
 
 
+def newest_number(found: pb.MirrorSighting) -> int:
+    """Of the other side's rounds."""
+    match = re.match("[0-9]{1,12}", "".join(found.peer_rounds[-1:]))
+    return int(match[0]) if match else 0
+
+
+def _some_of_each_kind(gaps: Iterator[pb.MirrorGap]) -> Iterator[pb.MirrorGap]:
+    counts: Counter[str] = Counter()
+    for gap in gaps:
+        counts[gap.kind] += 1
+        if counts[gap.kind] <= _GAPS_MAX:
+            yield gap
+
+
 def _member_message(state: MetaState, volume: Volume) -> pb.MirrorMember:
     snapshot = mirrors.newest_snapshot(state, volume)
     return pb.MirrorMember(
         name=volume.name,
         volume_id=volume.volume_id,
         size_bytes=volume.size_bytes,
-        is_share=volume.volume_id in state.shares or bool(mirrors.place_of(volume).share),
+        is_share=volume.volume_id in state.shares or bool(place_of(volume).share),
         snapshot=snapshot.name if snapshot else "",
     )
 
@@ -75,9 +113,10 @@ def _member_message(state: MetaState, volume: Volume) -> pb.MirrorMember:
 # --- For the worker -----------------------------------------------------------------------------
 
 
-def work_message(state: MetaState, mirror: Mirror, *, is_of_copy: bool) -> pb.MirrorWork:
+def work_message(state: MetaState, sightings: Sightings, mirror: Mirror) -> pb.MirrorWork:
     assert state.cluster is not None
     now = clock.now_ms()
+    is_wanted = is_due(mirror.schedule, now) or mirrors.has_changed_members(state, mirror)
     return pb.MirrorWork(
         name=mirror.name,
         mirror_id=mirror.mirror_id,
@@ -89,14 +128,25 @@ def work_message(state: MetaState, mirror: Mirror, *, is_of_copy: bool) -> pb.Mi
         holder=mirror.holder,
         every_seconds=mirror.schedule.every_seconds,
         since_ms=mirror.since_ms,
-        halted=bool(mirror.halted) or is_of_copy,
+        halted=bool(mirror.halted) or sightings.is_of_copy(mirror),
         rounds=map(_round_message, mirror.rounds),
         current=_round_message(mirror.current) if mirror.current else None,
         cursor=mirror.cursor,
-        due_in_ms=0 if is_due(mirror.schedule, now) else mirror.schedule.next_at_ms - now,
+        due_in_ms=0 if is_wanted else mirror.schedule.next_at_ms - now,
         now_ms=now,
         synced_at_ms=mirror.synced_at_ms,
+        follows=mirrors.follows_members(state),
+        gaps=islice(_for_primary(sightings, mirror), _GAPS_MAX),
     )
+
+
+def _for_primary(sightings: Sightings, mirror: Mirror) -> Iterator[str]:
+    """The text of an error may name this cluster's addresses, so it stays here."""
+    if mirror.role is MirrorRole.STANDBY:
+        kind = sightings.progress(mirror).error_kind
+        if kind and (mirror.current or kind == ErrorKind.CORRUPT):
+            yield "It cannot apply a round."
+        yield from (each.problem for each in sightings.gaps(mirror))
 
 
 def _round_message(each: Round) -> pb.MirrorRound:
@@ -116,7 +166,8 @@ def part_messages(state: MetaState, mirror: Mirror) -> Iterator[pb.MirrorPart]:
     for part in mirror.current.parts if mirror.current else ():
         opened = state.volumes[part.snapshot_id] if mirror.is_sending else volumes[part.key]
         base = state.volumes.get(mirror.head.snapshot_id(part.key)) if mirror.head else None
-        if base and facts_of(base).damaged:
+        volume_id = facts_of(opened).volume_id if mirror.is_sending else opened.volume_id
+        if base and (facts_of(base).damaged or facts_of(base).volume_id != volume_id):
             base = None
         yield pb.MirrorPart(
             key=part.key,
@@ -124,15 +175,16 @@ def part_messages(state: MetaState, mirror: Mirror) -> Iterator[pb.MirrorPart]:
             open_id=opened.volume_id,
             base_id=base.volume_id if base else 0,
             base_bytes=base.size_bytes if base else 0,
-            volume=_described(state, part.key, opened) if mirror.is_sending else None,
+            volume=_described(state, part, opened) if mirror.is_sending else None,
         )
 
 
-def _described(state: MetaState, key: str, snapshot: Volume) -> pb.MirrorVolume:
+def _described(state: MetaState, part: RoundPart, snapshot: Volume) -> pb.MirrorVolume:
     facts = facts_of(snapshot)
     message = pb.MirrorVolume(
-        key=key,
-        name=snapshot.name.partition("@")[0],
+        key=part.key,
+        settings=asdict(part.settings) if part.settings else None,
+        name=part.name or snapshot.name.partition("@")[0],
         size_bytes=snapshot.size_bytes,
         stripe_unit_bytes=snapshot.stripe_unit_bytes,
         stripe_count=snapshot.stripe_count,
@@ -174,6 +226,31 @@ def round_of(message: pb.MirrorRound) -> Round:
     return Round(checked_round_id(message.id), *facts)
 
 
+def part_of(state: MetaState, message: pb.MirrorVolume) -> RoundPart:
+    if not mirrors.follows_members(state):
+        return RoundPart(message.key)
+    if complaint := check_name(message.name, "volume"):
+        raise InvalidError(complaint)
+    settings = _settings_of(message.settings) if message.HasField("settings") else None
+    return RoundPart(message.key, 0, message.name, settings)
+
+
+def _settings_of(message: pb.MirrorSettings) -> MemberSettings:
+    if len(message.networks) > NETWORKS_MAX or len(message.schedules) > _SCHEDULES_MAX:
+        raise InvalidError("A volume of the round has too many networks or schedules.")
+    limits = {each.name: getattr(message.qos, each.name) for each in fields(QosLimits)}
+    check_limits(limits)
+    schedules = tuple(
+        MemberSchedule(*(getattr(each, field.name) for field in fields(MemberSchedule)))
+        for each in message.schedules
+    )
+    for each in schedules:
+        complaint = each.repository_name and check_name(each.repository_name, "repository")
+        if complaint := complaint or check_name(each.policy or each.name, "schedule"):
+            raise InvalidError(complaint)
+    return MemberSettings(QosLimits(**limits), networks_of(message.networks), schedules)
+
+
 def preparations(
     mirror: Mirror, known: Volume | None, message: pb.MirrorVolume
 ) -> Iterator[PrepareStandby]:
@@ -204,7 +281,7 @@ def preparations(
     if not is_current:
         yield command
     if message.HasField("share"):
-        yield from _of_share(command, mirrors.place_of(known).share if known else None, message)
+        yield from _of_share(command, place_of(known).share if known else None, message)
 
 
 def _of_share(

@@ -12,7 +12,10 @@ from metaserver.features.mirrors.sightings import STATES, Sightings
 from metaserver.service.replicator import Replicator
 
 _LAG = MetricSpec(
-    "curve_mirror_lag_seconds", "gauge", "The age of the standby's data.", ("mirror",)
+    "curve_mirror_lag_seconds",
+    "gauge",
+    "The age of the standby's data, or that of the mirror while the standby has none.",
+    ("mirror",),
 )
 _INTERVAL = MetricSpec(
     "curve_mirror_interval_seconds", "gauge", "The time between two rounds.", ("mirror",)
@@ -23,7 +26,8 @@ _PRIMARY = MetricSpec(
 _STATE = MetricSpec(
     "curve_mirror_state",
     "gauge",
-    "1 for the present one of the states `ok`, `lagging`, `split` and `stopped`.",
+    "1 for the present one of the states `ok`, `lagging`, `split`, `stopped`, `failing`, "
+    "`incomplete` and `unknown`.",
     ("mirror", "state"),
 )
 METRICS = (_LAG, _INTERVAL, _PRIMARY, _STATE)

@@ -5,10 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from curve_py.qos import NO_LIMITS, QosLimits
+from curve_py.types import POLICY_MARK
+from metaserver.domain.log_version import LOG_0_4, since
 from metaserver.features.shares.records import Share
 from metaserver.features.snapshots.records import Schedule
 
 SNAPSHOT_MARK = "mirror:"  # and the mirror's name, in place of the name of a snapshot's schedule
+UNSENT_ROUND = "000000-00000000"  # the id of a fallback that the snapshots of a resync form
 
 
 class MirrorRole(StrEnum):
@@ -17,6 +21,41 @@ class MirrorRole(StrEnum):
     STANDBY = "standby"
     RESYNCING = "resyncing"  # its diverged data is not in snapshots yet
     ENDING = "ending"  # it has no volumes, and has yet to leave the repository
+
+
+@since(LOG_0_4)
+@dataclass(frozen=True, slots=True)
+class MemberSchedule:
+    """What the other cluster may know of a schedule, as in the message MirrorSchedule."""
+
+    name: str
+    every_seconds: int
+    keep: int
+    backs_up: bool = False
+    repository_name: str = ""
+    encrypted: bool = False
+    keep_backups: int = 0
+    bytes_per_second: int = 0
+
+    @property
+    def policy(self) -> str:
+        return self.name.removeprefix(POLICY_MARK) if self.name.startswith(POLICY_MARK) else ""
+
+
+@since(LOG_0_4)
+@dataclass(frozen=True, slots=True)
+class MemberSettings:
+    qos: QosLimits = NO_LIMITS
+    networks: tuple[str, ...] = ()  # of a share
+    schedules: tuple[MemberSchedule, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class FormerPlace:
+    """What marks a volume that has left a mirror without a command for that in this cluster."""
+
+    name: str
+    returns: bool = False  # it went to the trash, and joins again when it is restored
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,14 +67,21 @@ class MirrorPlace:
     barred: bool = False  # only the mirror's worker may use the volume
     share: Share | None = None  # of a barred share, which no server has
     unfinished: bool = False  # it holds nothing but a part of its first round
+    # Of a standby, those that it has followed last. Of a primary, the schedules that it lacks.
+    settings: MemberSettings | None = None
+    wanted_name: str = ""  # that another volume had when this one was promoted
 
 
+@since(LOG_0_4, "name", "settings")
 @dataclass(frozen=True, slots=True)
 class RoundPart:
     key: str
-    snapshot_id: int = 0  # 0 while a standby applies the round
+    snapshot_id: int = 0  # 0 while a standby applies the round, and once it is given up
+    name: str = ""  # of the volume at the cut, like its settings
+    settings: MemberSettings | None = None
 
 
+@since(LOG_0_4, "torn")
 @dataclass(frozen=True, slots=True)
 class Round:
     """All volumes of a mirror at one point in time."""
@@ -47,6 +93,11 @@ class Round:
     final: bool = False
     full: bool = False
     parts: tuple[RoundPart, ...] = ()  # a standby has them only for its newest round
+    torn: bool = False  # of a fallback: its snapshots may show the middle of a round
+
+    @property
+    def has_snapshots(self) -> bool:
+        return any(part.snapshot_id for part in self.parts)
 
     @property
     def number(self) -> int:
@@ -77,10 +128,21 @@ class Mirror:
     synced_at_ms: int = 0  # the time of the standby's data
     is_handed_over: bool = False  # this standby has applied the other side's final round
     halted: str = ""  # why it waits for a person
+    fallback: Round | None = None  # a standby's own data, until it has a round of the primary
 
     @property
     def head(self) -> Round | None:
         return self.rounds[-1] if self.rounds else None
+
+    @property
+    def kept(self) -> Round | None:
+        """The round to which a standby's volumes return when they are freed."""
+        return self.head or (None if self.halted else self.fallback)
+
+    @property
+    def complete(self) -> Round | None:
+        """The round that a promotion or a drill takes."""
+        return None if self.kept and self.kept.torn else self.kept
 
     @property
     def is_sending(self) -> bool:

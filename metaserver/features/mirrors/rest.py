@@ -23,9 +23,12 @@ class MirrorPage(shapes.Page):
 
 
 class Promotion(shapes.Body):
-    """With `force`, the other cluster need not have been demoted. Its later writes are missing."""
+    """With `force`, the other cluster need not have been demoted. Its later writes are missing.
+    The standby first applies newer rounds of the repository, for at most `within_seconds`.
+    """
 
     force: bool = False
+    within_seconds: int | None = None
 
 
 class Drill(shapes.Body):
@@ -61,7 +64,8 @@ async def promote_mirror(
     cluster: Cluster, name: PathName, body: Promotion | None = None
 ) -> MirrorInfo:
     """Without `force`, the role stays `standby` until the final round is applied; ask again."""
-    return await cluster.run(operations.promote(name, force=bool(body and body.force), wait=False))
+    force, within = (body.force, body.within_seconds) if body else (False, None)
+    return await cluster.run(operations.promote(name, force=force, within=within, wait=False))
 
 
 @router.post("/{name}/resync")

@@ -13,6 +13,7 @@ from curve_py import clock
 from curve_py.errors import ConflictError, InvalidError, UnavailableError
 from curve_py.proto import mirror_pb2 as pb
 from curve_py.proto.common_pb2 import Empty
+from curve_py.types import MIRROR_CATCH_UP_SECONDS_DEFAULT, MIRROR_CATCH_UP_SECONDS_MAX
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import check_reference, request_id_of, seconds_left
 from metaserver.api.rpc import PROVISIONERS, VIEWERS, rpc, to
@@ -25,7 +26,8 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.touches import MIRROR, MIRROR_AND_VOLUMES, MIRROR_MEMBERS
 from metaserver.features.mirrors.commands import roles
 from metaserver.features.mirrors.commands.drills import DrillMirror
-from metaserver.features.mirrors.convert import mirror_message
+from metaserver.features.mirrors.convert import mirror_message, newest_number
+from metaserver.features.mirrors.duties import settle
 from metaserver.features.mirrors.records import Mirror, MirrorRole
 from metaserver.features.mirrors.steps import MirrorCallsBase
 from metaserver.features.shares.duties import Shares
@@ -33,8 +35,9 @@ from metaserver.service.acting_key import acting_key, own_pool
 from metaserver.service.metaserver import DEFAULT_POOL
 from metaserver.service.passes import until
 
-_LOOK_SECONDS = 10.0
+_LOOK_SECONDS, _BUSY_LOOK_SECONDS = 10.0, 2.5
 _BRANCH_SECONDS = 3.0
+_RETRY_SECONDS = 7.0  # within which a worker has tried again after an error, and has reported
 
 
 def visible_mirrors(state: MetaState) -> Iterator[Mirror]:
@@ -104,6 +107,7 @@ class MirrorCalls(MirrorCallsBase):
             every_seconds=request.every_seconds,
             volumes=volumes,
             follows=request.follows,
+            moves=request.moves,
             copied_at_ms=self._sightings.copied_at_ms(),
         )
         await self._change(request.name, command)
@@ -140,11 +144,54 @@ class MirrorCalls(MirrorCallsBase):
             mirror, peer_round = await self._mirror(name), "".join(found.peer_rounds[-1:])
             if not self._is_ready(mirror, found, peer_round):
                 return self._message(name)
+            await self._check_names(name)
+        elif mirror.role is MirrorRole.STANDBY:
+            is_given = request.HasField("within_seconds")
+            seconds = request.within_seconds if is_given else MIRROR_CATCH_UP_SECONDS_DEFAULT
+            seconds_max = min(MIRROR_CATCH_UP_SECONDS_MAX, seconds_left(context) / 2)
+            await self._catch_up(mirror, min(seconds, seconds_max))
+        before = need_mirror(self._state, name)
+        offered = newest_number(self._sightings.of(before))
         await self._change(
             name, roles.PromoteMirror(request_id, clock.now_ms(), name, request.force, peer_round)
         )
+        message = self._message(name)  # before the worker sends a round of its own
+        if before.role is MirrorRole.STANDBY:
+            message.peer_round = offered
+            if before.fallback and not message.round:
+                message.round = before.fallback.number
+                message.round_at_ms = before.fallback.taken_at_ms
         await self._await_branches(mirrors.member_ids(self._state, name), context)
-        return self._message(name)
+        return message
+
+    async def _check_names(self, name: str) -> None:
+        await settle(self._replicator, name)
+        for gap in self._sightings.gaps(need_mirror(self._state, name)):
+            if gap.kind == "name":
+                raise ConflictError(f"Mirror '{name}' is not promoted. {gap.problem}", gap.remedy)
+
+    async def _catch_up(self, standby: Mirror, seconds: float) -> None:
+        """Waits while the worker gets on with the newest round that the repository has now."""
+        sightings, asked_at_ms = self._sightings, clock.now_ms()
+        wanted, working_at = 0, clock.monotonic()
+
+        def is_over() -> bool:
+            nonlocal wanted, working_at
+            mirror = need_mirror(self._state, standby.name)
+            found = sightings.of(mirror)
+            if mirror.role is not MirrorRole.STANDBY or sightings.stop(mirror):
+                return True
+            if found.after_ms > asked_at_ms:
+                wanted = wanted or newest_number(found)
+                if found.state or found.settled or (mirror.head and mirror.head.number >= wanted):
+                    return True
+            if not sightings.progress(mirror).error:
+                working_at = clock.monotonic()
+            return clock.monotonic() > working_at + _RETRY_SECONDS
+
+        if seconds:
+            sightings.wake(standby)
+            await until(self._replicator, is_over, seconds)
 
     def _is_ready(self, mirror: Mirror, found: pb.MirrorSighting, peer_round: str) -> bool:
         """False while the final round is on its way. Raises ConflictError if none will come."""
@@ -170,7 +217,8 @@ class MirrorCalls(MirrorCallsBase):
 
     async def _look(self, mirror: Mirror, context: Any) -> pb.MirrorSighting | None:
         """None while the worker is busy with a round. Raises CurveError if it cannot look."""
-        found = await self._sightings.fresh(mirror, min(_LOOK_SECONDS, seconds_left(context) / 2))
+        seconds = _BUSY_LOOK_SECONDS if mirror.current else _LOOK_SECONDS
+        found = await self._sightings.fresh(mirror, min(seconds, seconds_left(context) / 2))
         verdict = self._sightings.verdict(mirror)
         if found is None and (verdict.problem or mirror.current is None):
             raise UnavailableError(
@@ -212,6 +260,7 @@ class MirrorCalls(MirrorCallsBase):
         await self._change(
             name, roles.FinishResync(clock.now_ms(), name, mirror.token, line, kept_as)
         )
+        await settle(self._replicator, name)
         message = self._message(name)
         message.kept_as = kept_as if mirror.role is MirrorRole.RESYNCING else ""
         return message
@@ -229,6 +278,7 @@ class MirrorCalls(MirrorCallsBase):
     @rpc(PROVISIONERS, MIRROR)
     async def DrillMirror(self, request: pb.DrillMirrorRequest, context: Any) -> pb.MirrorClones:
         request_id, mirror = request_id_of(request.header), await self._mirror(request.name)
+        await settle(self._replicator, mirror.name)
         command = DrillMirror(request_id, clock.now_ms(), mirror.name, request.suffix)
         cloned = await self._meta.change(command)
         await self._await_branches(cloned.volume_ids, context)

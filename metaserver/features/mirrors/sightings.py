@@ -7,21 +7,25 @@ asyncio loop.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from curve_py import clock
 from curve_py.errors import ErrorKind
-from curve_py.proto.mirror_pb2 import MirrorSighting
+from curve_py.proto.mirror_pb2 import MirrorGap, MirrorSighting
 from curve_py.rules.health.findings import MIRROR_GRACE_SECONDS, MIRROR_LAG_INTERVALS
 from metaserver.domain.transfers import is_paused
-from metaserver.features.mirrors.records import Mirror, MirrorRole
+from metaserver.features.mirrors.gaps import applied_round, own_gaps, peer_gaps
+from metaserver.features.mirrors.records import Mirror, MirrorRole, Round
 from metaserver.features.transfers.records import Progress
 from metaserver.features.transfers.workers import Workers
+from metaserver.features.volumes.records import Volume
 from metaserver.service.passes import until, wait_for
 from metaserver.service.replicator import Replicator
 
-STATES = ("ok", "lagging", "split", "stopped")
+STATES = ("ok", "lagging", "split", "stopped", "failing", "incomplete", "unknown")
+_SKEW_MS_MAX = 1000 * MIRROR_GRACE_SECONDS
+_HURRIED_SECONDS_MIN = 0.5
 
 
 class Verdict(NamedTuple):
@@ -29,6 +33,10 @@ class Verdict(NamedTuple):
     problem: str = ""
     remedy: str = ""
     kind: str = ErrorKind.CONFLICT.value
+
+
+def _lag_ms_max(mirror: Mirror) -> int:
+    return 1000 * (MIRROR_LAG_INTERVALS * mirror.schedule.every_seconds + MIRROR_GRACE_SECONDS)
 
 
 class Sightings:
@@ -58,15 +66,22 @@ class Sightings:
         if news := self._news.pop(mirror.site, None):
             news.set()
 
-    async def wait(self, mirror: Mirror, found: MirrorSighting, seconds: float) -> None:
-        """For the worker, until it is woken."""
+    def note(self, mirror: Mirror, found: MirrorSighting) -> None:
         if mirror.site not in self._found:
             sites = {each.site for each in self._replicator.state.mirrors.values()}
             for table in (self._found, self._woken_at_ms, self._news):
                 for site in table.keys() - sites:
                     del table[site]
         self._found[mirror.site] = found
-        if not found.after_ms <= self._woken_at_ms.get(mirror.site, 0) <= clock.now_ms():
+
+    async def wait(self, mirror: Mirror, found: MirrorSighting, seconds: float) -> None:
+        """For the worker, until it is woken. It looks more often while a trouble is recent."""
+        self.note(mirror, found)
+        woken_at_ms, now = self._woken_at_ms.get(mirror.site, 0), clock.now_ms()
+        hurried = max(_HURRIED_SECONDS_MIN, (now - woken_at_ms) / 4000)
+        if hurried < seconds and self.verdict(mirror).state != "ok":
+            seconds = hurried
+        if not found.after_ms <= woken_at_ms <= now:
             await wait_for(self._news.setdefault(mirror.site, asyncio.Event()), seconds)
 
     async def fresh(self, mirror: Mirror, seconds: float) -> MirrorSighting | None:
@@ -81,31 +96,95 @@ class Sightings:
     def progress(self, mirror: Mirror) -> Progress:
         return self._workers.view(self._replicator.state.transfers.open[mirror.transfer_id])[2]
 
-    def lag_ms(self, mirror: Mirror) -> int:
-        """The age of the standby's data. It does not age while neither side may write."""
-        is_at_rest = mirror.head is not None and mirror.head.final and mirror.current is None
-        if mirror.role is MirrorRole.ENDING or (is_at_rest and self._has_no_primary(mirror)):
-            return 0
-        return max(0, clock.now_ms() - (mirror.synced_at_ms or mirror.created_at_ms))
+    def _has_worker(self, mirror: Mirror) -> bool:
+        task = self._replicator.state.transfers.open[mirror.transfer_id]
+        return bool(self._workers.view(task)[1])
 
-    def _has_no_primary(self, mirror: Mirror) -> bool:
+    def is_stalled(self, mirror: Mirror) -> bool:
+        """Whether a primary would not send a round that is due."""
         found = self.of(mirror)
-        return found.peer_role == MirrorRole.STANDBY and found.settled
+        is_held = found.state or (found.peer_role and found.problem)
+        return bool(is_held or self.progress(mirror).error or self.stop(mirror))
+
+    def _standby_round(self, mirror: Mirror) -> Round | None:
+        """A side that has handed over speaks of the other one, until that is promoted."""
+        found, head = self.of(mirror), mirror.head
+        has_handed_over = head and head.final and not mirror.is_handed_over
+        if mirror.is_sending or (has_handed_over and found.peer_role == MirrorRole.STANDBY):
+            return applied_round(mirror, found) if found.peer_role == MirrorRole.STANDBY else None
+        return mirror.complete if mirror.role is MirrorRole.STANDBY else None
+
+    def synced_at_ms(self, mirror: Mirror) -> int:
+        """The time of the standby's data; 0 if it has none. Without a sighting, the last known."""
+        if mirror.is_sending and not self.of(mirror).after_ms:
+            return mirror.synced_at_ms
+        return applied.taken_at_ms if (applied := self._standby_round(mirror)) else 0
+
+    def standby_at_ms(self, volume: Volume) -> int:
+        """The time of the standby's data of one volume; 0 if none is known."""
+        if (place := volume.mirror) is None:
+            return 0
+        applied = self._standby_round(self._replicator.state.mirrors[place.name])
+        has_it = applied and any(part.key == place.key for part in applied.parts)
+        return applied.taken_at_ms if applied and has_it else 0
+
+    def is_lag_known(self, mirror: Mirror) -> bool:
+        applied = self._standby_round(mirror)
+        return applied is not None and applied.taken_at_ms <= clock.now_ms() + _SKEW_MS_MAX
+
+    def lag_ms(self, mirror: Mirror) -> int:
+        """The age of the standby's data, or else that of the mirror. It is 0 only in a switch. If
+        that lasts, the other side may have been promoted without the repository.
+        """
+        age_ms = max(1, abs(clock.now_ms() - (self.synced_at_ms(mirror) or mirror.created_at_ms)))
+        return 0 if self._is_in_switch(mirror) and age_ms <= _lag_ms_max(mirror) else age_ms
+
+    def _is_in_switch(self, mirror: Mirror) -> bool:
+        """Whether both sides are seen to have the final round, and neither may write."""
+        found, head = self.of(mirror), mirror.head
+        is_handed = head is not None and head.final and applied_round(mirror, found) is head
+        is_seen = found.settled and self._has_worker(mirror) and not self.progress(mirror).error
+        return is_handed and is_seen and found.peer_role == mirror.role == MirrorRole.STANDBY
+
+    def _is_late(self, mirror: Mirror) -> bool:
+        """The data of a final round began to age when the other side was promoted."""
+        lag_ms, found = self.lag_ms(mirror), self.of(mirror)
+        if mirror.role is MirrorRole.PRIMARY and found.peer_is_final:
+            lag_ms = min(lag_ms, clock.now_ms() - mirror.since_ms)
+        elif mirror.head and mirror.head.final and found.peer_role == MirrorRole.PRIMARY:
+            lag_ms = min(lag_ms, clock.now_ms() - max(mirror.since_ms, found.peer_since_ms))
+        return lag_ms > _lag_ms_max(mirror)
+
+    def gaps(self, mirror: Mirror) -> Iterator[MirrorGap]:
+        if mirror.role is not MirrorRole.ENDING:
+            yield from own_gaps(self._replicator.state, mirror)
+            yield from peer_gaps(self._replicator.state, mirror, self.of(mirror))
 
     def verdict(self, mirror: Mirror) -> Verdict:
-        if stop := self._stop(mirror):
+        if stop := self.stop(mirror):
             return stop
         found, progress = self.of(mirror), self.progress(mirror)
-        limit_ms = 1000 * (
-            MIRROR_LAG_INTERVALS * mirror.schedule.every_seconds + MIRROR_GRACE_SECONDS
-        )
-        is_late = min(self.lag_ms(mirror), clock.now_ms() - mirror.since_ms) > limit_ms
-        state = found.state or ("lagging" if is_late else "ok")
-        if progress.error and not found.state:
+        if found.state:
+            return Verdict(found.state, found.problem, found.remedy)
+        if mirror.role is MirrorRole.ENDING:
+            return Verdict("ok")
+        is_late = self._is_late(mirror)
+        if progress.error:
+            state = "lagging" if is_late else "failing"
             return Verdict(state, progress.error, progress.remedy, progress.error_kind)
-        return Verdict(state, found.problem, found.remedy)
+        if self.synced_at_ms(mirror) > clock.now_ms() + _SKEW_MS_MAX:
+            problem = "Its newest round has a time in the future, so its age is not known."
+            return Verdict("unknown", problem, "Set the clocks of both clusters' metaservers.")
+        if is_late and self._is_in_switch(mirror):
+            remedy = f"Finish the switch with `curve mirror promote {mirror.name}`."
+            return Verdict("unknown", "The repository shows no cluster as the primary.", remedy)
+        if not (is_late or (found.after_ms and self._has_worker(mirror))):
+            return Verdict("unknown")
+        if is_late or found.problem or not self.is_lag_known(mirror):
+            return Verdict("lagging", found.problem, found.remedy)
+        return Verdict("ok" if next(self.gaps(mirror), None) is None else "incomplete")
 
-    def _stop(self, mirror: Mirror) -> Verdict | None:
+    def stop(self, mirror: Mirror) -> Verdict | None:
         state, name = self._replicator.state, mirror.name
         task = state.transfers.open[mirror.transfer_id]
         if self.is_of_copy(mirror):

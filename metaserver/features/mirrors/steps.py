@@ -15,10 +15,12 @@ from metaserver.api.convert import seconds_left
 from metaserver.api.rpc import Calls, rpc, to
 from metaserver.domain import mirrors
 from metaserver.domain.mirrors import need_mirror, need_token
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.touches import MIRROR
 from metaserver.features.mirrors import convert
 from metaserver.features.mirrors.commands import rounds
-from metaserver.features.mirrors.records import SNAPSHOT_MARK, Mirror, RoundPart
+from metaserver.features.mirrors.duties import settle
+from metaserver.features.mirrors.records import SNAPSHOT_MARK, Mirror
 from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
 from metaserver.features.snapshots.taking import VolumeSnapshots
@@ -60,11 +62,14 @@ class MirrorStepCalls(MirrorCallsBase):
             await self._wait(need_mirror(state, name), request.wait, seconds_left(context))
             return self._work(need_mirror(await self._replicator.read_barrier(), name))
         mirror, change = need_token(state, name, request.token), self._meta.change
+        if request.HasField("sighting"):
+            self._sightings.note(mirror, request.sighting)
         match step:
             case "begin":
                 return await self._begin(mirror, request.begin)
             case "cut":
                 await self._cut(mirror, request.cut, min(_CUT_SECONDS_MAX, seconds_left(context)))
+                await settle(self._replicator, name)
             case "cursor":
                 cursor = request.cursor[:_TEXT_CHARACTERS_MAX]
                 await change(rounds.NoteCursor(name, mirror.token, cursor))
@@ -83,11 +88,10 @@ class MirrorStepCalls(MirrorCallsBase):
         return self._work(need_mirror(self._state, name))
 
     def _work(self, mirror: Mirror) -> pb.MirrorWork:
-        is_of_copy = self._sightings.is_of_copy(mirror)
-        return convert.work_message(self._state, mirror, is_of_copy=is_of_copy)
+        return convert.work_message(self._state, self._sightings, mirror)
 
     async def _wait(self, mirror: Mirror, wait: pb.StepMirrorRequest.Wait, seconds: float) -> None:
-        if wait.HasField("sighting"):
+        if not await settle(self._replicator, mirror.name) and wait.HasField("sighting"):
             seconds = min(wait.at_most_ms / 1000, _WAIT_SECONDS_MAX, seconds / 2)
             await self._sightings.wait(mirror, wait.sighting, seconds)
 
@@ -99,7 +103,11 @@ class MirrorStepCalls(MirrorCallsBase):
             return
         members = mirrors.members(self._state, mirror.name)
         volumes = [members[key] for key in keys]
-        await self._snapshot(mirror, volumes, mirrors.SNAPSHOT_PREFIX + round_id, seconds)
+        short_name = mirrors.SNAPSHOT_PREFIX + round_id
+        # A standby that has halted may apply a round whose earlier snapshots belong to the users.
+        if not mirror.is_sending and self._state.snapshots.find(By.SHORT_NAME, short_name):
+            short_name += f".{mirror.token}"
+        await self._snapshot(mirror, volumes, short_name, seconds)
 
     async def _begin(self, mirror: Mirror, begin: pb.StepMirrorRequest.Begin) -> pb.MirrorWork:
         line = [convert.round_of(each) for each in begin.rounds]
@@ -107,7 +115,8 @@ class MirrorStepCalls(MirrorCallsBase):
         if len(line) > 2 * MIRROR_ROUNDS_MAX or any(len(k) > _TEXT_CHARACTERS_MAX for k in keys):
             raise InvalidError(f"The primary of mirror '{mirror.name}' exceeds the limits.")
         if line:
-            line[-1] = replace(line[-1], parts=tuple(map(RoundPart, keys)))
+            parts = tuple(convert.part_of(self._state, each) for each in begin.volumes)
+            line[-1] = replace(line[-1], parts=parts)
         mirror = await self._meta.change(
             rounds.BeginRound(
                 clock.now_ms(), mirror.name, mirror.token, tuple(line), begin.every_seconds

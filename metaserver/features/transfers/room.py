@@ -6,6 +6,8 @@ asyncio loop.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from curve_py.errors import NoSpaceError
 from curve_py.sizes import format_size
 from metaserver.domain.health_view import StoreState
@@ -16,17 +18,27 @@ from metaserver.service.health import Health
 LOAD_FILL_PERCENT_MAX = 95  # of a store without its headroom
 
 
-def _rooms(state: MetaState, health: Health, pool: Pool) -> list[int]:
-    """Of each store that is up. One that is down takes no writes."""
+def _usages(state: MetaState, health: Health, pool: Pool) -> Iterator[tuple[int, int]]:
+    """The taken and the usable bytes of each store that is up. One that is down takes no writes."""
     stores = {store for copyset in state.copysets_of(pool) for store in copyset.replicas}
-    live, rooms = health.live(), []
+    live = health.live()
     up = (store for store in stores if live.state_of(store) is StoreState.UP)
     for heartbeat in filter(None, map(health.heartbeat, up)):
         usage = heartbeat.report.usage
-        limit_bytes = (usage.capacity_bytes - usage.headroom_bytes) * LOAD_FILL_PERCENT_MAX // 100
         if usage.capacity_bytes:
-            rooms.append(max(0, limit_bytes - usage.used_bytes - usage.reserved_bytes))
-    return rooms
+            taken_bytes = usage.used_bytes + usage.reserved_bytes
+            yield taken_bytes, usage.capacity_bytes - usage.headroom_bytes
+
+
+def _rooms(state: MetaState, health: Health, pool: Pool) -> list[int]:
+    usages = _usages(state, health, pool)
+    return [max(0, usable * LOAD_FILL_PERCENT_MAX // 100 - taken) for taken, usable in usages]
+
+
+def fill_of(state: MetaState, health: Health, pool_id: int) -> float:
+    """Of the pool's fullest store, from 0 to 1."""
+    usages = _usages(state, health, state.pools[pool_id])
+    return max((min(1.0, taken / max(1, usable)) for taken, usable in usages), default=0.0)
 
 
 def room_bytes(state: MetaState, health: Health, pool: Pool) -> int | None:

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import islice
 from typing import NamedTuple
 
 from curve_py import clock
@@ -160,14 +159,23 @@ class Workers:
             loads: dict[int, list[int]] = {}
             for load in (each for each in state.transfers.loads.values() if each.is_active):
                 loads.setdefault(state.volumes[load.base_id].pool_id, []).append(load.transfer_id)
-            standbys = (m for m in state.mirrors.values() if m.current and not m.is_sending)
-            for mirror in standbys:
-                for volume in islice(mirrors.members(state, mirror.name).values(), 1):
-                    loads.setdefault(volume.pool_id, []).append(mirror.transfer_id)
+            idle: dict[int, list[int]] = {}  # a standby needs its figure before a round begins
+            for mirror in (each for each in state.mirrors.values() if not each.is_sending):
+                pool_ids = {
+                    state.volumes[i].pool_id for i in mirrors.member_ids(state, mirror.name)
+                }
+                if not pool_ids and (pool := state.pool_of_name(mirror.pool_name)):
+                    pool_ids = {pool.pool_id}
+                for pool_id in pool_ids:
+                    among = loads if mirror.current else idle
+                    among.setdefault(pool_id, []).append(mirror.transfer_id)
             self._rooms_due, self._rooms = clock.monotonic() + _ROOM_SECONDS, {}
-            for pool_id, own in loads.items():
+            for pool_id in loads.keys() | idle.keys():
                 if (room := room_bytes(state, self._health, state.pools[pool_id])) is not None:
-                    self._rooms |= dict.fromkeys(own, room // len(own))
+                    own = loads.get(pool_id, [])
+                    share = room // max(1, len(own))
+                    for number in (*own, *idle.get(pool_id, ())):
+                        self._rooms[number] = min(share, self._rooms.get(number, share))
         return {number: self._rooms[number] for number in ids & self._rooms.keys()}
 
     async def fail(self, transfer: Transfer, error: CurveError) -> None:

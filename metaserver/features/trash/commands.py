@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from metaserver.domain import fates, quotas, schedules
+from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import TIME_WAS_OVER, Text, volume_name
 from metaserver.domain.log_version import LOG_0_2, since
@@ -59,6 +59,7 @@ def restore_volume(state: MetaState, command: RestoreVolume) -> Volume:
     # A schedule that is overdue would at once delete snapshots that the operator may have come for.
     delayed = tuple(schedules.delayed(each, command.at_ms) for each in volume.schedules)
     volume = replace(volume, trashed=None, schedules=delayed, version=state.next_version())
+    volume = mirrors.note_restored(state, volume)
     if name == volume.name:
         state.put_volume(volume)
         return volume

@@ -9,7 +9,7 @@ from curve_py.qos import NO_LIMITS, QosLimits
 from curve_py.types import EXPORT_HOLDER, NVME_EXPORT_HOLDER, SECTOR_BYTES
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.features.attachments.records import Attachment, AttachMode, Fence, Publication
-from metaserver.features.mirrors.records import MirrorPlace
+from metaserver.features.mirrors.records import FormerPlace, MirrorPlace
 from metaserver.features.shares.records import Share
 from metaserver.features.snapshots.records import Schedule, Snapshot
 
@@ -79,6 +79,7 @@ class Volume:
     trashed: Trashed | None = None
     sector_bytes: int = SECTOR_BYTES  # of its devices
     mirror: MirrorPlace | None = None
+    former: FormerPlace | None = None
 
     @property
     def is_plain(self) -> bool:

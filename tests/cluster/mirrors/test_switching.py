@@ -22,6 +22,7 @@ def test_only_the_mirror_uses_a_standby(sites, url):
         lambda: b.volumes.open("v"),
         lambda: b.volumes.open("v", "read_only"),
         lambda: b.volumes.resize("v", "3MiB"),
+        lambda: b.volumes.rename("v", "w"),
         lambda: b.volumes.set_sector_size("v", 512),
         lambda: b.volumes.delete("v", force=True),
         lambda: b.snapshots.create("v@mine"),
@@ -56,8 +57,9 @@ def test_a_forced_promotion_in_mid_round_and_the_resync_after_it(sites, url):
 
     repository = Path(url.removeprefix("file://"))
     away = repository.rename(repository.with_name("away"))
-    said = b.run("mirror", "promote", "m", "--force", json=False)
+    said = b.run("mirror", "promote", "m", "--force", "--within", "0", json=False)
     assert "Their data is of" in said.stdout, said
+    assert "out of reach" in said.stdout, said
     assert b.read("v") == common
     assert [each.name for each in b.mirrors.get("m").volumes] == ["v"]
     assert "late" not in [each.name for each in b.volumes.list()]
@@ -78,7 +80,7 @@ def test_a_forced_promotion_in_mid_round_and_the_resync_after_it(sites, url):
     sync("m", b, a)
     assert a.shown("m") == {"v": winning}
     assert a.read(f"v@{kept_as}") == diverged
-    assert not a.volumes.get("late").mirror
+    assert a.mirrors.get("m").former == ("late.former-1",)
     assert sum(size for path, size in stored(url, "*.pack").items() if path not in before) < MIB / 4
 
 
@@ -89,7 +91,7 @@ def test_a_final_round_that_the_new_primary_lacks_is_kept(sites, url):
     a.write("v", size=8 * MIB)
     final = a.read("v")
     a.mirrors.demote("m")
-    b.mirrors.promote("m", force=True)
+    b.mirrors.promote("m", force=True, within="1s")
     b.mirrors.follow("m", rate=0)
     b.mirrors.sync("m")
     with pytest.raises(ConflictError, match="a round that the primary lacks"):
@@ -107,21 +109,16 @@ def test_volumes_come_and_go_and_the_repository_stays_small(sites, url):
     a.snapshots.create("v@old")
     a.volumes.delete("gone", force=True)
     a.volumes.rename("v", "w")
-    b.volumes.rename("v", "w")
     for _ in range(12):
         a.write("w", size=4 * MIB)
         sync("m", a, b)
     a.snapshots.rollback("w@old")
     sync("m", a, b)
     assert b.shown("m") == {"w": a.read("w@old")}
-    assert b.read("gone") == last
+    assert b.read("gone.former-1") == last
 
     a.volumes.create("gone", "2MiB")
     a.mirrors.enable("gone", name="m")
-    a.mirrors.sync("m")
-    b.client.client.call("SyncMirror", MirrorRequest(name="m"))
-    b.mirror_once("m", lambda mirror: "that name is taken" in mirror.problem)
-    b.volumes.rename("gone", "former")
     for _ in range(2):
         sync("m", a, b)
     assert b.shown("m") == {"w": a.read("w"), "gone": bytes(2 * MIB)}
@@ -141,6 +138,7 @@ def test_a_share_keeps_its_directories(sites, url):
         volume_id=share.volume_id, name="claim", size_bytes=MIB, labels={"key": "value"}
     )
     a.client.client.call("CreateShareDirectory", request)
+    a.client.shares().update("files", allow=["192.0.2.0/24"])
     a.mirrors.enable("files", url)
     b.mirrors.follow("files", url)
     a.mirrors.demote("files")
@@ -148,8 +146,11 @@ def test_a_share_keeps_its_directories(sites, url):
     assert b.mirrors.promote("files").volumes[0].is_share
     [directory] = b.client.shares().get("files").directories
     assert (directory.name, directory.size_bytes) == ("claim", MIB)
+    b.client.shares().update("files", allow=["198.51.100.0/24"], disallow=["192.0.2.0/24"])
     b.mirrors.demote("files")
     a.mirrors.promote("files")
+    networks = set(a.client.shares().get("files").allowed_networks)
+    assert networks == {*share.allowed_networks, "198.51.100.0/24"}
     assert a.client.shares().get("files").port == share.port
 
 

@@ -127,6 +127,11 @@ def _snapshots() -> Rows:
         ("Volumes that are being loaded", f"at most {LOADS_MAX}"),
         ("Rate limit of a backup or load", f"at least {format_size(types.TRANSFER_RATE_MIN)}/s"),
         ("Mirrors", f"at most {types.MIRRORS_MAX}, with the intervals of schedules"),
+        (
+            "Wait of a forced promotion for newer rounds",
+            f"{types.MIRROR_CATCH_UP_SECONDS_DEFAULT} s by default, at most "
+            f"{types.MIRROR_CATCH_UP_SECONDS_MAX} s",
+        ),
         ("Volumes of a mirror", f"at most {types.MIRROR_VOLUMES_MAX}"),
         (
             "Named repositories",

@@ -31,7 +31,8 @@ class DrillMirror(Command[MirrorCloned]):
 @handles(DrillMirror, MIRROR, fates.NAMES, lambda _, c: Text("mirror.drill", c.name, c.suffix))
 def drill_mirror(state: MetaState, command: DrillMirror) -> MirrorCloned:
     mirror = mirrors.need_mirror(state, command.name)
-    if mirror.head is None:
+    newest = mirror.complete
+    if newest is None or (newest.parts and not newest.has_snapshots):
         raise mirrors.no_round(mirror)
     sources = {
         volume.name + command.suffix: snapshot
@@ -43,7 +44,7 @@ def drill_mirror(state: MetaState, command: DrillMirror) -> MirrorCloned:
         clone_volume(state, CloneVolume(b"", command.at_ms, "", snapshot.volume_id, name))
         for name, snapshot in sources.items()
     )
-    return MirrorCloned(tuple(each.volume_id for each in clones), mirror.head.taken_at_ms)
+    return MirrorCloned(tuple(each.volume_id for each in clones), newest.taken_at_ms)
 
 
 def _check_all_fit(state: MetaState, sources: dict[str, Volume]) -> None:

@@ -8,17 +8,20 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Collection, Iterable
 from dataclasses import replace
+from itertools import count
 
 from metaserver.domain import mirrors
 from metaserver.domain.fencing import without_attachments
-from metaserver.domain.mirrors import place_of
+from metaserver.domain.mirror_settings import place_of, settings_of
 from metaserver.domain.reach import remove_volume
 from metaserver.domain.results import RefusedError
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.features.clones.commands.clones import branch_back, check_unused
-from metaserver.features.mirrors.records import Mirror, MirrorPlace, Round
+from metaserver.features.mirrors.records import FormerPlace, Mirror, MirrorPlace, Round
 from metaserver.features.shares.commands.shares import reinstate
 from metaserver.features.shares.records import Share
+from metaserver.features.volumes.commands.renaming import CSI_VOLUME_LABELS, put_renamed
 from metaserver.features.volumes.records import Volume, facts_of
 
 
@@ -35,8 +38,10 @@ def bar_all(state: MetaState, mirror: Mirror, participle: str) -> None:
         check_unused(state, volume, participle)
     for volume in free:
         share = state.shares.get(volume.volume_id)
+        settings = settings_of(state, volume) if mirrors.follows_members(state) else None
         state.drop_share(volume.volume_id)
         place = replace(place_of(volume), barred=True, share=share and share.without_users())
+        place = replace(place, settings=settings)
         put_place(state, replace(without_attachments(volume, ()), publications=()), place)
 
 
@@ -48,11 +53,47 @@ def free(state: MetaState, volume: Volume, *, stays: bool) -> None:
         return
     if place.barred:
         volume = without_attachments(volume, ())
-    put_place(state, volume, MirrorPlace(place.name, place.key) if stays else None)
+    put_place(state, volume, replace(place, barred=False, share=None) if stays else None)
     for share in (place.share, replace(place.share, floating_address="")) if place.share else ():
         with contextlib.suppress(RefusedError):
             reinstate(state, share)
             return
+
+
+def dismiss(state: MetaState, volume: Volume) -> None:
+    """Frees a standby that the primary no longer has in the mirror. Its data stays, but it loses
+    all by which a user, an NFS client or Kubernetes could take it for the volume in production.
+    """
+    place = place_of(volume)
+    if mirrors.follows_members(state) and not place.unfinished:
+        share = place.share and replace(place.share, allowed_networks=(), floating_address="")
+        volume = replace(
+            rename(state, volume.volume_id, spare_name(state, volume.name, "former")),
+            labels=tuple(each for each in volume.labels if each[0] not in CSI_VOLUME_LABELS),
+            schedules=(),
+            mirror=replace(place, share=share),
+            former=FormerPlace(place.name),
+        )
+    free(state, volume, stays=False)
+
+
+def stem(name: str, word: str) -> str:
+    return f"{name[: mirrors.STEM_CHARACTERS_MAX]}.{word}-"
+
+
+def spare_name(state: MetaState, name: str, word: str, reserved: Collection[str] = ()) -> str:
+    """Like "db.former-1"."""
+    names = (f"{stem(name, word)}{number}" for number in count(1))
+    return next(each for each in names if each not in reserved and not state.find_volume(each, 0))
+
+
+def rename(state: MetaState, volume_id: int, name: str) -> Volume:
+    """Of a barred member, to a free name. A deleted volume may have left snapshots under it."""
+    for snapshot_id in sorted(state.snapshots.find(By.VOLUME_ID, volume_id)):
+        snapshot = state.volumes[snapshot_id]
+        if state.find_volume(f"{name}@{snapshot.name.partition('@')[2]}", 0):
+            mirrors.set_aside(state, snapshot, name)
+    return put_renamed(state, state.volumes[volume_id], name)
 
 
 def fence_worker(state: MetaState, volumes: Iterable[Volume]) -> None:
@@ -83,7 +124,7 @@ def roll_back(state: MetaState, mirror: Mirror, to: Round, spared: Collection[st
 
 
 def with_directories_of(share: Share, other: Share) -> Share:
-    """The networks, the port and the address of a share belong to its cluster."""
+    """The port and the address belong to the cluster, and the networks come with the settings."""
     version = share.version + 1
     return replace(
         share,

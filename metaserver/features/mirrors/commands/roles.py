@@ -16,14 +16,16 @@ from metaserver.domain import fates, mirrors, schedules, transfers
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name
 from metaserver.domain.limits import check_name, check_remote
-from metaserver.domain.log_version import LOG_0_3, since
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, since
+from metaserver.domain.mirror_settings import place_of
 from metaserver.domain.mirrors import need_mirror
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import MIRROR, MIRROR_AND_VOLUMES, MIRROR_MEMBERS
 from metaserver.features.mirrors.commands import members
-from metaserver.features.mirrors.records import Mirror, MirrorPlace, MirrorRole
+from metaserver.features.mirrors.commands.settling import settle
+from metaserver.features.mirrors.records import UNSENT_ROUND, Mirror, MirrorRole, Round
 from metaserver.features.snapshots.commands.snapshots import remove_spent
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import Remote, Transfer, TransferKind, TransferState
@@ -60,6 +62,7 @@ def _at_rest(mirror: Mirror) -> Mirror:
 # --- Creating -----------------------------------------------------------------------------------
 
 
+@since(LOG_0_4, "moves")
 @since(LOG_0_3)
 @dataclass(frozen=True, slots=True)
 class CreateMirror(Command[Done]):
@@ -75,6 +78,7 @@ class CreateMirror(Command[Done]):
     volumes: tuple[NamedVolume, ...] = ()
     follows: str = ""  # the id of the mirror, for a standby
     copied_at_ms: int = 0
+    moves: bool = False  # the repository may have another address than before
 
 
 def _created(state: MetaState, command: CreateMirror) -> Text:
@@ -110,10 +114,11 @@ def create_mirror(state: MetaState, command: CreateMirror) -> Done:
     if task.remote != command.remote or not task.is_active:
         transfers.restart(state, replace(task, remote=command.remote))
     mirror = replace(mirror, schedule=schedule, pool_name=pool.name)
-    mirrors.store(state, mirror, new_token=not known)
+    mirrors.store(state, mirror, new_token=command.moves or not known)
     for volume in joining:
-        place = MirrorPlace(mirror.name, f"{mirror.site}-{volume.volume_id}")
-        members.put_place(state, volume, place)
+        members.put_place(
+            state, replace(volume, former=None), mirrors.new_place(state, mirror, volume)
+        )
     return Done(changed=True)
 
 
@@ -139,7 +144,7 @@ def _check_same(state: MetaState, known: Mirror, command: CreateMirror) -> None:
     another = f"Choose another name, or run `curve mirror disable {known.name}` first."
     if known.role is MirrorRole.ENDING:
         refuse(known, "is being disabled")
-    if remote.place != command.remote.place:
+    if remote.place != command.remote.place and not command.moves:
         refuse(known, f"uses the repository {remote.place}", another)
     if command.follows not in ("", known.mirror_id):
         refuse(known, "is not the one that the repository has under this name", another)
@@ -226,8 +231,11 @@ class PromoteMirror(Command[Done]):
     peer_round: str = ""  # the newest one of the other side, which is no primary
 
 
-def _promoted(_: MetaState, command: PromoteMirror) -> Text:
-    return Text("mirror.promote", command.name, "forced" * command.force)
+def _promoted(state: MetaState, command: PromoteMirror) -> Text:
+    mirror = state.mirrors.get(command.name)
+    taken = mirror.complete if mirror and mirror.role is MirrorRole.STANDBY else None
+    which = f"round {taken.number}" if taken and taken.number else ""
+    return Text("mirror.promote", command.name, joined("forced" * command.force, which))
 
 
 def can_take_over(mirror: Mirror, peer_round: str) -> bool:
@@ -247,24 +255,31 @@ def promote_mirror(state: MetaState, command: PromoteMirror) -> Done:
         refuse(mirror, "is being disabled")
     if not (command.force or can_take_over(mirror, command.peer_round)):
         refuse(mirror, "has not got the final round of the other cluster")
-    if mirror.role is MirrorRole.STANDBY and mirror.head is None:
+    if (mirror.role is MirrorRole.STANDBY or mirror.fallback) and mirror.complete is None:
         raise mirrors.no_round(mirror)
-    mirror = _free_all(state, mirror, stay=True)
+    mirror = _free_all(state, mirror, command.at_ms, stay=True)
     rounds = tuple(replace(each, final=False) for each in mirror.rounds)
     current = mirror.current and replace(mirror.current, final=False)
     mirror = replace(mirror, rounds=rounds, current=current, halted="")
     return _with_role(state, mirror, MirrorRole.PRIMARY, command.at_ms)
 
 
-def _free_all(state: MetaState, mirror: Mirror, *, stay: bool) -> Mirror:
+def _free_all(state: MetaState, mirror: Mirror, at_ms: int, *, stay: bool) -> Mirror:
     """A standby returns to its newest complete round. Volumes that are not in it leave."""
-    is_standby, head = mirror.role is MirrorRole.STANDBY, mirror.head
-    if is_standby and head and mirror.current:
-        members.roll_back(state, mirror, head)
+    is_standby, kept = mirror.role is MirrorRole.STANDBY, mirror.kept
+    if is_standby and kept and mirror.current:
+        members.roll_back(state, mirror, kept)
+    if is_standby and kept and mirrors.follows_members(state):
+        settle(state, _at_rest(mirror), at_ms)
+        present = mirrors.members(state, mirror.name)
+        for part in kept.parts:
+            if volume := present.get(part.key):
+                wanted = "" if part.name == volume.name else part.name
+                members.put_place(state, volume, replace(place_of(volume), wanted_name=wanted))
     for key, volume in mirrors.members(state, mirror.name).items():
-        is_dropped = is_standby and not (head and head.snapshot_id(key))
+        is_dropped = is_standby and not (kept and kept.snapshot_id(key))
         members.free(state, volume, stays=stay and not is_dropped)
-    return _at_rest(mirror) if is_standby else mirror
+    return replace(_at_rest(mirror) if is_standby else mirror, fallback=None)
 
 
 @since(LOG_0_3)
@@ -286,6 +301,7 @@ def begin_resync(state: MetaState, command: BeginResync) -> Done:
     if has_only_rounds or mirror.role is MirrorRole.RESYNCING:
         return Done(changed=True)
     members.bar_all(state, mirror, "resynchronized")
+    mirror = mirrors.with_fallback(state, mirror)  # it may have halted under version 0.3.0
     return _with_role(state, _at_rest(mirror), MirrorRole.RESYNCING, command.at_ms)
 
 
@@ -298,7 +314,9 @@ def diverged_snapshots(state: MetaState, mirror: Mirror, short_name: str) -> dic
 @since(LOG_0_3)
 @dataclass(frozen=True, slots=True)
 class FinishResync(Command[Done]):
-    """Returns to the newest round that the primary has too. Without one, all data comes anew."""
+    """Returns to the newest round that the primary has too. Without one, all data comes anew,
+    and the standby keeps a fallback until then.
+    """
 
     at_ms: int
     name: str
@@ -314,19 +332,55 @@ def finish_resync(state: MetaState, command: FinishResync) -> Done:
     is_kept = all(diverged_snapshots(state, mirror, command.kept_as).values())
     if not (is_kept if mirror.role is MirrorRole.RESYNCING else mirror.role is MirrorRole.STANDBY):
         refuse(mirror, "has changed meanwhile", "Try again.")
-    shared = [r for r in mirror.rounds if r.parts and r.round_id in command.peer_rounds]
-    common = shared[-1] if shared else None
-    if common:
-        members.roll_back(state, mirror, common)
-    if mirror.role is MirrorRole.STANDBY and mirror.head and mirror.head != common:
-        mirrors.leave_to_users(state, (part.snapshot_id for part in mirror.head.parts))
+    common, follows = _common(state, mirror, command.peer_rounds), mirrors.follows_members(state)
+    fallback = _fallback(state, mirror, command.kept_as) if follows and not common else None
+    if kept := common or fallback:
+        members.roll_back(state, mirror, kept)
+    head = mirror.head if mirror.role is MirrorRole.STANDBY else None
+    if head and not (common and common.round_id == head.round_id):
+        ids = (part.snapshot_id for part in head.parts)
+        mirrors.leave_to_users(state, filter(state.volumes.__contains__, ids))
     for key, volume in mirrors.members(state, mirror.name).items():
-        if common and not common.snapshot_id(key):
+        if common and not common.snapshot_id(key) and not follows:  # else it leaves by settling
             members.free(state, volume, stays=False)
-    rounds = (replace(common, final=False),) if common else ()
-    synced_at_ms = common.taken_at_ms if common else 0
-    mirror = replace(_at_rest(mirror), rounds=rounds, synced_at_ms=synced_at_ms, halted="")
+    mirror = replace(
+        _at_rest(mirror),
+        rounds=(replace(common, final=False),) if common else (),
+        fallback=fallback,
+        synced_at_ms=kept.taken_at_ms if kept and not kept.torn else 0,
+        halted="",
+    )
     return _with_role(state, mirror, MirrorRole.STANDBY, command.at_ms)
+
+
+def _common(state: MetaState, mirror: Mirror, peer_rounds: tuple[str, ...]) -> Round | None:
+    """The newest round of both sides to which the members can return."""
+    present = mirrors.members(state, mirror.name)
+    for each in reversed(mirror.rounds):
+        if not each.parts or each.round_id not in peer_rounds:
+            continue
+        if not mirrors.follows_members(state):
+            return each
+        if all(mirrors.is_intact(state, part) for part in each.parts if part.key in present):
+            return mirrors.without_snapshots(each, {p.key for p in each.parts} - present.keys())
+    return None
+
+
+def _fallback(state: MetaState, mirror: Mirror, kept_as: str) -> Round | None:
+    """A standby's last round, or else the snapshots that the resync has taken."""
+    if mirror.role is MirrorRole.STANDBY:
+        return mirror.kept
+    last = mirror.fallback  # of a standby that has halted
+    if last and not last.torn and all(mirrors.is_intact(state, part) for part in last.parts):
+        return last
+    volumes = mirrors.members(state, mirror.name).values()
+    parts = tuple(
+        mirrors.described_part(state, v, state.need_volume(f"{v.name}@{kept_as}", 0).volume_id)
+        for v in volumes
+    )
+    if last:
+        parts = tuple(replace(part, settings=None) for part in parts)
+    return Round(UNSENT_ROUND, mirror.since_ms, parts=parts, torn=last is not None)
 
 
 # --- Ending -------------------------------------------------------------------------------------
@@ -352,7 +406,9 @@ def disable_mirror(state: MetaState, command: DisableMirror) -> Done:
     mirror = need_mirror(state, command.name)
     if command.volumes:
         return _take_out(state, mirror, command.volumes)
-    mirror = replace(_at_rest(_free_all(state, mirror, stay=False)), rounds=(), halted="")
+    mirror = replace(
+        _at_rest(_free_all(state, mirror, command.at_ms, stay=False)), rounds=(), halted=""
+    )
     _with_role(state, mirror, MirrorRole.ENDING, command.at_ms)
     if command.force:
         drop(state, mirror, command.at_ms)
@@ -360,6 +416,12 @@ def disable_mirror(state: MetaState, command: DisableMirror) -> Done:
 
 
 def _take_out(state: MetaState, mirror: Mirror, named: tuple[NamedVolume, ...]) -> Done:
+    former = mirrors.former_members(state, mirror.name)
+    if all(state.find_volume(each.name, each.volume_id) in former for each in named):
+        for each in named:
+            state.put_volume(replace(state.need_volume(each.name, each.volume_id), former=None))
+        mirrors.store(state, mirror)
+        return Done(changed=True)
     _check_primary(mirror)
     volumes = [state.need_volume(each.name, each.volume_id) for each in named]
     for volume in volumes:
@@ -368,6 +430,9 @@ def _take_out(state: MetaState, mirror: Mirror, named: tuple[NamedVolume, ...]) 
             raise RefusedError(Reason.NOT_FOUND, message, f"See: curve mirror show {mirror.name}")
     for volume in volumes:
         members.free(state, volume, stays=False)
+        if mirrors.follows_members(state):
+            mirrors.note_leaving(state, volume)
+            remove_spent(state, mirror.name)
     return Done(changed=True)
 
 
@@ -375,5 +440,7 @@ def drop(state: MetaState, mirror: Mirror, at_ms: int) -> None:
     """Of a mirror that is ending."""
     remove_spent(state, mirror.name)
     mirrors.leave_to_users(state, state.snapshots.find(By.MIRROR_SNAPSHOT, mirror.name))
+    for volume_id in sorted(state.snapshots.find(By.FORMER_MIRROR, mirror.name)):
+        state.put_volume(replace(state.volumes[volume_id], former=None))
     transfers.end(state, state.transfers.open[mirror.transfer_id], TransferState.DONE, at_ms)
     del state.mirrors[mirror.name]

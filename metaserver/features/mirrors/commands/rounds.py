@@ -12,10 +12,12 @@ from dataclasses import dataclass, replace
 from curve_py.types import MIRROR_VOLUMES_MAX, SECTOR_BYTES, SMALL_SECTOR_BYTES
 from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
+from metaserver.domain.event_texts import Text
 from metaserver.domain.fencing import without_attachments
 from metaserver.domain.limits import check_labels, check_size
-from metaserver.domain.log_version import LOG_0_3, since
-from metaserver.domain.mirrors import need_token, place_of
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, since
+from metaserver.domain.mirror_settings import place_of
+from metaserver.domain.mirrors import need_token
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import MIRROR, NEW_VOLUME_INSIDE
@@ -95,26 +97,29 @@ def begin_round(state: MetaState, command: BeginRound) -> Mirror:
 
 def _begin_applying(state: MetaState, mirror: Mirror, command: BeginRound) -> Mirror:
     *skipped, wanted = command.rounds
-    head, before = mirror.head, mirror.current
+    head, kept, before = mirror.head, mirror.kept, mirror.current
     keys = {part.key for part in wanted.parts}
     if mirror.role is not MirrorRole.STANDBY or mirror.halted:
         refuse(mirror, "is no standby")
     # A round replaces only the blocks that have changed since the rounds before it.
     line = {each.round_id for each in command.rounds}
-    if head and not (
-        line >= {head.round_id, (before or head).round_id} and head.number < wanted.number
+    goes_back = before is not None and before.round_id not in line
+    if head and (
+        head.round_id not in line
+        or head.number >= wanted.number
+        or (goes_back and not mirrors.follows_members(state))
     ):
         refuse(mirror, "has rounds that the primary lacks")
     if not len(wanted.parts) == len(keys) <= MIRROR_VOLUMES_MAX:
         refuse_invalid(f"A round has at most {MIRROR_VOLUMES_MAX} volumes, all different.")
     every = replace(mirror.schedule, every_seconds=command.every_seconds)
     (schedule,) = schedules.merged([mirror.schedule], [every], command.at_ms)
-    if head and before:
-        written = {part.key for part in before.parts} - keys
-        members.roll_back(state, mirror, head, spared={p.key for p in head.parts} - written)
+    if kept and before:
+        written = {part.key for part in before.parts} - (set() if goes_back else keys)
+        members.roll_back(state, mirror, kept, spared={p.key for p in kept.parts} - written)
     for key, volume in mirrors.members(state, mirror.name).items():
-        if key not in keys and not (head and head.snapshot_id(key)):
-            members.free(state, volume, stays=False)
+        if key not in keys and not (kept and kept.snapshot_id(key)):
+            members.dismiss(state, state.volumes[volume.volume_id])
     is_resumed = before is not None and before.round_id == wanted.round_id
     return replace(
         mirror,
@@ -150,13 +155,15 @@ def prepare_standby(state: MetaState, command: PrepareStandby) -> Done:
         volume = _adjusted(state, volume, wanted)
         is_new = mirror.head is not None and not mirror.head.snapshot_id(command.key)
         place = replace(place_of(volume), unfinished=place_of(volume).unfinished or is_new)
-    elif state.find_volume(wanted.name, 0):
+    elif state.find_volume(wanted.name, 0) and not mirrors.follows_members(state):
         raise RefusedError(
             Reason.EXISTS,
             f"The standby of '{wanted.name}' cannot be created, because that name is taken.",
             f"Rename or delete the volume '{wanted.name}' of this cluster.",
         )
     else:
+        if state.find_volume(wanted.name, 0):  # until the round is complete and the name is free
+            wanted = replace(wanted, name=members.spare_name(state, wanted.name, "standby"))
         volume = create_volume(state, wanted)
         place = MirrorPlace(mirror.name, command.key, barred=True, unfinished=True)
     if command.share is not None:
@@ -242,6 +249,45 @@ def trim_rounds(state: MetaState, command: TrimRounds) -> Done:
     if command.oldest in ids:
         mirror = replace(mirror, rounds=mirror.rounds[ids.index(command.oldest) :])
     mirrors.store(state, mirror)
+    remove_spent(state, mirror.name)
+    return Done(changed=True)
+
+
+@since(LOG_0_4)
+@dataclass(frozen=True, slots=True)
+class ReleaseRounds(Command[Done]):
+    """Deletes the snapshots of rounds, which stay in the repository. An unsent round is dropped."""
+
+    name: str
+    token: int
+    round_ids: tuple[str, ...]
+    request_id: bytes = b""
+
+
+def _includes_newest(mirror: Mirror, command: ReleaseRounds) -> bool:
+    return any(r and r.round_id in command.round_ids for r in (mirror.head, mirror.current))
+
+
+def _released(state: MetaState, command: ReleaseRounds) -> Text | None:
+    mirror = state.mirrors.get(command.name)
+    text = Text("mirror.release", command.name, reason="Its snapshots were filling the pool.")
+    return text if mirror and _includes_newest(mirror, command) else None
+
+
+@handles(ReleaseRounds, MIRROR, fates.MIRRORS, _released)
+def release_rounds(state: MetaState, command: ReleaseRounds) -> Done:
+    mirror = need_token(state, command.name, command.token)
+    if starts_anew := _includes_newest(mirror, command):
+        if mirror.role is not MirrorRole.PRIMARY:
+            refuse(mirror, "needs its newest round")
+        mirror = replace(mirror, current=None, cursor="")
+    rounds = tuple(
+        mirrors.without_snapshots(each, {part.key for part in each.parts})
+        if each.round_id in command.round_ids
+        else each
+        for each in mirror.rounds
+    )
+    mirrors.store(state, replace(mirror, rounds=rounds), new_token=starts_anew)
     remove_spent(state, mirror.name)
     return Done(changed=True)
 

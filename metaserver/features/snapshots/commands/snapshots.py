@@ -8,6 +8,7 @@ again; a snapshot is not deleted while a branch from it is unconfirmed.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from metaserver.domain import fates, mirrors, schedules, transfers
@@ -226,11 +227,16 @@ def _give_to(state: MetaState, mirror: Mirror, snapshots: list[Volume]) -> None:
     remove_spent(state, mirror.name)
 
 
-def remove_spent(state: MetaState, mirror_name: str) -> None:
-    """Deletes the mirror's snapshots that neither a round nor a user needs."""
+def removable_spent(state: MetaState, mirror_name: str) -> Iterator[Volume]:
+    """The mirror's snapshots that neither a round nor a user needs."""
     for old in mirrors.spent_snapshots(state, mirror_name):
         if not (_user_of(state, old) or state.is_busy(old.volume_id)):
-            _remove(state, old)
+            yield old
+
+
+def remove_spent(state: MetaState, mirror_name: str) -> None:
+    for old in removable_spent(state, mirror_name):
+        _remove(state, old)
 
 
 def _finish(state: MetaState, snapshot: Volume) -> None:

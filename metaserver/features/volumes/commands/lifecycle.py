@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, replace
 from curve_py.qos import QosLimits
 from curve_py.sizes import format_size
 from curve_py.types import SECTOR_BYTES
-from metaserver.domain import fates, quotas, schedules
+from metaserver.domain import fates, mirrors, quotas, schedules
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import changes, joined
 from metaserver.domain.fencing import without_attachments
@@ -230,6 +230,7 @@ def delete_volume(state: MetaState, command: DeleteVolume) -> Deleted:
             _check_share_unused(volume, share)
         if share is None or volume.stray_attachment() is not None:
             _check_unused(volume)
+    volume = mirrors.note_deleted(state, volume)
     if command.trash_at_ms and (seconds := state.pools[volume.pool_id].settings.trash_seconds):
         trashed = Trashed(command.trash_at_ms, command.trash_at_ms + 1000 * seconds)
         _move_to_trash(state, volume, trashed)

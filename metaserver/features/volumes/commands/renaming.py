@@ -41,7 +41,11 @@ def rename_volume(state: MetaState, command: RenameVolume) -> Volume:
     volume = state.need_plain_volume(command.name, command.volume_id, "renamed")
     if command.new_name == volume.name:
         return volume
-    if not CSI_VOLUME_LABELS.isdisjoint(dict(volume.labels)):
+    if volume.mirror and volume.is_standby and mirrors.follows_members(state):
+        remedy = "Rename it in the primary cluster. The standby follows with the next round."
+        _refuse(volume, f"a standby of mirror '{volume.mirror.name}'", remedy)
+    is_own_name = volume.mirror and "" != command.new_name == volume.mirror.wanted_name
+    if not (is_own_name or CSI_VOLUME_LABELS.isdisjoint(dict(volume.labels))):
         remedy = f"Clone it instead: curve volume clone {volume.name} NAME"
         _refuse(volume, "managed by Kubernetes, which knows it by its name", remedy)
     check_new_name(state, volume, command.new_name)
@@ -52,7 +56,7 @@ def rename_volume(state: MetaState, command: RenameVolume) -> Volume:
         state.put_share(
             replace(share, step=step, version=share.version + 1, generation=share.generation + 1)
         )
-    return put_renamed(state, volume, command.new_name)
+    return put_renamed(state, mirrors.note_renamed(state, volume), command.new_name)
 
 
 def check_new_name(state: MetaState, volume: Volume, name: str) -> None:

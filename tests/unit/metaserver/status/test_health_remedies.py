@@ -108,8 +108,13 @@ def troubled_volumes():
         transfers.orphaned.orders.add(paused=bool(order), **order)
     transfers.damaged.add(backup="v@s", url="/my backups")
     transfers.overdue.add(volume_name="v")
-    for state in ("lagging", "split", "stopped"):
+    for state in ("lagging", "split", "stopped", "failing", "unknown"):
         status.troubled_mirrors.add(name="m", state=state)
+    for role in ("primary", "standby"):
+        status.troubled_mirrors.add(name="m", state="stopped", role=role, is_halted=True)
+    for kind in ("name", "feature", "backups"):
+        gap = {"kind": kind, "volume": "v", "free_name": "w", "problem": "No.", "remedy": "Look."}
+        status.troubled_mirrors.add(name="m", state="incomplete", gaps=[gap])
     share = share_pb2.Share(name="s", problem="No.", report={"warning": "No.", "total_bytes": 1})
     share.directories.add(enforce_size=True)
     shares = ShareList((share_info(share),), (share_server_info(share_pb2.ShareServer(up=True)),))

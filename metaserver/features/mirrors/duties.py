@@ -1,0 +1,84 @@
+"""The leader's work for mirrors that needs neither a worker nor the repository.
+
+It settles a mirror that has changed, wakes its worker, and frees space. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+from functools import cache, partial
+
+from curve_py import clock
+from metaserver.domain import mirrors
+from metaserver.domain.schedules import is_due
+from metaserver.features.mirrors.commands.roles import SyncMirror
+from metaserver.features.mirrors.commands.rounds import ReleaseRounds
+from metaserver.features.mirrors.commands.settling import SettleMirror, is_settled
+from metaserver.features.mirrors.records import Mirror
+from metaserver.features.mirrors.sightings import Sightings
+from metaserver.features.mirrors.space import relief
+from metaserver.features.transfers.room import fill_of
+from metaserver.service.health import Health
+from metaserver.service.passes import Pace, in_slices, on_change, repeat
+from metaserver.service.replicator import Replicator
+
+_PASS_SECONDS = 1.0
+
+
+async def settle(replicator: Replicator, name: str) -> bool:
+    """Returns whether there was anything to do."""
+    mirror = replicator.state.mirrors.get(name)
+    if mirror is None or is_settled(replicator.state, mirror):
+        return False
+    await replicator.submit(SettleMirror(clock.now_ms(), name))
+    return True
+
+
+class MirrorUpkeep:
+    """One per process; `run` is a duty of the leader."""
+
+    def __init__(self, replicator: Replicator, health: Health, sightings: Sightings) -> None:
+        self._replicator = replicator
+        self._health = health
+        self._sightings = sightings
+        self._versions: dict[str, int] = {}  # by mirror, like the next one
+        self._fills: dict[str, tuple[str, float]] = {}  # a round, and the lowest fill since its cut
+
+    async def run(self) -> None:
+        await repeat(self._one_pass, self._replicator.watches.everything())
+
+    async def _one_pass(self) -> Pace:
+        state = self._replicator.state
+        for table in (self._versions, self._fills):
+            for name in table.keys() - state.mirrors.keys():
+                del table[name]
+        if not (state.mirrors and mirrors.follows_members(state)):
+            return on_change(pause_seconds=_PASS_SECONDS)
+        fill = cache(partial(fill_of, state, self._health))
+        async for name in in_slices(state.mirrors, 20):
+            if mirror := state.mirrors.get(name):
+                pool_ids = {state.volumes[i].pool_id for i in mirrors.member_ids(state, name)}
+                await self._free_space(mirror, max(map(fill, pool_ids), default=0.0))
+                await self._notice_change(mirror)
+        return Pace(_PASS_SECONDS)
+
+    async def _notice_change(self, mirror: Mirror) -> None:
+        if self._versions.get(mirror.name) != mirror.version:
+            await settle(self._replicator, mirror.name)
+            self._versions[mirror.name] = mirror.version
+            if self._sightings.of(mirror).version < mirror.version:
+                self._sightings.wake(mirror)
+
+    async def _free_space(self, mirror: Mirror, fill: float) -> None:
+        if not fill or (base := mirror.head or mirror.current) is None:
+            return
+        if mirror.current and not base.has_snapshots:
+            base = mirror.current
+        round_id, lowest = self._fills.get(mirror.name, ("", fill))
+        lowest = min(lowest, fill) if round_id == base.round_id else fill
+        self._fills[mirror.name] = base.round_id, lowest
+        wanted = relief(mirror, fill, lowest, is_stalled=self._sightings.is_stalled(mirror))
+        if wanted.released:
+            await self._replicator.submit(ReleaseRounds(mirror.name, mirror.token, wanted.released))
+        elif wanted.cuts_early and not is_due(mirror.schedule, clock.now_ms()):
+            await self._replicator.submit(SyncMirror(b"", clock.now_ms(), mirror.name))
+            self._sightings.wake(mirror)

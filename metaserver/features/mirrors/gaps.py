@@ -1,0 +1,121 @@
+"""What a promotion would lack now, apart from the latest writes. Thread: the asyncio loop."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from curve_py.durations import format_duration
+from curve_py.proto.mirror_pb2 import MirrorGap, MirrorSighting
+from metaserver.domain import mirrors
+from metaserver.domain.mirror_settings import missing_schedules, place_of
+from metaserver.domain.state import MetaState
+from metaserver.features.mirrors.commands.members import spare_name
+from metaserver.features.mirrors.records import MemberSchedule, Mirror, MirrorRole, Round
+from metaserver.features.volumes.records import Volume
+
+_UPGRADE = "Upgrade both clusters with their workers, and run `curve feature enable` in each."
+
+
+def own_gaps(state: MetaState, mirror: Mirror) -> Iterator[MirrorGap]:
+    """Those that this cluster's state shows."""
+    if not mirrors.follows_members(state):
+        problem = "Renames, schedules and limits do not follow its volumes yet."
+        yield MirrorGap(kind="feature", problem=problem, remedy="Run `curve feature enable`.")
+        return
+    present = mirrors.members(state, mirror.name)
+    if mirror.role is MirrorRole.STANDBY and mirror.kept:
+        yield from _of_standby(state, mirror, mirror.kept, present)
+    for volume in present.values():
+        if (name := place_of(volume).wanted_name) and not volume.is_standby:
+            yield MirrorGap(
+                kind="misnamed",
+                volume=volume.name,
+                problem=f"The other cluster's '{name}' is '{volume.name}' here, because another "
+                "volume had that name.",
+                remedy=f"Free that name, and run `curve volume rename {volume.name} {name}`.",
+            )
+        yield from (_of_schedule(volume, each) for each in missing_schedules(volume))
+    for volume in mirrors.former_members(state, mirror.name):
+        if volume.former and volume.former.returns:
+            yield MirrorGap(
+                kind="outside",
+                volume=volume.name,
+                problem=f"'{volume.name}' is back from the trash, but could not join it again.",
+                remedy="Add it while this cluster is the primary, or leave it out with `curve "
+                f"mirror disable {mirror.name} --volume {volume.name}`.",
+            )
+
+
+def _of_standby(
+    state: MetaState, mirror: Mirror, kept: Round, present: dict[str, Volume]
+) -> Iterator[MirrorGap]:
+    sync = f"Run `curve mirror sync {mirror.name}` in the other cluster, and then here."
+    if mirror.head is None:
+        problem = "It reads all data again, and has only its data from before the resync."
+        yield MirrorGap(kind="round", problem=problem, remedy="Wait for that round.")
+    elif any(part.settings is None for part in kept.parts):
+        problem = "Its round has no schedules, limits and networks, because of an older version."
+        yield MirrorGap(kind="version", problem=problem, remedy=f"{_UPGRADE} {sync}")
+    for part in kept.parts:
+        volume, name = present.get(part.key), part.name
+        if volume is None or not mirrors.is_intact(state, part):
+            problem = f"The standby has no complete copy of '{name or part.key}'."
+            yield MirrorGap(kind="round", volume=name, problem=problem, remedy=sync)
+        elif name not in ("", volume.name) and state.find_volume(name, 0):
+            yield MirrorGap(
+                kind="name",
+                free_name=spare_name(state, name, "local"),
+                volume=name,
+                problem=f"The standby of '{name}' is '{volume.name}', because that name is taken.",
+                remedy=f"Rename or delete the volume '{name}' of this cluster.",
+            )
+
+
+def _of_schedule(volume: Volume, wanted: MemberSchedule) -> MirrorGap:
+    what = "backups" if wanted.backs_up else "snapshots"
+    source = f"policy '{wanted.policy}'" if wanted.policy else f"schedule '{wanted.name}'"
+    if wanted.policy:
+        remedy = "Create a policy in this cluster that selects the volume: `curve policy create`."
+    elif volume.schedule(wanted.name) is None:
+        remedy = "Remove one of its other schedules in this cluster."
+    elif wanted.repository_name:
+        remedy = (
+            f"Give this cluster a repository '{wanted.repository_name}'"
+            f"{' with a key' * wanted.encrypted}, which the volume's pool and the mirror's owner "
+            "may use: `curve repository create`."
+        )
+    else:
+        remedy = (
+            f"Run `curve snapshot schedule {volume.name} --name {wanted.name} --every "
+            f"{format_duration(wanted.every_seconds)} --keep {wanted.keep} --backup-to URL"
+            f"{' --key-file FILE' * wanted.encrypted}` in this cluster."
+        )
+    fate = "would stop after a promotion" if volume.is_standby else "have stopped since the switch"
+    problem = f"The {what} of '{volume.name}' by the {source} {fate}."
+    return MirrorGap(kind="backups", volume=volume.name, problem=problem, remedy=remedy)
+
+
+def applied_round(mirror: Mirror, found: MirrorSighting) -> Round | None:
+    """The other side's newest round, if this side has it too."""
+    return next((each for each in mirror.rounds if each.round_id in found.peer_rounds[-1:]), None)
+
+
+def peer_gaps(state: MetaState, mirror: Mirror, found: MirrorSighting) -> Iterator[MirrorGap]:
+    """Those of a primary's standby."""
+    applied = applied_round(mirror, found)
+    if not (mirror.is_sending and applied and mirrors.follows_members(state)):
+        return
+    if not found.peer_follows:
+        problem = "The standby may lack renames, schedules and limits, because of an older version."
+        yield MirrorGap(kind="version", problem=problem, remedy=_UPGRADE)
+        return
+    for name in mirrors.changed_since(state, mirror, applied)[:1]:
+        yield MirrorGap(
+            kind="round",
+            volume=name,
+            problem=f"'{name}' has joined, left, or got a name or setting that the standby lacks.",
+            remedy=f"Wait, or run `curve mirror sync {mirror.name}` here and then in the standby.",
+        )
+    for problem in found.peer_gaps:
+        remedy = f"See `curve mirror show {mirror.name}` in the other cluster."
+        yield MirrorGap(kind="peer", problem=f"The standby reports: {problem}", remedy=remedy)
