@@ -29,6 +29,7 @@ REGION_CHUNKS_MAX = 1 << 16
 VOLUME_BYTES_MAX = (2**32 - STRIPE_COUNT_MAX) * CHUNK_BYTES
 NAME_CHARACTERS_MAX = 128
 NODE_CHARACTERS_MAX = 253  # a node's name in Kubernetes; CSI and the kubelet allow ids of 256 bytes
+CLAIM_LABEL = "kubernetes.claim"  # NAMESPACE/NAME; the CSI driver sets it
 ENCRYPTED_LABEL = ("encryption", "luks2")  # of a volume with LUKS, and of each copy of its content
 PROTOCOL_VERSION = 1
 EXPORT_HOLDER = "NBD export"  # how the holder of an export's attachment begins
@@ -48,6 +49,7 @@ EVERY_SECONDS_MIN = 10
 EVERY_SECONDS_MAX = 366 * 86400
 KEEP_MAX = 250  # by all schedules of a volume, so that a chain has room for the next snapshot
 POLICY_MARK = "policy:"  # and a policy's name, as the name of the schedules that it gives
+POLICY_KEEP_DEFAULT = 7
 
 # The limits of backups and loads.
 CSI_BACKUP_LABEL = "csi.backup"  # on a snapshot: the repository that its class names

@@ -1,7 +1,8 @@
 """Gives a new volume the schedules of its StorageClass, and deletes their snapshots with it.
 
 The metaservers take and expire the snapshots. Kubernetes has no objects for them, so they would
-otherwise use space for ever after their claim is gone. Thread: the asyncio loop.
+otherwise use space for ever after their claim is gone. The same holds for those of policies.
+Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from csi_driver.snapshots.schedule_parameters import DELETED_WITH_VOLUME, Schedu
 from curve_py.errors import UnsupportedError
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.service.meta_client import AsyncMetaClient
+from curve_py.types import POLICY_MARK
 
 
 async def set_schedules(client: AsyncMetaClient, volume_id: int, schedules: Schedules) -> None:
@@ -34,6 +36,6 @@ async def delete_scheduled_snapshots(client: AsyncMetaClient, volume_id: str) ->
         return
     for snapshot in snapshots:
         is_orphan = snapshot.volume_deleted and snapshot.volume_uuid == handle.uuid
-        if is_orphan and snapshot.schedule.startswith(DELETED_WITH_VOLUME):
+        if is_orphan and snapshot.schedule.startswith((DELETED_WITH_VOLUME, POLICY_MARK)):
             await transfers.cancel(client, snapshot)
             await delete_snapshot(client, snapshot)

@@ -6,36 +6,30 @@ import builtins
 import copy
 import os
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from curve_py.backup.damage import Flaws, mark_affected
-from curve_py.backup.documents import Frame
 from curve_py.backup.keys import read_key
 from curve_py.backup.named import bind
 from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import Throttle, in_order
 from curve_py.backup.patience import Patience
 from curve_py.backup.raw_file import Progress, RawFile
-from curve_py.backup.reader import BackupReader, data_key_of, runs_of
-from curve_py.backup.repository import BEGUN, COMPLETE, DAMAGED, Backup, Repository, check_complete
-from curve_py.errors import ConflictError, CorruptError, CurveError, ExistsError, NotFoundError
+from curve_py.backup.reader import BackupReader, data_key_of
+from curve_py.backup.repository import COMPLETE, Backup, Repository, check_complete
+from curve_py.backup.verification import record_damage, verify
+from curve_py.errors import ConflictError, ExistsError, NotFoundError
 from curve_py.sizes import format_size, parse_rate
-from curve_py.types import BLOCK_BYTES
 from curve_py.user_files import expand_home
 
 if TYPE_CHECKING:
     from curve_py.service.meta_client import MetaClient
 
 _MARK_TRIES, _MARK_PAUSE_SECONDS = 10, 0.2
-_UNRECORDED = (
-    "This damage could be recorded neither in the repository nor in the volume's cluster, so new "
-    "backups may build on it. Verify again with the right to write to one of them."
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,50 +117,7 @@ class BackupCatalog:
         key, throttle = read_key(key_file), Throttle(parse_rate(rate))
         repository = self._patient(throttle)
         backup = repository.find(name)
-        try:
-            check_complete(backup)
-            repository.manifest(backup, BEGUN)
-            manifest = repository.manifest(backup)
-        except ConflictError as error:
-            return [error.message]
-        except CorruptError as error:
-            return [error.message, *self._record_damage(backup, {})]
-        data_key = data_key_of(manifest, key) if key else None
-        reader = BackupReader(repository, backup, manifest, data_key)
-        problems: list[str] = []
-
-        def packs() -> Iterator[tuple[int, list[Frame]]]:
-            for number in sorted(manifest.segments):
-                try:
-                    yield from ((number, run) for run in runs_of(reader.frames(number)))
-                except CorruptError as error:
-                    problems.append(error.message)
-
-        def check(pack: tuple[int, list[Frame]]) -> int:
-            number, frames = pack
-            throttle.admit(sum(frame.length for frame in frames))
-            try:
-                with reader.noting_flaw(number, frames[0].pack):
-                    for frame, stored in reader.fetch(frames):
-                        if data_key or not manifest.encryption:
-                            reader.decode(frame, stored)
-            except CorruptError as error:
-                problems.append(error.message)
-            return sum(frame.live.bit_count() for frame in frames) * BLOCK_BYTES
-
-        done_bytes, total_bytes = 0, manifest.data_bytes
-        try:
-            with closing(in_order(check, packs(), throttle=throttle)) as sizes:
-                for size in sizes:
-                    progress(done_bytes := done_bytes + size, total_bytes)
-        finally:
-            unrecorded = self._record_damage(backup, reader.flaws) if reader.flaws else []
-        if not problems:
-            with suppress(CurveError):
-                if backup.is_damaged:
-                    self._repository.objects.delete(backup.key(DAMAGED))
-                self._notes.report({}, [backup.unique_name])
-        return sorted(problems) + unrecorded
+        return verify(repository, self._notes, backup, throttle, progress, key)
 
     def restore_to_file(
         self,
@@ -201,21 +152,12 @@ class BackupCatalog:
                 return file.write(throttle, skip_damaged, progress)
         finally:
             if reader.flaws:
-                self._record_damage(backup, reader.flaws)
+                record_damage(self._repository, self._notes, backup, reader.flaws)
 
     def _patient(self, throttle: Throttle) -> Repository:
         repository = copy.copy(self._repository)
         repository.patience = Patience(self._tell, throttle.stopped)
         return repository
-
-    def _record_damage(self, backup: Backup, flaws: Flaws) -> builtins.list[str]:
-        """Returns a sentence if that has failed."""
-        is_recorded = False
-        with suppress(CurveError):
-            affected = mark_affected(self._repository, backup, flaws)
-            is_recorded = all(affected.values())
-            is_recorded |= self._notes.report(affected)
-        return [] if is_recorded else [_UNRECORDED]
 
     def _info(self, backup: Backup) -> BackupInfo:
         info = partial(BackupInfo, backup.name, backup.backup_id)

@@ -91,7 +91,8 @@ class ClusterNotes:
                     raise being_restored(backup, reader)
             freed_bytes = self._repository.delete(backups)
         with contextlib.suppress(CurveError):
-            self.report({}, [each.unique_name for each in backups])
+            names = [each.unique_name for each in backups]
+            self._update(intact=names, deleted=names)
         return freed_bytes
 
     def _get(self, volume: str) -> pb.BackupNotes:

@@ -10,6 +10,7 @@ import typer
 from curve_py.client import Cluster
 from curve_py.errors import InvalidError, NotFoundError
 from curve_py.records.pools import PoolInfo
+from curve_py.rules.labels import holds, parse_conditions
 
 PoolFilter = Annotated[str, typer.Option("--pool", help="List only those of this pool.")]
 LabelFilter = Annotated[
@@ -48,21 +49,12 @@ def selected(
     """Those that meet every condition. As with kubectl, commas also separate conditions."""
     if pool:
         find_pool(cluster, pool)
-    conditions = [each.strip() for text in labels or () for each in text.split(",")]
-    if not all(each.partition("=")[0].rstrip("!") for each in conditions):
-        raise InvalidError("A --label has no key.", "Write KEY=VALUE, KEY!=VALUE or KEY.")
+    conditions = parse_conditions(labels or ())
     return [
         item
         for item in items
-        if pool in ("", item.pool) and all(_holds(each, item.labels) for each in conditions)
+        if pool in ("", item.pool) and all(holds(each, item.labels) for each in conditions)
     ]
-
-
-def _holds(condition: str, labels: Mapping[str, str]) -> bool:
-    key, has_value, value = condition.replace("==", "=", 1).partition("=")
-    if not has_value:
-        return key in labels
-    return (labels.get(key.removesuffix("!").strip()) == value.strip()) != key.endswith("!")
 
 
 def parse_labels(given: Sequence[str] | None) -> dict[str, str]:

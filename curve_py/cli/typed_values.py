@@ -13,7 +13,7 @@ from curve_py.types import SECTOR_BYTES
 # By the name of a verb's parameter.
 SIZES = frozenset({"size", "store_size", "volume_size", "stripe_unit", "quota"})
 RATES = frozenset({"rate", "bandwidth", "read_bandwidth", "write_bandwidth"})
-_LONG_DURATIONS = frozenset({"trash_time", "valid_for"})  # "3m" may well mean months
+_LONG_DURATIONS = frozenset({"trash_time", "valid_for", "verify_every"})  # "3m" may mean months
 DURATIONS = _LONG_DURATIONS | {"every", "since", "duration", "timeout"}
 
 _DECIMAL = re.compile(r"[0-9.\s]([kmgtp]b|(kilo|mega|giga|tera)bytes?)", re.IGNORECASE)

@@ -33,6 +33,7 @@ from curve_py.records.gateways import (
     GatewayList,
 )
 from curve_py.records.mirrors import MirrorClones, MirrorInfo, MirrorVolumeInfo
+from curve_py.records.policies import PolicyInfo, PolicyTrouble, VolumeProtection
 from curve_py.records.pools import PoolInfo
 from curve_py.records.replicas import (
     CopysetInfo,
@@ -76,6 +77,8 @@ if TYPE_CHECKING:
     from curve_py.client.members.async_api import AsyncMetaservers
     from curve_py.client.mirrors.api import Mirrors
     from curve_py.client.mirrors.async_api import AsyncMirrors
+    from curve_py.client.policies.api import Policies
+    from curve_py.client.policies.async_api import AsyncPolicies
     from curve_py.client.repositories.api import Repositories
     from curve_py.client.repositories.async_api import AsyncRepositories
     from curve_py.client.shares.api import Shares
@@ -111,6 +114,7 @@ __all__ = [
     "AsyncKeys",
     "AsyncMetaservers",
     "AsyncMirrors",
+    "AsyncPolicies",
     "AsyncRepositories",
     "AsyncSecurity",
     "AsyncShares",
@@ -156,6 +160,9 @@ __all__ = [
     "Mirrors",
     "NvmeHost",
     "PassInfo",
+    "Policies",
+    "PolicyInfo",
+    "PolicyTrouble",
     "PoolInfo",
     "QosLimits",
     "RecoveryInfo",
@@ -189,6 +196,7 @@ __all__ = [
     "VolumeActivity",
     "VolumeCondition",
     "VolumeInfo",
+    "VolumeProtection",
     "VolumeUsage",
     "Volumes",
 ]

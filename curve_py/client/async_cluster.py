@@ -19,6 +19,7 @@ from curve_py.client.gateways.async_api import AsyncGateways
 from curve_py.client.members.async_api import AsyncMetaservers
 from curve_py.client.members.features import enable_feature, list_features
 from curve_py.client.mirrors.async_api import AsyncMirrors
+from curve_py.client.policies.async_api import AsyncPolicies
 from curve_py.client.pools import operations as pool_operations
 from curve_py.client.replicas import losses
 from curve_py.client.replicas import operations as replica_operations
@@ -92,6 +93,10 @@ class AsyncCluster(AsyncConnection):
     def trash(self) -> AsyncTrash:
         """Returns the calls that list, restore and purge deleted volumes."""
         return AsyncTrash(self.client)
+
+    def policies(self) -> AsyncPolicies:
+        """Returns the calls that manage policies, and list the protection of volumes."""
+        return AsyncPolicies(self.client)
 
     def gateways(self) -> AsyncGateways:
         """Returns the calls that export volumes on NVMe/TCP gateways."""

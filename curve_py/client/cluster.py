@@ -17,6 +17,7 @@ from curve_py.client.gateways.api import Gateways
 from curve_py.client.members.api import Metaservers
 from curve_py.client.members.features import enable_feature, list_features
 from curve_py.client.mirrors.api import Mirrors
+from curve_py.client.policies.api import Policies
 from curve_py.client.pools import operations as pool_operations
 from curve_py.client.replicas import losses
 from curve_py.client.replicas import operations as replica_operations
@@ -93,6 +94,10 @@ class Cluster(Connection):
     def trash(self) -> Trash:
         """Returns the calls that list, restore and purge deleted volumes."""
         return Trash(self.client)
+
+    def policies(self) -> Policies:
+        """Returns the calls that manage policies, and list the protection of volumes."""
+        return Policies(self.client)
 
     def gateways(self) -> Gateways:
         """Returns the calls that export volumes on NVMe/TCP gateways."""

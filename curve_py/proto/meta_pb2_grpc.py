@@ -11,6 +11,7 @@ from curve_py.proto import health_pb2 as curve__py_dot_proto_dot_health__pb2
 from curve_py.proto import host_pb2 as curve__py_dot_proto_dot_host__pb2
 from curve_py.proto import meta_pb2 as curve__py_dot_proto_dot_meta__pb2
 from curve_py.proto import mirror_pb2 as curve__py_dot_proto_dot_mirror__pb2
+from curve_py.proto import policy_pb2 as curve__py_dot_proto_dot_policy__pb2
 from curve_py.proto import qos_pb2 as curve__py_dot_proto_dot_qos__pb2
 from curve_py.proto import repository_pb2 as curve__py_dot_proto_dot_repository__pb2
 from curve_py.proto import restore_pb2 as curve__py_dot_proto_dot_restore__pb2
@@ -240,6 +241,11 @@ class MetaServiceStub:
         self.SetSectorSize = channel.unary_unary(
                 '/curve.v1.MetaService/SetSectorSize',
                 request_serializer=curve__py_dot_proto_dot_meta__pb2.SetSectorSizeRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+                _registered_method=True)
+        self.LabelVolume = channel.unary_unary(
+                '/curve.v1.MetaService/LabelVolume',
+                request_serializer=curve__py_dot_proto_dot_meta__pb2.LabelVolumeRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
                 _registered_method=True)
         self.DeleteVolume = channel.unary_unary(
@@ -486,6 +492,31 @@ class MetaServiceStub:
                 '/curve.v1.MetaService/ReportMisses',
                 request_serializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.SerializeToString,
                 response_deserializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.FromString,
+                _registered_method=True)
+        self.SetPolicy = channel.unary_unary(
+                '/curve.v1.MetaService/SetPolicy',
+                request_serializer=curve__py_dot_proto_dot_policy__pb2.SetPolicyRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_policy__pb2.Policy.FromString,
+                _registered_method=True)
+        self.ListPolicies = channel.unary_unary(
+                '/curve.v1.MetaService/ListPolicies',
+                request_serializer=curve__py_dot_proto_dot_policy__pb2.ListPoliciesRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_policy__pb2.PolicyList.FromString,
+                _registered_method=True)
+        self.RunPolicy = channel.unary_unary(
+                '/curve.v1.MetaService/RunPolicy',
+                request_serializer=curve__py_dot_proto_dot_policy__pb2.PolicyRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_policy__pb2.Policy.FromString,
+                _registered_method=True)
+        self.DeletePolicy = channel.unary_unary(
+                '/curve.v1.MetaService/DeletePolicy',
+                request_serializer=curve__py_dot_proto_dot_policy__pb2.PolicyRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+                _registered_method=True)
+        self.ListProtection = channel.unary_unary(
+                '/curve.v1.MetaService/ListProtection',
+                request_serializer=curve__py_dot_proto_dot_policy__pb2.ListProtectionRequest.SerializeToString,
+                response_deserializer=curve__py_dot_proto_dot_policy__pb2.ProtectionList.FromString,
                 _registered_method=True)
         self.CreateMirror = channel.unary_unary(
                 '/curve.v1.MetaService/CreateMirror',
@@ -897,6 +928,12 @@ class MetaServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def LabelVolume(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def DeleteVolume(self, request, context):
         """If its pool has a trash retention, the volume goes to the trash, where only the next three calls find it.
         """
@@ -1223,6 +1260,37 @@ class MetaServiceServicer:
     def ReportMisses(self, request, context):
         """A chunkserver calls this, again and again, while requests wait for data that is not loaded yet.
         """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetPolicy(self, request, context):
+        """Policies (policy.proto). A change is answered once the volumes have their new schedules.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListPolicies(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RunPolicy(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def DeletePolicy(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListProtection(self, request, context):
+        """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -1624,6 +1692,11 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.SetSectorSizeRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
             ),
+            'LabelVolume': grpc.unary_unary_rpc_method_handler(
+                    servicer.LabelVolume,
+                    request_deserializer=curve__py_dot_proto_dot_meta__pb2.LabelVolumeRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_meta__pb2.Volume.SerializeToString,
+            ),
             'DeleteVolume': grpc.unary_unary_rpc_method_handler(
                     servicer.DeleteVolume,
                     request_deserializer=curve__py_dot_proto_dot_meta__pb2.DeleteVolumeRequest.FromString,
@@ -1868,6 +1941,31 @@ def add_MetaServiceServicer_to_server(servicer, server):
                     servicer.ReportMisses,
                     request_deserializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.FromString,
                     response_serializer=curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.SerializeToString,
+            ),
+            'SetPolicy': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetPolicy,
+                    request_deserializer=curve__py_dot_proto_dot_policy__pb2.SetPolicyRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_policy__pb2.Policy.SerializeToString,
+            ),
+            'ListPolicies': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListPolicies,
+                    request_deserializer=curve__py_dot_proto_dot_policy__pb2.ListPoliciesRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_policy__pb2.PolicyList.SerializeToString,
+            ),
+            'RunPolicy': grpc.unary_unary_rpc_method_handler(
+                    servicer.RunPolicy,
+                    request_deserializer=curve__py_dot_proto_dot_policy__pb2.PolicyRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_policy__pb2.Policy.SerializeToString,
+            ),
+            'DeletePolicy': grpc.unary_unary_rpc_method_handler(
+                    servicer.DeletePolicy,
+                    request_deserializer=curve__py_dot_proto_dot_policy__pb2.PolicyRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_common__pb2.Empty.SerializeToString,
+            ),
+            'ListProtection': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListProtection,
+                    request_deserializer=curve__py_dot_proto_dot_policy__pb2.ListProtectionRequest.FromString,
+                    response_serializer=curve__py_dot_proto_dot_policy__pb2.ProtectionList.SerializeToString,
             ),
             'CreateMirror': grpc.unary_unary_rpc_method_handler(
                     servicer.CreateMirror,
@@ -3067,6 +3165,33 @@ class MetaService:
             target,
             '/curve.v1.MetaService/SetSectorSize',
             curve__py_dot_proto_dot_meta__pb2.SetSectorSizeRequest.SerializeToString,
+            curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def LabelVolume(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/LabelVolume',
+            curve__py_dot_proto_dot_meta__pb2.LabelVolumeRequest.SerializeToString,
             curve__py_dot_proto_dot_meta__pb2.Volume.FromString,
             options,
             channel_credentials,
@@ -4391,6 +4516,141 @@ class MetaService:
             '/curve.v1.MetaService/ReportMisses',
             curve__py_dot_proto_dot_transfer__pb2.ReportMissesRequest.SerializeToString,
             curve__py_dot_proto_dot_transfer__pb2.ReportMissesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetPolicy(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/SetPolicy',
+            curve__py_dot_proto_dot_policy__pb2.SetPolicyRequest.SerializeToString,
+            curve__py_dot_proto_dot_policy__pb2.Policy.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListPolicies(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListPolicies',
+            curve__py_dot_proto_dot_policy__pb2.ListPoliciesRequest.SerializeToString,
+            curve__py_dot_proto_dot_policy__pb2.PolicyList.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RunPolicy(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/RunPolicy',
+            curve__py_dot_proto_dot_policy__pb2.PolicyRequest.SerializeToString,
+            curve__py_dot_proto_dot_policy__pb2.Policy.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def DeletePolicy(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/DeletePolicy',
+            curve__py_dot_proto_dot_policy__pb2.PolicyRequest.SerializeToString,
+            curve__py_dot_proto_dot_common__pb2.Empty.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListProtection(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/curve.v1.MetaService/ListProtection',
+            curve__py_dot_proto_dot_policy__pb2.ListProtectionRequest.SerializeToString,
+            curve__py_dot_proto_dot_policy__pb2.ProtectionList.FromString,
             options,
             channel_credentials,
             insecure,

@@ -258,20 +258,22 @@ class GetBackupNotesRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., backups_of: _Optional[str] = ...) -> None: ...
 
 class UpdateBackupNotesRequest(_message.Message):
-    __slots__ = ("header", "url", "damaged", "intact", "deleting", "spared")
+    __slots__ = ("header", "url", "damaged", "intact", "deleting", "spared", "deleted")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     URL_FIELD_NUMBER: _ClassVar[int]
     DAMAGED_FIELD_NUMBER: _ClassVar[int]
     INTACT_FIELD_NUMBER: _ClassVar[int]
     DELETING_FIELD_NUMBER: _ClassVar[int]
     SPARED_FIELD_NUMBER: _ClassVar[int]
+    DELETED_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     url: str
     damaged: _containers.RepeatedCompositeFieldContainer[DamagedBackup]
     intact: _containers.RepeatedScalarFieldContainer[str]
     deleting: _containers.RepeatedScalarFieldContainer[str]
     spared: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., url: _Optional[str] = ..., damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ..., intact: _Optional[_Iterable[str]] = ..., deleting: _Optional[_Iterable[str]] = ..., spared: _Optional[_Iterable[str]] = ...) -> None: ...
+    deleted: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., url: _Optional[str] = ..., damaged: _Optional[_Iterable[_Union[DamagedBackup, _Mapping]]] = ..., intact: _Optional[_Iterable[str]] = ..., deleting: _Optional[_Iterable[str]] = ..., spared: _Optional[_Iterable[str]] = ..., deleted: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RenewBackupClaimRequest(_message.Message):
     __slots__ = ("header", "transfer_id", "place", "found_tokens")
@@ -338,7 +340,7 @@ class ReportMissesResponse(_message.Message):
     def __init__(self, failed_base_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class TransferReport(_message.Message):
-    __slots__ = ("transfer_id", "run", "size_bytes", "done_bytes", "stored_bytes", "loaded_bytes", "ended", "error", "error_kind", "remedy", "base")
+    __slots__ = ("transfer_id", "run", "size_bytes", "done_bytes", "stored_bytes", "loaded_bytes", "ended", "error", "error_kind", "remedy", "base", "backup", "verdict")
     TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
     RUN_FIELD_NUMBER: _ClassVar[int]
     SIZE_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -350,6 +352,8 @@ class TransferReport(_message.Message):
     ERROR_KIND_FIELD_NUMBER: _ClassVar[int]
     REMEDY_FIELD_NUMBER: _ClassVar[int]
     BASE_FIELD_NUMBER: _ClassVar[int]
+    BACKUP_FIELD_NUMBER: _ClassVar[int]
+    VERDICT_FIELD_NUMBER: _ClassVar[int]
     transfer_id: int
     run: int
     size_bytes: int
@@ -361,7 +365,9 @@ class TransferReport(_message.Message):
     error_kind: str
     remedy: str
     base: str
-    def __init__(self, transfer_id: _Optional[int] = ..., run: _Optional[int] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ..., loaded_bytes: _Optional[int] = ..., ended: _Optional[bool] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., base: _Optional[str] = ...) -> None: ...
+    backup: str
+    verdict: str
+    def __init__(self, transfer_id: _Optional[int] = ..., run: _Optional[int] = ..., size_bytes: _Optional[int] = ..., done_bytes: _Optional[int] = ..., stored_bytes: _Optional[int] = ..., loaded_bytes: _Optional[int] = ..., ended: _Optional[bool] = ..., error: _Optional[str] = ..., error_kind: _Optional[str] = ..., remedy: _Optional[str] = ..., base: _Optional[str] = ..., backup: _Optional[str] = ..., verdict: _Optional[str] = ...) -> None: ...
 
 class PrepareWorkerRequest(_message.Message):
     __slots__ = ("header",)
@@ -388,7 +394,7 @@ class WorkerHeartbeatRequest(_message.Message):
     def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., worker: _Optional[str] = ..., reports: _Optional[_Iterable[_Union[TransferReport, _Mapping]]] = ..., backups_max: _Optional[int] = ..., local_transfer_id: _Optional[int] = ..., leaving: _Optional[bool] = ..., reads_all_images: _Optional[bool] = ...) -> None: ...
 
 class TransferAssignment(_message.Message):
-    __slots__ = ("transfer", "run", "holder", "target", "full", "source", "base_name", "loaded_bytes", "tag_key")
+    __slots__ = ("transfer", "run", "holder", "target", "full", "source", "base_name", "loaded_bytes", "verify", "tag_key")
     TRANSFER_FIELD_NUMBER: _ClassVar[int]
     RUN_FIELD_NUMBER: _ClassVar[int]
     HOLDER_FIELD_NUMBER: _ClassVar[int]
@@ -397,6 +403,7 @@ class TransferAssignment(_message.Message):
     SOURCE_FIELD_NUMBER: _ClassVar[int]
     BASE_NAME_FIELD_NUMBER: _ClassVar[int]
     LOADED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    VERIFY_FIELD_NUMBER: _ClassVar[int]
     TAG_KEY_FIELD_NUMBER: _ClassVar[int]
     transfer: Transfer
     run: int
@@ -406,8 +413,9 @@ class TransferAssignment(_message.Message):
     source: LoadSource
     base_name: str
     loaded_bytes: int
+    verify: bool
     tag_key: bytes
-    def __init__(self, transfer: _Optional[_Union[Transfer, _Mapping]] = ..., run: _Optional[int] = ..., holder: _Optional[str] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., full: _Optional[bool] = ..., source: _Optional[_Union[LoadSource, _Mapping]] = ..., base_name: _Optional[str] = ..., loaded_bytes: _Optional[int] = ..., tag_key: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, transfer: _Optional[_Union[Transfer, _Mapping]] = ..., run: _Optional[int] = ..., holder: _Optional[str] = ..., target: _Optional[_Union[BackupTarget, _Mapping]] = ..., full: _Optional[bool] = ..., source: _Optional[_Union[LoadSource, _Mapping]] = ..., base_name: _Optional[str] = ..., loaded_bytes: _Optional[int] = ..., verify: _Optional[bool] = ..., tag_key: _Optional[bytes] = ...) -> None: ...
 
 class WantedRange(_message.Message):
     __slots__ = ("transfer_id", "offset_bytes", "size_bytes")

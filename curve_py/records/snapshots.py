@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from curve_py.proto import snapshot_pb2 as pb
 from curve_py.records.transfers import BackupPlan, backup_plan
+from curve_py.types import POLICY_MARK
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +46,7 @@ class ScheduleInfo:
     next_at_ms: int
     failure: str  # why the last attempt failed; "": it did not
     backup: BackupPlan | None = None
+    policy: str = ""  # that has given it; `every_seconds` is then the longest time between runs
 
 
 def is_snapshot_name(name: str) -> bool:
@@ -81,4 +83,5 @@ def schedule_info(message: pb.SnapshotSchedule) -> ScheduleInfo:
         message.next_at_ms,
         message.failure,
         backup_plan(message.backup, message.every_seconds, message.backed_up_at_ms, message.keep),
+        message.name.partition(POLICY_MARK)[2],
     )

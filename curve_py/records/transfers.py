@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, fields
 
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.types import POLICY_MARK
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +106,8 @@ def backup_plan(
 
 def order_title(volume: str, schedule: str, task_id: int) -> str:
     """Names a schedule or an unfinished backup at the start of a sentence."""
+    if schedule.startswith(POLICY_MARK):
+        return f"Policy '{schedule.removeprefix(POLICY_MARK)}'"
     if not volume:
         return "The schedule of the metadata"
     what = f"Schedule '{schedule}'" if schedule else f"Task {task_id}"

@@ -156,7 +156,7 @@ def volume_info(message: pb.Volume) -> VolumeInfo:
         message.source_name,
         message.flattening,
         message.snapshot_count,
-        tuple(map(schedule_info, message.schedules)),
+        tuple(map(schedule_info, [*message.schedules, *message.policy_schedules])),
         message.load_id,
         qos=qos_limits(message.qos),
         sector_bytes=message.sector_bytes or SECTOR_BYTES,

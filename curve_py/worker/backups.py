@@ -9,8 +9,11 @@ from functools import partial
 from curve_py.backup import chains, metadata
 from curve_py.backup.documents import Description, Manifest, identity_of
 from curve_py.backup.notes import ClusterNotes
+from curve_py.backup.parallel import Throttle
+from curve_py.backup.patience import Patience
 from curve_py.backup.repository import FULL_ERRORS, Backup, Repository
 from curve_py.backup.retention import Retention
+from curve_py.backup.verification import verify
 from curve_py.backup.writer import BackupWriter
 from curve_py.client import Cluster, SnapshotInfo, Volume
 from curve_py.client.snapshots.diff import check_opened
@@ -144,10 +147,33 @@ class BackupJob(_ClaimingJob):
                     notes.delete([backup])
                 raise BusyError(f"Backup '{backup.name}' builds on damage, so it starts again.")
         self._report_progress(manifest, manifest.read_bytes)
+        self._update(backup=backup.unique_name)
+        if self._assignment.verify and not self.report().verdict:
+            self._verify(notes, backup)
         if retention:
             self._throttle.admit()
             retention.apply(target.keep, notes)
             notes.synchronize(backup.volume)
+
+    def _verify(self, notes: ClusterNotes, backup: Backup) -> None:
+        """Damage fails the job before its retention, which could delete the last intact backup."""
+
+        def progress(done_bytes: int, size_bytes: int) -> None:
+            self._throttle.admit()
+            self._advance(done_bytes=done_bytes, size_bytes=size_bytes)
+
+        repository = self._repository()  # a patient one, so that an outage does not restart it
+        repository.patience = Patience(lambda why: self._update(error=why), self._throttle.stopped)
+        with self._turns.take(self._watch, [self._assignment.target.url], self._throttle):
+            stored = repository.find(backup.unique_name)
+            throttle = Throttle(self._assignment.target.bytes_per_second)
+            problems = verify(repository, notes, stored, throttle, progress)
+        self._update(verdict="damaged" if problems else "intact")
+        if problems:
+            raise CorruptError(
+                f"Backup '{backup.name}' is not intact. {problems[0]}",
+                "The next backup does not build on it.",
+            )
 
     def _nonce_of(self, name: str) -> int:
         try:

@@ -117,7 +117,8 @@ def volume_message(state: MetaState, volume: Volume) -> meta_pb2.Volume:
         flattening=volume.flattening,
         load_id=load.transfer_id if (load := state.load_of(volume.volume_id)) else 0,
         snapshot_count=len(state.snapshots.find(By.VOLUME_ID, volume.volume_id)),
-        schedules=[schedule_message(state, each) for each in volume.schedules],
+        schedules=[schedule_message(state, each) for each in volume.schedules if not each.policy],
+        policy_schedules=[schedule_message(state, e) for e in volume.schedules if e.policy],
         qos=None if volume.qos == NO_LIMITS else asdict(volume.qos),
         copyset_count=copyset_count(state.pools[volume.pool_id], volume),
         sector_bytes=volume.sector_bytes,
@@ -138,11 +139,12 @@ def seconds_left(context: Any) -> float:
 
 
 def schedule_message(state: MetaState, schedule: Schedule) -> SnapshotSchedule:
+    policy = state.policies.get(schedule.policy)
     return SnapshotSchedule(
         name=schedule.name,
         every_seconds=schedule.every_seconds,
         keep=schedule.keep,
-        next_at_ms=schedule.next_at_ms,
+        next_at_ms=policy.runs.next_at_ms if policy else schedule.next_at_ms,
         failure=schedule.failure,
         backup=target_message(state, schedule.backup) if schedule.backup else None,
         backed_up_at_ms=schedule.backed_up_at_ms,

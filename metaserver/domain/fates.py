@@ -79,6 +79,12 @@ SCHEDULES = Undone(
     "have their earlier retention, repository, credentials, encryption and owning key.",
     "Check `curve snapshot schedules` and `curve metadata schedule`.",
 )
+POLICIES = Undone(
+    "policies",
+    "Later policies are gone, deleted ones are back, and later changes of policies and of labels "
+    "are undone. A policy does not select a recovered volume by its label or namespace.",
+    "Check `curve policy list` and `curve protection` before the next run.",
+)
 MIRRORS = Undone(
     "mirrors",
     "Later mirrors are gone, and their volumes are plain ones. The others have their earlier roles "

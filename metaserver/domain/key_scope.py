@@ -17,6 +17,7 @@ from metaserver.domain.state import MetaState
 from metaserver.domain.touches import TOUCHES, named_volumes, values
 from metaserver.features.access.records import KeyRecord
 from metaserver.features.attachments.records import Attachment, AttachMode
+from metaserver.features.transfers.records import Owner
 from metaserver.features.volumes.records import Volume
 
 ANOTHER_KEY = "Ask an admin of the cluster to do it, or to give you a key that permits it."
@@ -34,6 +35,11 @@ def valid_key(state: MetaState, name: str, created_at_ms: int = 0) -> KeyRecord:
         remedy = "Get a new one with `curve key create`."
         raise RefusedError(Reason.FORBIDDEN, f"The key '{name}' was revoked.", remedy)
     return key
+
+
+def is_revoked(state: MetaState, owner: Owner) -> bool:
+    key = state.keys.get(owner.key)
+    return bool(owner.key) and (key is None or not key.public_keys or key.as_owner != owner)
 
 
 def in_pool(state: MetaState, key: KeyRecord, *volume_ids: int) -> bool:
@@ -64,6 +70,9 @@ def check_pool(state: MetaState, key: KeyRecord, order: Any) -> None:
         forbid(key, "use a task of another pool")
     if not all(mirror_in_pool(state, key, each) for each in values(order, touches.mirror)):
         forbid(key, "use a mirror of another pool, or its name")
+    policies = filter(None, map(state.policies.get, values(order, touches.policy)))
+    if any(each.key_pool != key.pool for each in policies):
+        forbid(key, "use a policy that no key of its pool has created, or its name")
     # A command that creates a volume always names the pool, unless it is that of a clone's source.
     if any(name != key.pool for name in values(order, touches.pool)):
         forbid(key, "use another pool", f"Give --pool {key.pool}.")

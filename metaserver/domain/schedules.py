@@ -1,7 +1,8 @@
 """The rules of snapshot schedules: their limits, their times, and which snapshots they keep.
 
 The command that finishes a snapshot also advances its schedule. Invariant: a schedule keeps its
-phase, and a missed run is not made up. Thread: the asyncio loop.
+phase, and a missed run is not made up. The schedule of a policy has no times of its own: it is due
+until it has done the policy's last run. Thread: the asyncio loop.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from dataclasses import replace
 
 from curve_py.types import EVERY_SECONDS_MAX, EVERY_SECONDS_MIN, KEEP_MAX, SCHEDULES_MAX
 from metaserver.domain.limits import check_name, check_remote
+from metaserver.domain.policies import is_in_force
 from metaserver.domain.results import refuse_invalid
 from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
@@ -28,52 +30,87 @@ def merged(known: Sequence[Schedule], put: Sequence[Schedule], at_ms: int) -> tu
     if len({schedule.name for schedule in put}) < len(put):
         refuse_invalid("Two schedules have the same name.", "Give each a name of its own.")
     for schedule in put:
-        _check(schedule)
+        check(schedule)
         before = by_name.get(schedule.name)
         if before is not None and before.every_seconds == schedule.every_seconds:
             timed = replace(before, keep=schedule.keep)
         else:
             first_at_ms = at_ms + 1000 * schedule.every_seconds
             timed = Schedule(schedule.name, schedule.every_seconds, schedule.keep, first_at_ms)
-        by_name[schedule.name] = _with_backup(timed, schedule.backup, at_ms)
-    if len(by_name) > SCHEDULES_MAX:
-        refuse_invalid(f"A volume has at most {SCHEDULES_MAX} schedules.", "Remove one first.")
-    if (kept := sum(schedule.keep for schedule in by_name.values())) > KEEP_MAX:
-        refuse_invalid(
-            f"The schedules of a volume keep at most {KEEP_MAX} snapshots in all, not {kept}.",
-            "Keep fewer, and add a schedule with a longer interval for the older ones.",
-        )
+        by_name[schedule.name] = with_backup(timed, schedule.backup, at_ms)
+    own = [each for each in by_name.values() if not each.policy]
+    fewer = "Keep fewer, and add a schedule with a longer interval for the older ones."
+    refuse_invalid(excess(own), "Remove one first." if len(own) > SCHEDULES_MAX else fewer)
     return tuple(by_name[name] for name in sorted(by_name))
 
 
-def _with_backup(schedule: Schedule, backup: Remote | None, at_ms: int) -> Schedule:
+def excess(schedules: Sequence[Schedule]) -> str | None:
+    """A sentence if one volume cannot have all of them."""
+    if len(schedules) > SCHEDULES_MAX:
+        return f"A volume has at most {SCHEDULES_MAX} schedules."
+    if (kept := sum(each.keep for each in schedules)) > KEEP_MAX:
+        return f"The schedules of a volume keep at most {KEEP_MAX} snapshots in all, not {kept}."
+    return None
+
+
+def with_backup(schedule: Schedule, backup: Remote | None, at_ms: int) -> Schedule:
     """Its last backup counts only while the repository stays the same."""
     if not (backup and schedule.backup and backup.url == schedule.backup.url):
         since_ms = at_ms if backup else 0
         schedule = replace(schedule, backups_since_ms=since_ms, backed_up_at_ms=0, backed_up_id=0)
+        schedule = replace(schedule, verified_at_ms=0, verify_failure="")
     return replace(schedule, backup=backup)
 
 
-def _check(schedule: Schedule) -> None:
+def check(schedule: Schedule, noun: str = "schedule") -> None:
     if schedule.backup is not None:
         refuse_invalid(check_remote(schedule.backup))
     if not EVERY_SECONDS_MIN <= schedule.every_seconds <= EVERY_SECONDS_MAX:
         refuse_invalid(
-            f"A schedule's interval is from {EVERY_SECONDS_MIN} seconds to "
+            f"A {noun}'s interval is from {EVERY_SECONDS_MIN} seconds to "
             f"{EVERY_SECONDS_MAX // 86400} days, not {schedule.every_seconds} seconds.",
             "Write it like 1h.",
         )
     if schedule.keep < 1:
-        refuse_invalid("A schedule keeps at least one snapshot.", "Give a number like 24.")
+        refuse_invalid(f"A {noun} keeps at least one snapshot.", "Give a number like 24.")
     if len(schedule.name) > NAME_CHARACTERS_MAX:
-        refuse_invalid(f"A schedule's name has at most {NAME_CHARACTERS_MAX} characters.")
-    refuse_invalid(check_name(schedule.name, "schedule"))
+        refuse_invalid(f"A {noun}'s name has at most {NAME_CHARACTERS_MAX} characters.")
+    refuse_invalid(check_name(schedule.name, noun))
 
 
 def is_due(schedule: Schedule, now_ms: int) -> bool:
     """Also if the run is further away than the interval: a clock was wrong when it was planned."""
     latest_ms = now_ms + 1000 * schedule.every_seconds + _CLOCK_SKEW_MS
     return not now_ms < schedule.next_at_ms <= latest_ms
+
+
+def must_run(state: MetaState, schedule: Schedule, now_ms: int) -> bool:
+    """Like `is_due`, for any schedule of a volume."""
+    if not (name := schedule.policy):
+        return is_due(schedule, now_ms)
+    is_behind = name in state.policies and schedule.run < state.policies[name].runs.serial
+    return is_behind and is_in_force(state, schedule)
+
+
+def after_run(state: MetaState, schedule: Schedule, at_ms: int) -> Schedule:
+    """Like `advanced`, for any schedule of a volume that is in force."""
+    if not schedule.policy:
+        return advanced(schedule, at_ms)
+    return replace(schedule, run=state.policies[schedule.policy].runs.serial, failure="")
+
+
+def is_overdue(state: MetaState, volume: Volume | None, schedule: Schedule, now_ms: int) -> bool:
+    """Whether it has finished no backup for two intervals, or since its policy's run before the
+    last. The time of a volume as a standby does not count against a policy.
+    """
+    since_ms = max(schedule.backed_up_at_ms, schedule.backups_since_ms)
+    if not (schedule.backup and is_in_force(state, schedule)):
+        return False
+    if not schedule.policy:
+        return now_ms > since_ms + 2000 * schedule.every_seconds
+    if volume and volume.mirror:
+        since_ms = max(since_ms, state.mirrors[volume.mirror.name].since_ms)
+    return since_ms < state.policies[schedule.policy].runs.earlier_at_ms
 
 
 def advanced(schedule: Schedule, at_ms: int) -> Schedule:
@@ -85,6 +122,8 @@ def advanced(schedule: Schedule, at_ms: int) -> Schedule:
 
 def delayed(schedule: Schedule, at_ms: int) -> Schedule:
     """The schedule after a pause that ends at this time."""
+    if schedule.policy:
+        return replace(schedule, revision=0)
     return replace(schedule, next_at_ms=at_ms + 1000 * schedule.every_seconds)
 
 
@@ -97,6 +136,8 @@ def store(state: MetaState, volume: Volume, new: Schedule) -> None:
 
 def expired(state: MetaState, volume: Volume, schedule: Schedule) -> Iterable[Volume]:
     """The schedule's snapshots that are older than the newest `keep` intact ones."""
+    if not is_in_force(state, schedule):
+        return
     taken = [state.volumes[i] for i in state.snapshots.find(By.VOLUME_ID, volume.volume_id)]
     own = sorted(
         ((each.snapshot, each) for each in taken if each.snapshot),

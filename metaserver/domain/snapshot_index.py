@@ -27,6 +27,8 @@ class By(Enum):
     PENDING_OF = auto()  # pending snapshots, by their volume
     BRANCHING_FROM = auto()  # volumes with an unconfirmed branch, by its snapshot
     COPY_OF = auto()  # image copies, finished or not, by their original
+    POLICY = auto()  # volumes, by the policies that select them
+    LAST_BACKUP = auto()  # volumes, by VOLUME@ID
     TRASH_NAME = auto()  # volumes in the trash
     MIRROR = auto()  # members, by the name of their mirror
     FORMER_MIRROR = auto()  # former members, by the name of that mirror
@@ -51,6 +53,10 @@ class SnapshotIndex:
 
     def attempts(self) -> list[int]:
         return [int(attempt) for attempt in self._found[By.ATTEMPT]]
+
+    def policy_names(self) -> list[str]:
+        """Also of deleted policies that a volume still names."""
+        return [str(name) for name in self._found[By.POLICY]]
 
     def add(self, volume: Volume) -> None:
         if volume.is_listed_snapshot:
@@ -96,6 +102,10 @@ def _keys_of(volume: Volume) -> Iterator[tuple[By, int | str]]:
         yield By.BRANCHING_FROM, volume.branch.snapshot_id
     if volume.copy_of:
         yield By.COPY_OF, volume.copy_of
+    for name in filter(None, (*volume.uncovered, *(each.policy for each in volume.schedules))):
+        yield By.POLICY, name
+    if volume.last_backup and volume.last_backup.backup:
+        yield By.LAST_BACKUP, volume.last_backup.backup
     if volume.trashed:
         yield By.TRASH_NAME, volume.name
     if volume.mirror:

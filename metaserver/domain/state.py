@@ -31,6 +31,7 @@ from metaserver.features.events.records import EventTable
 from metaserver.features.gateways.records import Export, Gateway
 from metaserver.features.members.records import Agreement, Cluster, Roster
 from metaserver.features.mirrors.records import Mirror
+from metaserver.features.policies.records import Policy
 from metaserver.features.pools.records import Copyset, DeletedPool, Pool, VolumeIds
 from metaserver.features.replicas.records import FinishedMove, Move, WriteOff
 from metaserver.features.repositories.records import NamedRepository
@@ -139,6 +140,7 @@ class MetaState:
         self.mirrors: dict[str, Mirror] = {}
         self.incarnation = Incarnation()
         self.metadata_schedule: Schedule | None = None
+        self.policies: dict[str, Policy] = {}
         self.roster: Roster | None = None
         self.restoration: Restoration | None = None  # of the last restore
         self.events = EventTable()

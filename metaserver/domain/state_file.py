@@ -26,6 +26,7 @@ from metaserver.features.events.records import Event
 from metaserver.features.gateways.records import Export, Gateway
 from metaserver.features.members.records import Agreement, Cluster, Roster
 from metaserver.features.mirrors.records import Mirror
+from metaserver.features.policies.records import Policy
 from metaserver.features.pools.records import (
     NO_SETTINGS,
     Copyset,
@@ -80,6 +81,7 @@ _TABLES: dict[type, tuple[str, str]] = {
     NamedRepository: ("repositories", "name"),
     DamagedBackup: ("damaged_backups", "backup"),
     ClaimTokens: ("claim_tokens", "volume_id"),
+    Policy: ("policies", "name"),
     KeyRecord: ("keys", "name"),
     Mirror: ("mirrors", "name"),
 }

@@ -25,6 +25,7 @@ class Touches:
     pool: str = ""  # the name of a pool
     task: str = ""  # the id of a backup or a load
     mirror: str = ""  # the name of a mirror
+    policy: str = ""  # the name of a policy
 
 
 NOTHING = Touches()
@@ -35,6 +36,7 @@ SNAPSHOT_ID = Touches(ids=("snapshot_id",))
 NEW_VOLUME = Touches(names=("name",), pool="pool_name")
 NEW_VOLUME_INSIDE = Touches(names=("volume.name",), pool="volume.pool_name")
 TRASHED = Touches(ids=("volume_id",), trash_name="name")
+POLICY = Touches(policy="name")
 TASK = Touches(task="transfer_id")
 MIRROR = Touches(mirror="name")
 MIRROR_AND_VOLUMES = Touches(

@@ -9,7 +9,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from curve_py.types import POLICY_MARK
 from metaserver.domain.fencing import without_attachments
+from metaserver.domain.key_scope import is_revoked
+from metaserver.domain.policies import is_verify_due
 from metaserver.domain.reach import remove_volume
 from metaserver.domain.results import Reason, RefusedError
 from metaserver.domain.snapshot_index import By
@@ -41,10 +44,7 @@ def remote_of(schedule: Schedule) -> Remote | None:
 
 def is_paused(state: MetaState, remote: Remote) -> bool:
     """Whether the key that has ordered these backups was revoked."""
-    if remote.owner is None or not remote.owner.key:
-        return False
-    key = state.keys.get(remote.owner.key)
-    return key is None or not key.public_keys or key.as_owner != remote.owner
+    return remote.owner is not None and is_revoked(state, remote.owner)
 
 
 def paused_refusal(remote: Remote) -> RefusedError:
@@ -68,11 +68,26 @@ def begin_scheduled(
             if earlier.is_active:
                 return
             end(state, earlier, TransferState.CANCELLED, at_ms)
-    state.put_transfer(new)
+    state.put_transfer(replace(new, verify=is_verify_due(state, schedule, at_ms)))
+
+
+def follow_schedules(
+    state: MetaState, volume: Volume, at_ms: int, *, only_policies: bool = False
+) -> None:
+    """An unfinished backup follows its schedule, so that it uses no outdated key or retention."""
+    for transfer in [each for each in state.transfers.of(volume.volume_id) if each.schedule]:
+        if only_policies and not transfer.schedule.startswith(POLICY_MARK):
+            continue
+        schedule = volume.schedule(transfer.schedule)
+        remote = remote_of(schedule) if schedule else None
+        if remote is None:
+            end(state, transfer, TransferState.CANCELLED, at_ms)
+        elif remote != transfer.remote and not is_paused(state, remote):
+            restart(state, replace(transfer, remote=remote))
 
 
 def restart(state: MetaState, transfer: Transfer) -> TransferChanged:
-    progress = replace(transfer.progress, error="", error_kind="", remedy="")
+    progress = replace(transfer.progress, error="", error_kind="", remedy="", verdict="")
     active = replace(transfer, state=TransferState.ACTIVE, progress=progress, ended_at_ms=0)
     state.put_transfer(replace(active, run=transfer.run + 1))
     return TransferChanged(transfer.transfer_id)

@@ -60,6 +60,8 @@ from metaserver.features.mirrors.metrics import MirrorMetrics
 from metaserver.features.mirrors.rpc import MirrorCalls
 from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.mirrors.steps import MirrorStepCalls
+from metaserver.features.policies.duties import PolicyKeeper
+from metaserver.features.policies.rpc import PolicyCalls
 from metaserver.features.pools.duties import Forming, Pools
 from metaserver.features.pools.headroom import Headroom
 from metaserver.features.pools.rpc import PoolCalls
@@ -202,6 +204,7 @@ def assemble(
     restore = MetadataRestore(replicator, Surveyor(gateway), security)
     activity = ActivityMeter(replicator, health, gateway.take_io_counters)
     cluster_metrics = ClusterMetrics(replicator, health, recovery.journal)
+    policies = PolicyKeeper(replicator)
     lags = LagWatch(health, node)
     operator = OperatorCalls(meta, credential)
     verdicts = HealthCalls(meta, credential, settings.advertised, operator, lambda: servicer)
@@ -223,6 +226,7 @@ def assemble(
         taker.abort_abandoned,
         *clones.all(),
         Schedules(replicator, taker).run,
+        policies.run,
         ImageCopies(meta, taker, ClientImageCopier(staying, credential)).run,
         workers.supervise,
         MirrorUpkeep(replicator, health, sightings).run,
@@ -262,6 +266,7 @@ def assemble(
         AttachmentCalls(*base, Attachments(meta), exports.publish),
         ShareCalls(*base, shares, listed.members),
         TrashCalls(*base),
+        PolicyCalls(*base, policies, workers, sightings, notes),
         ConditionCalls(*base, workers, shares, gateways),
         SnapshotCalls(*base, taker, orders),
         RepositoryCalls(*base),

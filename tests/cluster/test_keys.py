@@ -39,12 +39,14 @@ RPCS = {
         ListPools ListCopysets GetVolume HoldName""",
     "AaPpVv": """GetClusterStatus GetSecurity GetActivity GetVolumeUsage ListMetaservers ListTasks
         ListRepositories
+        ListPolicies ListProtection
         ListTransfers ListTrash ListNodes ListShares ListExports ScrubStores GetMirror
         ListMirrors GetHealth""",
     "APV": "ListEvents ListKeys",
     "AaPpVvW": "GetSnapshot ListSnapshots GetBackupNotes GetRepository UseRepository",
     "AaPpVvN": "GetVolumeConditions GetShare GetExport ListVolumes",
     "AaPp": """CreateVolume CloneVolume LoadVolume CreateBackup UpdateSchedules SetVolumeQos
+        SetPolicy RunPolicy DeletePolicy LabelVolume
         RenameVolume DeleteVolume RestoreVolume PurgeVolume PublishVolume UnpublishVolume
         CreateExport UpdateExport DeleteExport CreateSnapshots DeleteSnapshot RollbackVolume
         FlattenVolume CancelTransfer RetryTransfer PrepareWorker CreateShare UpdateShare

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -17,6 +18,7 @@ from lightkube.resources.core_v1 import Pod
 from csi_driver.operator.unused_keys import delete_unused_keys
 from curve_py.access.files import read_file, write_file
 from curve_py.access.pod_keys import NODE_PREFIX, pod_key_name
+from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.keys import create_key_file
 from curve_py.client import Cluster
 from curve_py.errors import ConflictError
@@ -68,6 +70,54 @@ def test_a_repeated_schedule_keeps_its_backups_and_their_encryption(cluster, tmp
     root.backups().schedule_metadata(url, "1h", 96, no_encryption=True)
     assert not root.backups().metadata_schedule().recipient
     root.backups().unschedule_metadata()
+
+
+def test_a_policy_backs_up_finds_damage_and_recovers(cluster, tmp_path):
+    url, key, root = str(tmp_path / "backups"), tmp_path / "age", cluster.root
+    create_key_file(key)
+    root.repositories().create("offsite", url, key_file=key)
+    policies, send = root.policies(), cluster.api(cluster.client("web", "admin"))
+    create = "policy create nightly -l env=prod --cron @yearly --time-zone europe/berlin --keep 1"
+    cluster.curve(*create.split(), "--backup-to=offsite", "--verify-every=1s")
+    root.volumes().create("db", MIB, labels={"env": "prod"})
+    with root.volumes().open("db") as volume:
+        volume.write(0, data := os.urandom(MIB))
+
+    def row():
+        return next(policies.protection("db"))
+
+    def run_until(state):
+        policies.run("nightly")
+        eventually(lambda: row().state == state, seconds=60)
+
+    run_until("protected")
+    assert "db@policy" not in cluster.run("events").stdout
+    catalog = BackupCatalog(url, root)
+    pack = max((tmp_path / "backups").rglob("*"), key=lambda path: path.stat().st_size)
+    pack.write_bytes(pack.read_bytes()[::-1])
+    eventually(lambda: 1000 * time.time() > row().verified_at_ms + 1000)
+    run_until("failing")
+    eventually(lambda: subjects(root, "policy_verify_failed") == ["nightly"])
+    assert len(catalog.list()) == 2
+    assert "is not intact" in cluster.run("protection", "db", json=False).stdout
+    run_until("protected")
+    assert not policies.get("nightly").troubles
+
+    change = {"namespaces": ["other"], "at": "2:00", "backup_to": "offsite"}
+    changed = send("PATCH /policies/nightly", change).json()
+    assert (changed["volume_count"], changed["at"], changed["backup"]["url"]) == (
+        0,
+        "02:00",
+        "offsite",
+    )
+    policies.delete("nightly")
+    [kept] = catalog.list()
+    catalog.restore_to_file(kept.name, tmp_path / "raw", key_file=key)
+    assert (tmp_path / "raw").read_bytes() == data
+    [listed] = send("GET /protection?volume=db").json()["volumes"]
+    assert (listed["state"], listed["backup_at_ms"]) == ("unprotected", row().snapshot_at_ms)
+    catalog.delete(kept.name)
+    assert not row().backup_at_ms
 
 
 def test_a_revoked_keys_backups_wait_for_an_admin(cluster, tmp_path):

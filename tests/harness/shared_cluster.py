@@ -64,6 +64,8 @@ class SharedCluster:
 
 def empty(client):
     """Deletes all data, and all pools but the default one."""
+    for policy in client.policies().list():
+        client.policies().delete(policy.name)
     for mirror in client.mirrors().list():
         client.mirrors().disable(mirror.name, force=True)
     for volume in list(client.volumes().list()):

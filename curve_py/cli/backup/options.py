@@ -101,7 +101,7 @@ def located(given: str, directory: Path | None) -> Iterator[str]:
 
 def order_lines(found: BackupOrders) -> list[str]:
     lines = [
-        f"  {each.title}, to {each.url}: {'paused' if each.paused else 'goes on'}"
+        f"  {each.title}{each.url and ', to '}{each.url}: {'paused' if each.paused else 'goes on'}"
         for each in found.orders
     ]
     return lines + [f"  and {found.omitted_count} more"] * bool(found.omitted_count)

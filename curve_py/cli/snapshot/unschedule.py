@@ -23,11 +23,14 @@ def run(
 ) -> None:
     """Remove snapshot schedules of a volume. Their snapshots stay until you delete them."""
     with Cluster.connect(dir) as cluster:
-        before = [each.name for each in cluster.snapshots().schedules(volume)]
-        left = cluster.snapshots().unschedule(volume, names or before) if names or before else ()
+        left = cluster.snapshots().schedules(volume)
+        before = [each.name for each in left if not each.policy]
+        if names or before:
+            left = cluster.snapshots().unschedule(volume, names or before)
     removed = [name for name in before if all(each.name != name for each in left)]
     lines = [f"Schedule '{name}' of '{volume}' is removed; its snapshots stay." for name in removed]
     Output(json).result(
         {"removed": removed, "schedules": [schedule_fields(volume, each) for each in left]},
         *lines or [f"Volume '{volume}' has no schedule to remove."],
+        *(f"Policy '{each.policy}' still selects it." for each in left if each.policy),
     )

@@ -163,6 +163,12 @@ class Volumes(VolumeOpener):
         """Gives the volume's devices sectors of 512 or 4096 bytes. It must not be in use."""
         return run(self._client, operations.set_sector_size(name, sector_size))
 
+    def label(
+        self, name: str, labels: Mapping[str, str], *, remove: Sequence[str] = ()
+    ) -> VolumeInfo:
+        """Sets these labels, and removes those with the keys in `remove`. The others stay."""
+        return run(self._client, operations.label_volume(name, labels, remove))
+
     def rename(self, name: str, new_name: str) -> VolumeInfo:
         """Renames the volume and its snapshots. Its id, UUID and data stay."""
         return run(self._client, operations.rename_volume(name, new_name))

@@ -167,6 +167,12 @@ class AsyncVolumes(AsyncVolumeOpener):
         """Gives the volume's devices sectors of 512 or 4096 bytes. It must not be in use."""
         return await run_async(self._client, operations.set_sector_size(name, sector_size))
 
+    async def label(
+        self, name: str, labels: Mapping[str, str], *, remove: Sequence[str] = ()
+    ) -> VolumeInfo:
+        """Sets these labels, and removes those with the keys in `remove`. The others stay."""
+        return await run_async(self._client, operations.label_volume(name, labels, remove))
+
     async def rename(self, name: str, new_name: str) -> VolumeInfo:
         """Renames the volume and its snapshots. Its id, UUID and data stay."""
         return await run_async(self._client, operations.rename_volume(name, new_name))

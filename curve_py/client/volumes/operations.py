@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from curve_py.client.core.calls import Operation, Rpc, feature_call
@@ -53,6 +53,14 @@ def create_volume(
 def set_sector_size(name: str, sector_size: int | str) -> Operation[VolumeInfo]:
     request = pb.SetSectorSizeRequest(name=name, sector_bytes=parse_device_sector(sector_size))
     return volume_info((yield from feature_call(SMALL_SECTORS, "SetSectorSize", request)))
+
+
+def label_volume(
+    name: str, labels: Mapping[str, str], remove: Sequence[str]
+) -> Operation[VolumeInfo]:
+    keys = [remove] if isinstance(remove, str) else remove
+    request = pb.LabelVolumeRequest(name=name, labels=labels, remove=keys)
+    return volume_info((yield from feature_call("changes of labels", "LabelVolume", request)))
 
 
 def get_usage(name: str) -> Operation[VolumeUsage]:

@@ -21,6 +21,7 @@ from curve_py.rules.health.metaservers import metaserver_findings
 from curve_py.rules.health.migrations import migration_findings
 from curve_py.rules.health.mirrors import mirror_findings
 from curve_py.rules.health.operator import operator_findings
+from curve_py.rules.health.policies import policy_findings
 from curve_py.rules.health.pools import pool_findings
 from curve_py.rules.health.remedies import do, investigate, otherwise, wait
 from curve_py.rules.health.scrubs import scrub_findings
@@ -67,6 +68,7 @@ def _findings(survey: Survey) -> Iterator[Finding]:
     yield from space_findings(survey)
     yield from stall_findings(survey.status)
     yield from snapshot_findings(survey.status.snapshots)
+    yield from policy_findings(survey.status.policy_troubles)
     yield from transfer_findings(survey.status.transfers)
     yield from mirror_findings(survey.status.troubled_mirrors)
     if survey.shares:

@@ -17,7 +17,9 @@ from curve_py import clock
 from curve_py.errors import ConflictError
 from curve_py.service.incarnation import Incarnation
 from metaserver.domain.cluster import has_guards
+from metaserver.domain.snapshot_index import By
 from metaserver.features.backups.commands.notes import (
+    ForgetBackup,
     NoteBackupDamage,
     RenewBackupClaim,
     update_damaged,
@@ -116,6 +118,14 @@ class BackupNotes:
             self._deleting[url, backup] = now + _DELETING_SECONDS
         self._deleting = dict([e for e in self._deleting.items() if e[1] > now][-_DELETING_MAX:])
         return needed
+
+    async def forget(self, deleted: Collection[str]) -> None:
+        """A deleted backup no longer counts as the newest of its volume."""
+        state = self._replicator.state
+        for backup in deleted:
+            for volume_id in sorted(state.snapshots.find(By.LAST_BACKUP, backup)):
+                if is_visible(state, volume_id):
+                    await self._replicator.submit(ForgetBackup(volume_id, backup))
 
     def spare(self, url: str, backups: Collection[str]) -> None:
         for backup in backups:

@@ -20,7 +20,7 @@ from curve_py.access.key import Role
 from curve_py.errors import BusyError, ConflictError, InvalidError
 from curve_py.proto import keys_pb2
 from curve_py.proto import transfer_pb2 as pb
-from curve_py.types import URL_CHARACTERS_MAX
+from curve_py.types import POLICY_MARK, URL_CHARACTERS_MAX
 from metaserver.api.conditions import safe_remotes
 from metaserver.api.convert import check_reference, request_id_of
 from metaserver.api.rpc import CLUSTER_ADMINS, PROVISIONERS, VIEWERS, Calls, rpc, to
@@ -35,6 +35,7 @@ from metaserver.features.backups.commands.backups import CreateBackup, ScheduleM
 from metaserver.features.backups.commands.notes import DAMAGED_MAX
 from metaserver.features.backups.commands.owners import AdoptBackups, BackupOrder, adoptable
 from metaserver.features.backups.notes import BackupNotes, Restore
+from metaserver.features.policies.records import Policy
 from metaserver.features.snapshots.commands.schedules import completed
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.convert import metadata_schedule_message
@@ -169,6 +170,7 @@ class BackupCalls(Calls):
             if (volume := _volume_of(state, e)) and is_visible(state, volume.volume_id)
         ]
         await notes.note((), set(request.intact))
+        await notes.forget(request.deleted)
         for start in range(0, len(damaged), _NOTED_AT_ONCE):
             await notes.note(damaged[start : start + _NOTED_AT_ONCE], ())
         return pb.BackupNotes(
@@ -221,22 +223,27 @@ def orders_message(
     message, schedules = pb.BackupOrders(), set()
     for order, key in orders:
         record = order.record
-        if isinstance(record, Schedule):
-            schedules.add((order.volume_id, record.name))
-        elif (order.volume_id, record.schedule) in schedules:
+        name = record.schedule_name if isinstance(record, Policy) else record.name
+        if not isinstance(record, Transfer):
+            schedules.add((order.volume_id, name))
+        elif (_giver_id(record), record.schedule) in schedules:
             continue
         if len(message.orders) >= count_max:
             message.omitted_count += 1
             continue
         message.orders.add(
             volume=order.volume_name,
-            schedule=record.name if isinstance(record, Schedule) else "",
+            schedule="" if isinstance(record, Transfer) else name,
             task_id=record.transfer_id if isinstance(record, Transfer) else 0,
             url=order.remote.url,
             key=key,
             paused=is_paused(state, order.remote),
         )
     return message
+
+
+def _giver_id(task: Transfer) -> int:
+    return 0 if task.schedule.startswith(POLICY_MARK) else task.volume_id
 
 
 def damaged_message(each: DamagedBackup) -> pb.DamagedBackup:

@@ -17,9 +17,11 @@ from metaserver.domain.limits import check_name
 from metaserver.domain.log_version import LOG_0_4, since
 from metaserver.domain.repositories import need_repository, pools_sent_by
 from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING
 from metaserver.features.backups.commands.owners import orders
+from metaserver.features.policies.records import Policy
 from metaserver.features.repositories.records import (
     PRIVATE_KEYS_MAX,
     REPOSITORIES_MAX,
@@ -106,7 +108,10 @@ def _check_apart(state: MetaState, wanted: NamedRepository) -> None:
     """Endpoints do not count, because one server has many addresses."""
     others = {(each.url, each.pool) for each in state.repositories.values()}
     for order in orders(state) if wanted.pool else ():
-        if not isinstance(order.record, Schedule):
+        if isinstance(order.record, Policy):
+            pools = order.record.selector.pools or [order.record.key_pool]
+            others |= {(order.remote.url, each) for each in pools}
+        elif not isinstance(order.record, Schedule):
             others |= {(order.remote.url, each) for each in pools_sent_by(state, order.record)}
         else:
             volume = state.volumes.get(order.volume_id)
@@ -131,6 +136,13 @@ def _forget_backups(state: MetaState, name: str, at_ms: int) -> None:
                 schedules.store(state, state.volumes[order.volume_id], schedule)
             else:
                 state.metadata_schedule = schedule
+        elif order.remote.repository == name and isinstance(policy := order.record, Policy):
+            for volume_id in sorted(state.snapshots.find(By.POLICY, policy.name)):
+                if given := state.volumes[volume_id].schedule(policy.schedule_name):
+                    anew = replace(given, backups_since_ms=at_ms, backed_up_at_ms=0)
+                    schedules.store(
+                        state, state.volumes[volume_id], replace(anew, verified_at_ms=0)
+                    )
 
 
 @since(LOG_0_4)
@@ -167,6 +179,8 @@ def users(state: MetaState, name: str) -> Iterator[str]:
             where = " in the trash" * (order.volume_id in state.trash)
             of_volume = f"schedule '{order.record.name}' of volume '{order.volume_name}'{where}"
             yield of_volume if order.volume_id else "the schedule of the metadata"
+        elif order.remote.repository == name and isinstance(order.record, Policy):
+            yield f"policy '{order.record.name}'"
     for task in state.transfers.open.values():
         if task.remote.repository == name:
             yield f"mirror '{task.name}'" if task.kind is TransferKind.MIRROR else task.holder

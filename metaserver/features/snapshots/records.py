@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from curve_py.types import POLICY_MARK
+from metaserver.domain.log_version import LOG_0_4, since
 from metaserver.features.shares.records import Share
 from metaserver.features.transfers.records import Remote
 
@@ -26,6 +28,7 @@ class Snapshot:
     token: int = 0  # of the mirror that takes it, while it is pending
 
 
+@since(LOG_0_4, "revision", "run", "verified_at_ms", "verify_failure")
 @dataclass(frozen=True, slots=True)
 class Schedule:
     name: str
@@ -37,6 +40,15 @@ class Schedule:
     backups_since_ms: int = 0
     backed_up_at_ms: int = 0
     backed_up_id: int = 0  # this snapshot stays, so that the next backup is incremental
+    # Only if a policy has given it:
+    revision: int = 0  # of the policy, as these fields reflect it; 0: it skips the present run
+    run: int = 0  # the serial of the last run that it has done, in place of `next_at_ms`
+    verified_at_ms: int = 0  # when the last backup that passed was begun
+    verify_failure: str = ""
+
+    @property
+    def policy(self) -> str:
+        return self.name.removeprefix(POLICY_MARK) if self.name.startswith(POLICY_MARK) else ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ import time
 
 from curve_py import clock
 from curve_py.errors import CurveError, NotLeaderError
-from metaserver.domain.schedules import is_due
+from metaserver.domain.schedules import must_run
 from metaserver.features.snapshots.commands.schedules import NoteScheduleFailure
 from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
 from metaserver.features.snapshots.records import Schedule
@@ -52,7 +52,7 @@ class Schedules:
             state, now = self._replicator.state, clock.now_ms()
             for volume_id in state.snapshots.scheduled:
                 for schedule in state.volumes[volume_id].schedules:
-                    if is_due(schedule, now) and (volume_id, schedule.name) not in started:
+                    if must_run(state, schedule, now) and (volume_id, schedule.name) not in started:
                         started.add((volume_id, schedule.name))
                         group.create_task(run_once(volume_id, schedule))
             return Pace(_TICK_SECONDS) if state.snapshots.scheduled else on_change()
@@ -63,9 +63,14 @@ class Schedules:
     async def _take(self, volume_id: int, name: str) -> bool:
         volume = self._replicator.state.find_volume("", volume_id)
         schedule = volume.schedule(name) if volume else None
-        if schedule is None or not is_due(schedule, clock.now_ms()):
+        if not (volume and schedule) or not must_run(
+            self._replicator.state, schedule, clock.now_ms()
+        ):
             return True
-        short_name = f"{name}-{time.strftime('%Y%m%d-%H%M%S', time.gmtime(clock.now_ms() // 1000))}"
+        stamp = time.strftime("%Y%m%d-%H%M%S", time.gmtime(clock.now_ms() // 1000))
+        short_name = f"{name.replace(':', '-')}-{stamp}"
+        if schedule.policy and self._replicator.state.find_volume(f"{volume.name}@{short_name}", 0):
+            return True  # a second run within one second waits for the next tick
         wanted = BeginSnapshots(0, 0, (NewSnapshot("", volume_id, short_name),), schedule=name)
         try:
             await self._snapshots.take(b"", wanted, _RUN_SECONDS)

@@ -16,7 +16,7 @@ from curve_py.proto import meta_pb2 as pb
 from curve_py.proto import snapshot_pb2, transfer_pb2
 from curve_py.proto.activity_pb2 import Activity, GetActivityRequest
 from curve_py.rules.health.findings import LONG_MIGRATION_SECONDS
-from curve_py.types import ACTIVITY_VOLUMES_MAX
+from curve_py.types import ACTIVITY_VOLUMES_MAX, POLICY_MARK
 from curve_py.version import VERSION
 from metaserver.adapters import log_version
 from metaserver.api.convert import schedule_message
@@ -38,6 +38,8 @@ from metaserver.features.members.rpc import standing
 from metaserver.features.mirrors.convert import mirror_message
 from metaserver.features.mirrors.rpc import visible_mirrors
 from metaserver.features.mirrors.sightings import Sightings
+from metaserver.features.policies.records import Policy
+from metaserver.features.policies.troubles import all_troubles
 from metaserver.features.pools.rpc import pool_message
 from metaserver.features.replicas.convert import progress_message
 from metaserver.features.replicas.journal import Journal
@@ -105,6 +107,7 @@ class StatusCalls(Calls):
             count_by_pool, Tables.of(state), self._meta.health.heard()
         )
         losses = await summarize_losses(state, self._meta.health)
+        policy_troubles = await all_troubles(state, self._workers)
         counts = sum(by_pool.values(), CopysetCounts())
         stalls = (each for i, each in self._meta.health.stalls.current() if is_visible(state, i))
         troubled = (m for m in visible_mirrors(state) if self._sightings.verdict(m).state != "ok")
@@ -131,6 +134,7 @@ class StatusCalls(Calls):
             gateway_count=len(state.gateways),
             export_count=len(state.exports),
             losses=losses,
+            policy_troubles=policy_troubles,
             metadata_reverted=self._replicator.is_reverted,
             foreign_chunkservers=self._foreign_stores.addresses(),
             features_required=state.agreement.required,
@@ -236,19 +240,19 @@ def pool_condition_message(pool_id: int, counts: CopysetCounts) -> pb.PoolCondit
 
 def snapshot_summary(state: MetaState) -> snapshot_pb2.SnapshotSummary:
     index, volumes = state.snapshots, state.volumes
-    failed = [
+    failed = (
         snapshot_pb2.FailedSchedule(
             volume_name=volumes[i].name, schedule=schedule_message(state, schedule)
         )
-        for i in sorted(i for i in index.failing if is_visible(state, i))[:_TROUBLES_MAX]
+        for i in sorted(i for i in index.failing if is_visible(state, i))
         for schedule in volumes[i].schedules
-        if schedule.failure
-    ]
+        if schedule.failure and not schedule.policy
+    )
     return snapshot_pb2.SnapshotSummary(
         snapshot_count=len(index.listed_ids),
         damaged_count=len(index.damaged),
         damaged_names=[volumes[i].name for i in sorted(index.damaged)[:_TROUBLES_MAX]],
-        failed_schedules=failed[:_TROUBLES_MAX],
+        failed_schedules=islice(failed, _TROUBLES_MAX),
     )
 
 
@@ -263,22 +267,22 @@ def _long_migrations(state: MetaState) -> Iterator[str]:
 def _transfer_summary(
     state: MetaState, workers: Workers, damaged: Sequence[DamagedBackup] = ()
 ) -> transfer_pb2.TransferSummary:
-    tasks = [t for t in state.transfers.open.values() if t.kind is not TransferKind.MIRROR]
+    tasks = [t for t in state.transfers.open.values() if _stands_alone(state, t)]
     unfinished = sorted(tasks, key=lambda t: not t.base_id)  # loads first
     unpaused = (t for t in unfinished if not is_paused(state, t.remote))
     orphaned = (
         (order, key)
         for order, key in orphans(state, state.keys.values())
         if (
-            order.record.kind is not TransferKind.MIRROR
+            _stands_alone(state, order.record)
             if isinstance(order.record, Transfer)
-            else order.volume_id not in state.trash
+            else order.volume_id not in state.trash and not isinstance(order.record, Policy)
         )
     )
     troubled = (t for t in unpaused if workers.view(t)[0] in ("failed", "waiting"))
     own = (t for t in troubled if is_task_visible(state, t.transfer_id))
     shown = _of_each_kind(own, lambda t: (t.kind, workers.view(t)[0]))
-    late = (each for each in overdue(state, clock.now_ms()) if _is_own(state, each[0]))
+    late = (e for e in overdue(state, clock.now_ms()) if not e[1].policy and _is_own(state, e[0]))
     return transfer_pb2.TransferSummary(
         troubled=[transfer_message(workers, each) for each in shown],
         orphaned=orders_message(state, orphaned, _TROUBLES_MAX),
@@ -290,6 +294,13 @@ def _transfer_summary(
             for name, each in islice(late, _TROUBLES_MAX)
         ],
     )
+
+
+def _stands_alone(state: MetaState, task: Transfer) -> bool:
+    """Whether neither a mirror nor a policy reports the task's trouble."""
+    if task.schedule.startswith(POLICY_MARK):
+        return task.volume_id not in state.snapshots.scheduled
+    return task.kind is not TransferKind.MIRROR
 
 
 def _is_own(state: MetaState, name: str) -> bool:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
+from curve_py.types import POLICY_MARK
 from metaserver.domain import fates, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text
-from metaserver.domain.log_version import LOG_0_2, since
+from metaserver.domain.log_version import LOG_0_2, LOG_0_4, since
 from metaserver.domain.results import Done, Reason, RefusedError
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import TASK
@@ -19,6 +20,7 @@ from metaserver.features.transfers.records import (
     TransferKind,
     TransferState,
 )
+from metaserver.features.volumes.records import LastBackup
 
 
 @since(LOG_0_2)
@@ -41,6 +43,9 @@ def _task(action: str, state: MetaState, transfer_id: int, reason: str = "") -> 
 
 def _reported(state: MetaState, command: ReportTransfer) -> Text | None:
     error = command.progress.error
+    task = state.transfers.open.get(command.transfer_id)
+    if task and task.schedule.startswith(POLICY_MARK) and not error:
+        return None
     action = "task.fail" if error else "task.finish"
     return _task(action, state, command.transfer_id, error) if command.ended else None
 
@@ -57,8 +62,35 @@ def report_transfer(state: MetaState, command: ReportTransfer) -> Done:
         transfers.end(state, transfer, TransferState.FAILED, command.at_ms)
     else:
         transfers.end(state, transfer, TransferState.DONE, command.at_ms)
+        _note_backup(state, transfer, command.at_ms)
         _credit_schedule(state, transfer, command.at_ms)
+    if command.ended and transfer.verify:
+        _note_verdict(state, transfer)
     return Done(changed=True)
+
+
+def _note_backup(state: MetaState, transfer: Transfer, at_ms: int) -> None:
+    if transfer.kind is not TransferKind.BACKUP or state.log_version < LOG_0_4:
+        return
+    volume, snapshot = map(state.volumes.get, (transfer.volume_id, transfer.snapshot_id))
+    if volume and snapshot:
+        new = LastBackup(snapshot.created_at_ms, transfer.progress.backup)
+        known_at_ms = volume.last_backup.taken_at_ms if volume.last_backup else 0
+        # A time in the future stems from a wrong clock.
+        if not new.taken_at_ms < known_at_ms <= at_ms:
+            state.put_volume(replace(volume, last_backup=new))
+
+
+def _note_verdict(state: MetaState, transfer: Transfer) -> None:
+    volume, progress = state.volumes.get(transfer.volume_id), transfer.progress
+    if volume is None or (schedule := volume.schedule(transfer.schedule)) is None:
+        return
+    if progress.verdict == "intact":
+        schedule = replace(schedule, verified_at_ms=transfer.started_at_ms, verify_failure="")
+    elif progress.verdict or not progress.error:
+        failure = progress.error or "The worker is too old to verify backups. Upgrade it."
+        schedule = replace(schedule, verify_failure=failure)
+    schedules.store(state, volume, schedule)
 
 
 def _credit_schedule(state: MetaState, transfer: Transfer, at_ms: int) -> None:

@@ -18,6 +18,7 @@ from metaserver.features.transfers.workers import Report, Workers
 
 LISTED_MAX = 1000  # open transfers in one list, the oldest first
 _TEXT_CHARACTERS_MAX = 1000
+_UNSHOWN = ("loaded_bytes", "backup", "verdict")
 
 
 def report_of(message: pb.TransferReport) -> Report:
@@ -27,7 +28,7 @@ def report_of(message: pb.TransferReport) -> Report:
         message.done_bytes,
         message.stored_bytes,
         message.loaded_bytes,
-        *(text[:_TEXT_CHARACTERS_MAX] for text in texts),
+        *(text[:_TEXT_CHARACTERS_MAX] for text in (*texts, message.backup, message.verdict)),
     )
     return Report(message.transfer_id, message.run, progress, message.ended)
 
@@ -46,7 +47,7 @@ def transfer_message(workers: Workers, transfer: Transfer) -> pb.Transfer:
         started_at_ms=transfer.started_at_ms,
         ended_at_ms=transfer.ended_at_ms,
         worker=worker,
-        **{name: value for name, value in asdict(progress).items() if name != "loaded_bytes"},
+        **{name: value for name, value in asdict(progress).items() if name not in _UNSHOWN},
     )
 
 
@@ -69,6 +70,7 @@ def assignment_message(
         run=transfer.run,
         holder=transfer.holder,
         full=transfer.full,
+        verify=transfer.verify,
         loaded_bytes=transfer.progress.loaded_bytes,
     )
     secrets = unseal(credential, remote.secrets)

@@ -63,6 +63,7 @@ class Content:
     local: bool = False
 
 
+@since(LOG_0_4, "backup", "verdict")
 @dataclass(frozen=True, slots=True)
 class Progress:
     """What a worker has reported, as in the message TransferReport."""
@@ -75,6 +76,8 @@ class Progress:
     error: str = ""
     error_kind: str = ""
     remedy: str = ""
+    backup: str = ""
+    verdict: str = ""
 
 
 NO_PROGRESS = Progress()
@@ -97,6 +100,7 @@ class Transfer:
     state: TransferState = TransferState.ACTIVE
     progress: Progress = NO_PROGRESS
     ended_at_ms: int = 0
+    verify: bool = False  # of a policy's backup
 
     @property
     def is_active(self) -> bool:

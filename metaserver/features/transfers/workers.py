@@ -18,6 +18,7 @@ from curve_py.errors import CurveError, ErrorKind
 from curve_py.rules.placement import volume_ranges
 from curve_py.sources.pin import Pin
 from metaserver.domain import mirrors
+from metaserver.domain.log_version import LOG_0_4
 from metaserver.domain.state import MetaState
 from metaserver.features.transfers.commands import CancelTransfer, ReportTransfer
 from metaserver.features.transfers.records import Progress, Transfer, TransferKind
@@ -195,6 +196,8 @@ class Workers:
         run = self._run_of(transfer)
         if run.worker not in ("", worker.name):
             return False
+        if self._state.log_version < LOG_0_4:
+            report = report._replace(progress=replace(report.progress, backup="", verdict=""))
         run.worker, run.progress = worker.name, report.progress
         has_advanced = report.progress.loaded_bytes > transfer.progress.loaded_bytes
         if report.ended or (has_advanced and clock.monotonic() > run.saved_at + _SAVE_SECONDS):

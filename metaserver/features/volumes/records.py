@@ -47,6 +47,14 @@ class Trashed:
 
 
 @dataclass(frozen=True, slots=True)
+class LastBackup:
+    """The newest backup of a volume. Both fields are empty once that is deleted."""
+
+    taken_at_ms: int = 0  # of its snapshot
+    backup: str = ""  # VOLUME@ID; a worker before version 0.4.0 reports none
+
+
+@dataclass(frozen=True, slots=True)
 class Volume:
     volume_id: int  # never used twice
     name: str
@@ -80,6 +88,8 @@ class Volume:
     sector_bytes: int = SECTOR_BYTES  # of its devices
     mirror: MirrorPlace | None = None
     former: FormerPlace | None = None
+    uncovered: tuple[str, ...] = ()  # the policies that select it, but cannot give it a schedule
+    last_backup: LastBackup | None = None  # since version 11 of the log
 
     @property
     def is_plain(self) -> bool:

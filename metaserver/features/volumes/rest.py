@@ -12,7 +12,7 @@ from fastapi import APIRouter
 from curve_py.client.core import requests
 from curve_py.client.volumes import operations
 from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info
-from curve_py.types import CHUNK_BYTES
+from curve_py.types import CHUNK_BYTES, CLAIM_LABEL
 from metaserver.api.convert import volume_message
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
@@ -24,8 +24,6 @@ from metaserver.service.acting_key import is_visible, own_pool
 from metaserver.service.passes import in_slices
 
 router = APIRouter(prefix="/volumes", tags=["volumes"])
-
-_CLAIM_LABEL = "kubernetes.claim"  # the CSI driver sets it
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -70,6 +68,12 @@ class NewClone(shapes.Body):
     pool: shapes.Text = ""
 
 
+class LabelChange(shapes.Body):
+    """The value null removes a label. Labels that are left out stay."""
+
+    labels: dict[shapes.Name, shapes.Text | None]
+
+
 class QosChange(shapes.Body):
     """A limit that is left out stays, and 0 removes it. Bandwidths are per second."""
 
@@ -87,7 +91,7 @@ def volume_of(info: VolumeInfo) -> Volume:
 
 
 def _claim(labels: Mapping[str, str]) -> str:
-    return labels.get(_CLAIM_LABEL, "")
+    return labels.get(CLAIM_LABEL, "")
 
 
 def _nodes(volume: VolumeInfo | records.Volume) -> list[str]:
@@ -185,6 +189,14 @@ async def resize_volume(cluster: Cluster, name: PathName, body: NewSize) -> Volu
 async def set_sector_size(cluster: Cluster, name: PathName, body: NewSectorSize) -> Volume:
     """512 or 4096. The volume must not be in use."""
     return volume_of(await cluster.run(operations.set_sector_size(name, body.sector_size)))
+
+
+@router.patch("/{name}/labels")
+@needs("LabelVolume")
+async def label_volume(cluster: Cluster, name: PathName, body: LabelChange) -> Volume:
+    put = {key: value for key, value in body.labels.items() if value is not None}
+    remove = sorted(body.labels.keys() - put.keys())
+    return volume_of(await cluster.run(operations.label_volume(name, put, remove)))
 
 
 @router.patch("/{name}/qos")

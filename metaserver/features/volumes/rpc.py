@@ -22,6 +22,7 @@ from metaserver.domain.key_scope import check_writer
 from metaserver.domain.ports import UnreachableError
 from metaserver.domain.reach import reached_copysets
 from metaserver.domain.touches import NEW_VOLUME, VOLUME
+from metaserver.features.volumes.commands.labelling import LabelVolume
 from metaserver.features.volumes.commands.lifecycle import (
     CreateVolume,
     DeleteVolume,
@@ -154,6 +155,15 @@ class VolumeCalls(Calls):
         sector_bytes = request.sector_bytes or SECTOR_BYTES
         return await self._change_volume(
             SetSectorSize(request_id, request.name, request.volume_id, sector_bytes)
+        )
+
+    @rpc(PROVISIONERS, VOLUME)
+    async def LabelVolume(self, request: pb.LabelVolumeRequest, _: Any) -> pb.Volume:
+        request_id = request_id_of(request.header)
+        await self._volume_of(request)  # a mistyped name must not raise the version of the log
+        put, remove = tuple(sorted(request.labels.items())), tuple(request.remove)
+        return await self._change_volume(
+            LabelVolume(request_id, request.name, request.volume_id, put, remove)
         )
 
     @rpc(PROVISIONERS, VOLUME)

@@ -259,3 +259,22 @@ def test_a_mirror_without_its_repository_gives_up_its_snapshots(sites, url, tmp_
         a.mirrors.sync("m")
         b.mirrors.sync("m")
         assert b.shown("m") == content(a)
+
+
+def test_a_policy_skips_a_standby_and_takes_over_after_the_switch(sites, url):
+    a, b = sites
+    set_up(a, b, url, {"v": "1MiB"})
+    options = {"labels": "env=prod", "every": "300d"}
+    a.client.policies().create("p", backup_to=f"{url}-a", **options)
+    a.volumes.label("v", {"env": "prod"})
+    eventually(lambda: a.snapshots.schedules("v"))
+    assert "policy 'p'" in sync("m", a, b).missing[0]
+    policies = b.client.policies()
+    policies.create("q", backup_to=f"{url}-b", **options)
+    assert policies.run("q").volume_count == 1
+    assert not sync("m", a, b).missing
+    [row] = policies.protection()
+    assert (row.state, row.backup_at_ms, bool(row.standby_at_ms)) == ("protected", 0, True)
+    assert not policies.get("q").troubles
+    switch(a, b)
+    eventually(lambda: next(policies.protection()).backup_at_ms)

@@ -29,7 +29,8 @@ UNCHECKED = {
     "Repository PutRepository DeleteRepository UseRepository UnwrapDataKey "
     "RevokeKey RegisterGateway RemoveGateway GatewayHeartbeat CreateShareDirectory",
     "base_id": "CloneVolume",  # the leader chooses it
-    "volume_ids": "CreatePool GetActivity GetVolumeConditions",  # a count; the others filter
+    # A count, two filters, and the leader's own choice.
+    "volume_ids": "CreatePool GetActivity GetVolumeConditions CoverVolumes",
 }
 
 
@@ -38,7 +39,7 @@ def name_of(kind):
 
 
 def paths_of(touches):
-    single = (touches.trash_name, touches.pool, touches.task, touches.mirror)
+    single = (touches.trash_name, touches.pool, touches.task, touches.mirror, touches.policy)
     return {*touches.names, *touches.ids, *single} - {""}
 
 

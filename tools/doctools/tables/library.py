@@ -34,6 +34,7 @@ def blocks() -> dict[str, str]:
         "library/keys": _calls(client.Keys),
         "library/trash": _calls(client.Trash),
         "library/repositories": _calls(client.Repositories),
+        "library/policies": _calls(client.Policies),
         "library/catalog": _calls(BackupCatalog),
         "library/shares": _calls(client.Shares),
         "library/gateways": _calls(client.Gateways),

@@ -20,6 +20,9 @@ from metaserver.domain.schedules import NAME_CHARACTERS_MAX as SCHEDULE_NAME_CHA
 from metaserver.features.attachments.commands.publications import NODES_MAX, PUBLICATIONS_MAX
 from metaserver.features.clones.commands.loads import LOADS_MAX
 from metaserver.features.gateways.commands.gateways import EXPORTS_MAX, GATEWAYS_MAX, PATHS_MAX
+from metaserver.features.policies.changes import SELECTOR_CHARACTERS_MAX
+from metaserver.features.policies.commands.policies import POLICIES_MAX
+from metaserver.features.policies.times import CRON_CHARACTERS_MAX
 from metaserver.features.pools.growth import advised_count
 from metaserver.features.repositories.records import PRIVATE_KEYS_MAX, REPOSITORIES_MAX
 from metaserver.features.shares.commands.shares import CLIENTS_MAX, DIRECTORIES_MAX, NETWORKS_MAX
@@ -123,6 +126,9 @@ def _snapshots() -> Rows:
             f"{types.EVERY_SECONDS_MIN} seconds to {types.EVERY_SECONDS_MAX // 86400} days",
         ),
         ("Name of a schedule", f"at most {SCHEDULE_NAME_CHARACTERS_MAX} characters"),
+        ("Policies", f"at most {POLICIES_MAX}; each counts as a schedule of its volumes"),
+        ("Selector of a policy", f"about {SELECTOR_CHARACTERS_MAX:,} characters"),
+        ("Cron line", f"at most {CRON_CHARACTERS_MAX} characters, with a run in each year"),
         ("Backups that a schedule keeps", f"at most {types.BACKUPS_KEPT_MAX:,}"),
         ("Volumes that are being loaded", f"at most {LOADS_MAX}"),
         ("Rate limit of a backup or load", f"at least {format_size(types.TRANSFER_RATE_MIN)}/s"),

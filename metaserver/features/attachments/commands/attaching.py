@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Self
 
 from curve_py.access.key import Role
+from curve_py.types import POLICY_MARK
 from metaserver.domain import fates, mirrors
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name
@@ -127,11 +128,19 @@ class AttachVolume(Command[Attached]):
         return replace(self, key=key_name)
 
 
+def _is_routine(state: MetaState, volume: Volume | None, holder: str) -> bool:
+    """The rounds of a mirror and the backups of a policy would soon displace all other events."""
+    tasks = state.transfers.of(volume.snapshot.volume_id) if volume and volume.snapshot else ()
+    holders = (each.holder for each in tasks if each.schedule.startswith(POLICY_MARK))
+    return mirrors.is_worker(holder) or holder in holders
+
+
 def _attached(state: MetaState, command: AttachVolume) -> Text | None:
-    """The rounds of a mirror would soon displace all other events."""
+    if _is_routine(state, state.find_volume(command.name, command.volume_id), command.holder):
+        return None
     name = command.name or volume_name(state, command.volume_id)
     how = joined("migration" if command.migrate else command.mode, command.holder)
-    return None if mirrors.is_worker(command.holder) else Text("volume.attach", name, how)
+    return Text("volume.attach", name, how)
 
 
 @handles(AttachVolume, VOLUME, fates.ATTACHMENTS, _attached, guard=check_attach)
@@ -285,7 +294,7 @@ def _detached(state: MetaState, command: DetachVolume) -> Text | None:
     volume, attachment = state.volumes.get(command.volume_id), named_attachment(state, command)
     holder = attachment.holder if attachment else "an attach that was given up"
     text = Text("volume.detach", volume.name if volume else "", holder)
-    return None if mirrors.is_worker(holder) else text
+    return None if _is_routine(state, volume, holder) else text
 
 
 @handles(DetachVolume, VOLUME_ID, fates.ACCESS_ENDED, _detached, guard=check_detach)

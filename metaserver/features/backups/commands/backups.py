@@ -114,9 +114,9 @@ def overdue(state: MetaState, now_ms: int) -> Iterator[tuple[str, Schedule]]:
     """The schedules that have finished no backup for two intervals, each with its volume's name.
     The name is empty for the metadata.
     """
-    named = [("", state.metadata_schedule)] if state.metadata_schedule else []
+    if (each := state.metadata_schedule) and schedules.is_overdue(state, None, each, now_ms):
+        yield "", each
     for volume in map(state.volumes.__getitem__, sorted(state.snapshots.scheduled)):
-        named += [(volume.name, each) for each in volume.schedules if each.backup]
-    for name, each in named:
-        if now_ms > max(each.backed_up_at_ms, each.backups_since_ms) + 2000 * each.every_seconds:
-            yield name, each
+        for each in volume.schedules:
+            if schedules.is_overdue(state, volume, each, now_ms):
+                yield volume.name, each

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from curve_py.service.incarnation import Incarnation
 from metaserver.domain import fates
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text
-from metaserver.domain.log_version import LOG_0_3, since
+from metaserver.domain.log_version import LOG_0_3, LOG_0_4, since
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import NOTHING, VOLUME_ID
 from metaserver.features.transfers.records import ClaimTokens, DamagedBackup
+from metaserver.features.volumes.records import LastBackup
 
 DAMAGED_MAX = 1000
 _TOKENS_MAX = 128  # of one volume, for its schedules and their earlier repositories
@@ -67,5 +68,23 @@ def renew_claim(state: MetaState, command: RenewBackupClaim) -> Done:
     kept = [each for each in known.tokens if each not in command.dropped] if known else []
     table[command.volume_id] = ClaimTokens(command.volume_id, (*kept, command.token)[-_TOKENS_MAX:])
     state.incarnation = command.incarnation
+    state.next_version()
+    return Done(changed=True)
+
+
+@since(LOG_0_4)
+@dataclass(frozen=True, slots=True)
+class ForgetBackup(Command[Done]):
+    volume_id: int
+    backup: str  # VOLUME@ID
+    request_id: bytes = b""
+
+
+@handles(ForgetBackup, VOLUME_ID, fates.TASKS, QUIET)
+def forget_backup(state: MetaState, command: ForgetBackup) -> Done:
+    volume = state.volumes.get(command.volume_id)
+    if not (volume and volume.last_backup and volume.last_backup.backup == command.backup):
+        return Done(changed=False)
+    state.put_volume(replace(volume, last_backup=LastBackup()))
     state.next_version()
     return Done(changed=True)

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from curve_py.access.key import Role
 from curve_py.errors import ErrorKind
-from metaserver.domain import fates, schedules, transfers
+from metaserver.domain import fates, policies, schedules, transfers
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import joined
 from metaserver.domain.key_scope import in_pool
@@ -22,6 +22,7 @@ from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import Touches
 from metaserver.features.access.records import KeyRecord
+from metaserver.features.policies.records import Policy
 from metaserver.features.snapshots.records import Schedule
 from metaserver.features.transfers.records import (
     Owner,
@@ -34,11 +35,11 @@ from metaserver.features.transfers.records import (
 
 @dataclass(frozen=True, slots=True)
 class BackupOrder:
-    """A schedule that backs up, or an unfinished backup."""
+    """A policy, a volume's own schedule that backs up, or an unfinished backup."""
 
-    record: Schedule | Transfer
+    record: Policy | Schedule | Transfer
     remote: Remote
-    volume_id: int  # 0: the metadata or a mirror
+    volume_id: int  # 0: the metadata, a mirror or a policy
     volume_name: str  # or that of the mirror
     since_ms: int
 
@@ -47,11 +48,13 @@ def orders(state: MetaState) -> Iterator[BackupOrder]:
     """Also those of standbys and of volumes in the trash, whose schedules come back with them."""
     if (each := state.metadata_schedule) and each.backup:
         yield BackupOrder(each, each.backup, 0, "", each.backups_since_ms)
+    for policy in state.policies.values():
+        yield BackupOrder(policy, policy.backup or Remote("", owner=policy.owner), 0, "", 0)
     mirrored = (i for name in state.mirrors for i in state.snapshots.find(By.MIRROR, name))
     for volume_id in sorted({*state.snapshots.scheduled, *state.trash, *mirrored}):
         name = state.volumes[volume_id].name
         for each in state.volumes[volume_id].schedules:
-            if each.backup:
+            if each.backup and not each.policy:
                 yield BackupOrder(each, each.backup, volume_id, name, each.backups_since_ms)
     for task in state.transfers.open.values():
         if task.kind is TransferKind.MIRROR:
@@ -107,6 +110,8 @@ def adoptable(state: MetaState, command: AdoptBackups) -> list[BackupOrder]:
     """Raises RefusedError if the command selects nothing."""
 
     def is_selected(order: BackupOrder) -> bool:
+        if isinstance(policy := order.record, Policy):
+            return transfers.is_paused(state, order.remote) and policy.owner.key == command.key
         is_metadata = not (order.volume_id or order.volume_name)
         is_named = command.metadata if is_metadata else order.volume_name == command.volume_name
         if (owner := order.remote.owner) is None:
@@ -154,6 +159,8 @@ def _hand_over(state: MetaState, order: BackupOrder, owner: Owner) -> None:
             transfers.restart(state, replace(record, remote=remote))
         else:
             state.put_transfer(replace(record, remote=remote))
+    elif isinstance(record, Policy):
+        policies.revise(state, replace(record, owner=owner))
     elif order.volume_id:
         schedules.store(state, state.volumes[order.volume_id], replace(record, backup=remote))
     else:

@@ -65,6 +65,8 @@ def delay_schedules(state: MetaState, at_ms: int) -> Iterator[Difference]:
         state.put_volume(
             replace(volume, schedules=tuple(delayed(s, at_ms) for s in volume.schedules))
         )
+    for policy in list(state.policies.values()):
+        state.policies[policy.name] = replace(policy, runs=replace(policy.runs, next_at_ms=0))
     if state.metadata_schedule or state.snapshots.scheduled:
         yield Difference(
             "schedules_restored",

@@ -10,12 +10,12 @@ from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, joined, prefixed, schedule_text, volume_name
 from metaserver.domain.log_version import LOG_0_2, since
 from metaserver.domain.repositories import resolved
-from metaserver.domain.results import Done, Reason, RefusedError
+from metaserver.domain.results import Done, Reason, RefusedError, refuse_invalid
+from metaserver.domain.snapshot_index import By
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import VOLUME, VOLUME_ID
 from metaserver.features.snapshots.records import Schedule
-from metaserver.features.transfers.records import TransferState
-from metaserver.features.volumes.records import Volume
+from metaserver.features.volumes.records import Volume, facts_of
 
 
 @since(LOG_0_2)
@@ -35,9 +35,15 @@ def _changes(command: UpdateSchedules) -> str:
 
 @handles(UpdateSchedules, VOLUME, fates.SCHEDULES, "schedule.update", _changes)
 def update_schedules(state: MetaState, command: UpdateSchedules) -> Volume:
-    """An unfinished backup follows its schedule, so that it uses no outdated key or retention."""
     volume = state.need_plain_volume(command.name, command.volume_id, "given a schedule")
     names = [schedule.name for schedule in volume.schedules]
+    for given in map(volume.schedule, (*command.remove, *(each.name for each in command.put))):
+        if given and given.policy:
+            raise RefusedError(
+                Reason.CONFLICT,
+                f"Policy '{given.policy}' has given volume '{volume.name}' that schedule.",
+                f"Change what it selects with `curve policy update {given.policy}`.",
+            )
     for name in command.remove:
         if name not in names:
             raise RefusedError(
@@ -47,16 +53,21 @@ def update_schedules(state: MetaState, command: UpdateSchedules) -> Volume:
             )
     kept = [schedule for schedule in volume.schedules if schedule.name not in command.remove]
     put = schedules.merged(kept, command.put, command.at_ms)
+    if command.put:
+        _check_room_of_policies(state, volume, put)
     volume = replace(volume, schedules=put, version=state.next_version())
     state.put_volume(volume)
-    for transfer in [each for each in state.transfers.of(volume.volume_id) if each.schedule]:
-        schedule = volume.schedule(transfer.schedule)
-        remote = transfers.remote_of(schedule) if schedule else None
-        if remote is None:
-            transfers.end(state, transfer, TransferState.CANCELLED, command.at_ms)
-        elif remote != transfer.remote and not transfers.is_paused(state, remote):
-            transfers.restart(state, replace(transfer, remote=remote))
+    transfers.follow_schedules(state, volume, command.at_ms)
     return volume
+
+
+def _check_room_of_policies(state: MetaState, volume: Volume, put: tuple[Schedule, ...]) -> None:
+    """A policy yields to the schedules with which a volume is set up, but not once it has run."""
+    taken = (state.volumes[i] for i in state.snapshots.find(By.VOLUME_ID, volume.volume_id))
+    takers = {facts_of(each).schedule for each in taken}
+    staying = [each for each in put if not each.policy or each.name in takers]
+    remedy = f"Those of policies count too. See: curve snapshot schedules {volume.name}"
+    refuse_invalid(schedules.excess(staying), remedy)
 
 
 @since(LOG_0_2)

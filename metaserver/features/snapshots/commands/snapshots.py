@@ -11,7 +11,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from metaserver.domain import fates, mirrors, schedules, transfers
+from curve_py.types import POLICY_MARK
+from metaserver.domain import fates, mirrors, policies, schedules, transfers
 from metaserver.domain.cluster import has_guards
 from metaserver.domain.command import QUIET, Command, handles
 from metaserver.domain.event_texts import Text, joined, volume_name
@@ -190,6 +191,8 @@ def _taken(state: MetaState, command: FinishSnapshots) -> Text | None:
     if not taken or taken[0].hidden or facts_of(taken[0]).token:
         return None
     schedule = facts_of(taken[0]).schedule
+    if schedule.startswith(POLICY_MARK):
+        return None
     reason = schedule and f"The schedule '{schedule}' was due."
     return Text("snapshot.create", joined(*(each.name for each in taken)), reason=reason)
 
@@ -254,8 +257,8 @@ def _finish(state: MetaState, snapshot: Volume) -> None:
     state.lineage.cut(volume.volume_id, snapshot.volume_id)
     if volume.copy_of:  # only the snapshot of an image copy is needed
         _remove(state, volume)
-    elif schedule := volume.schedule(facts.schedule):
-        schedules.store(state, volume, schedules.advanced(schedule, snapshot.created_at_ms))
+    elif (schedule := volume.schedule(facts.schedule)) and policies.is_in_force(state, schedule):
+        schedules.store(state, volume, schedules.after_run(state, schedule, snapshot.created_at_ms))
         transfers.begin_scheduled(state, schedule, snapshot, snapshot.created_at_ms)
         remove_expired(state, volume, schedule)
 

@@ -51,6 +51,10 @@ def revoke_owner_and_adopt(world):
     assert not client.snapshots().schedules(volume.name)[0].backup.paused
 
 
+def own_schedules(world, volume):
+    return [each for each in world.client.snapshots().schedules(volume.name) if not each.policy]
+
+
 def oldest_schedule(world):
     """Returns its volume and its name. The oldest one is the most likely to have run."""
     schedules = world.part(Schedules)
@@ -86,7 +90,7 @@ def unschedule_and_clone(world):
         return [each for each in world.unlisted_snapshots() if each.schedule == name]
 
     eventually(taken, seconds=STEP_SECONDS_MAX)
-    assert world.client.snapshots().unschedule(volume.name, name) == ()
+    assert all(each.policy for each in world.client.snapshots().unschedule(volume.name, name))
     del world.part(Schedules)[volume]
     info = taken()[-1]
     content = checked_content(world, info)
@@ -106,7 +110,7 @@ def check_schedules(world):
         wanted = filter(None, [world.part(Schedules).get(volume)])
         assert [
             (each.name, each.keep, each.backup.keep, bool(each.backup.recipient))
-            for each in world.client.snapshots().schedules(volume.name)
+            for each in own_schedules(world, volume)
         ] == [(w["name"], w["keep"], w["keep_backups"], bool(w["key_file"])) for w in wanted]
     for info in world.unlisted_snapshots():
         with contextlib.suppress(NotFoundError):  # it has expired meanwhile
@@ -117,7 +121,7 @@ def check_schedules(world):
 def repeat_schedules(world):
     for volume in world.volumes:
         wanted = world.part(Schedules).get(volume)
-        for each in world.client.snapshots().schedules(volume.name):
+        for each in own_schedules(world, volume):
             if not wanted or each.name != wanted["name"]:
                 world.client.snapshots().unschedule(volume.name, each.name)
         if wanted:

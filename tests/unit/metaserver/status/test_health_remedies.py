@@ -100,6 +100,8 @@ def troubled_volumes():
     status.snapshots.damaged_names.append("v@s")
     status.snapshots.damaged_count = 2
     status.snapshots.failed_schedules.add(volume_name="v")
+    for kind in ("paused", "empty", "uncovered", "failing", "late", "verify_failed"):
+        status.policy_troubles.add(policy="p", kind=kind, owner="k")
     transfers = status.transfers
     for kind in ("load", "backup"):
         for state in ("failed", "waiting"):

@@ -1,0 +1,91 @@
+"""Reads a whole backup and records its damage, for `curve backup verify` and for policies.
+
+Calls block and raise CurveError.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import closing, suppress
+
+from curve_py.backup.damage import Flaws, mark_affected
+from curve_py.backup.documents import Frame
+from curve_py.backup.keys import Key
+from curve_py.backup.notes import ClusterNotes
+from curve_py.backup.parallel import Throttle, in_order
+from curve_py.backup.reader import BackupReader, data_key_of, runs_of
+from curve_py.backup.repository import BEGUN, DAMAGED, Backup, Repository, check_complete
+from curve_py.errors import ConflictError, CorruptError, CurveError
+from curve_py.types import BLOCK_BYTES
+
+_UNRECORDED = (
+    "This damage could be recorded neither in the repository nor in the volume's cluster, so new "
+    "backups may build on it. Verify again with the right to write to one of them."
+)
+
+
+def verify(
+    repository: Repository,
+    notes: ClusterNotes,
+    backup: Backup,
+    throttle: Throttle,
+    progress: Callable[[int, int], None],
+    key: Key | None = None,
+) -> list[str]:
+    """Returns a sentence for each missing or corrupt object. It stops `throttle` at its end."""
+    try:
+        check_complete(backup)
+        repository.manifest(backup, BEGUN)
+        manifest = repository.manifest(backup)
+    except ConflictError as error:
+        return [error.message]
+    except CorruptError as error:
+        return [error.message, *record_damage(repository, notes, backup, {})]
+    data_key = data_key_of(manifest, key) if key else None
+    reader = BackupReader(repository, backup, manifest, data_key)
+    problems: list[str] = []
+
+    def packs() -> Iterator[tuple[int, list[Frame]]]:
+        for number in sorted(manifest.segments):
+            try:
+                yield from ((number, run) for run in runs_of(reader.frames(number)))
+            except CorruptError as error:
+                problems.append(error.message)
+
+    def check(pack: tuple[int, list[Frame]]) -> int:
+        number, frames = pack
+        throttle.admit(sum(frame.length for frame in frames))
+        try:
+            with reader.noting_flaw(number, frames[0].pack):
+                for frame, stored in reader.fetch(frames):
+                    if data_key or not manifest.encryption:
+                        reader.decode(frame, stored)
+        except CorruptError as error:
+            problems.append(error.message)
+        return sum(frame.live.bit_count() for frame in frames) * BLOCK_BYTES
+
+    done_bytes, total_bytes = 0, manifest.data_bytes
+    try:
+        with closing(in_order(check, packs(), throttle=throttle)) as sizes:
+            for size in sizes:
+                progress(done_bytes := done_bytes + size, total_bytes)
+    finally:
+        unrecorded = record_damage(repository, notes, backup, reader.flaws) if reader.flaws else []
+    if not problems:
+        with suppress(CurveError):
+            if backup.is_damaged:
+                repository.objects.delete(backup.key(DAMAGED))
+            notes.report({}, [backup.unique_name])
+    return sorted(problems) + unrecorded
+
+
+def record_damage(
+    repository: Repository, notes: ClusterNotes, backup: Backup, flaws: Flaws
+) -> list[str]:
+    """Returns a sentence if that has failed."""
+    is_recorded = False
+    with suppress(CurveError):
+        affected = mark_affected(repository, backup, flaws)
+        is_recorded = all(affected.values())
+        is_recorded |= notes.report(affected)
+    return [] if is_recorded else [_UNRECORDED]

@@ -1,0 +1,23 @@
+"""curve policy run NAME."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.client import Cluster
+
+
+def run(
+    name: str,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Begin a run of a policy now. It counts towards the retention like any other."""
+    with Cluster.connect(dir) as cluster:
+        policy = cluster.policies().run(name)
+    Output(json).result(
+        {"policy": asdict(policy)},
+        f"Policy '{name}' runs now. See: curve protection --policy {name}",
+    )

@@ -1,0 +1,21 @@
+"""curve policy show NAME."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+
+from curve_py.cli.options import DirOption, JsonOption
+from curve_py.cli.output import Output
+from curve_py.cli.policy import fields
+from curve_py.client import Cluster
+
+
+def run(
+    name: str,
+    dir: DirOption = None,  # noqa: A002
+    json: JsonOption = False,
+) -> None:
+    """Show a policy, and what keeps it from protecting its volumes."""
+    with Cluster.connect(dir) as cluster:
+        policy = cluster.policies().get(name)
+    Output(json).result({"policy": asdict(policy)}, *fields.policy_lines(policy))

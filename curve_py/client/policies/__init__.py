@@ -1,0 +1,1 @@
+"""Policies, and the list of how well each volume is protected."""

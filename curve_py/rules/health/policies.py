@@ -1,0 +1,58 @@
+"""The findings of `curve health` about policies: one of each kind, for any number of volumes.
+
+Owns: the wording of each finding. Does no I/O; any thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from curve_py.proto import policy_pb2 as pb
+from curve_py.records.policies import PolicyTrouble, policy_trouble
+from curve_py.rules.health.findings import Finding, finding
+from curve_py.rules.health.remedies import Remedy, do, if_decided, investigate, run
+
+_PREDICATES = {
+    "paused": "is paused",
+    "empty": "selects no volume",
+    "uncovered": "cannot run",
+    "failing": "fails",
+    "late": "is late",
+    "verify_failed": "could not verify the newest backup",
+}
+
+
+def trouble_text(policy: str, trouble: PolicyTrouble) -> str:
+    text = f"Policy '{policy}' {_PREDICATES.get(trouble.kind, 'fails')}"
+    if trouble.volumes:
+        names = ", ".join(f"'{name}'" for name in trouble.volumes)
+        more = trouble.volume_count - len(trouble.volumes)
+        text += f" for volume{'s' * (trouble.volume_count > 1)} {names}"
+        text += f" and {more:,} more" * bool(more)
+    return f"{text}. {trouble.reason}".strip()
+
+
+def policy_findings(troubles: Iterable[pb.PolicyTrouble]) -> Iterator[Finding]:
+    for each in troubles:
+        code = f"policy_{each.kind if each.kind in _PREDICATES else 'failing'}"
+        text = trouble_text(each.policy, policy_trouble(each))
+        yield finding(code, each.policy, text, *_remedies(each))
+
+
+def _remedies(trouble: pb.PolicyTrouble) -> list[Remedy]:
+    name = trouble.policy
+    look = investigate(f"see `curve protection --policy {name}`")
+    delete = if_decided("it is not needed", run("policy delete", name))
+    match trouble.kind:
+        case "paused":
+            adopt = run("backup adopt", "--key", trouble.owner)
+            return [if_decided("you trust all that the key has set up", adopt), delete]
+        case "empty":
+            return [do(investigate(f"check its selector in `curve policy show {name}`")), delete]
+        case "uncovered":
+            return [do(look, investigate("change the policy or the volumes' other schedules"))]
+        case "late":
+            faster = investigate("add workers, raise the rate limit or run it less often")
+            tasks = investigate("see `curve task list`")
+            return [do(tasks), if_decided("backups only take too long", faster)]
+    return [do(look, investigate("remove the cause"), run("policy run", name))]

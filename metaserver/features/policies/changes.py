@@ -1,0 +1,129 @@
+"""Turns a request into the whole policy that the leader proposes.
+
+Invariant: what a request does not name stays as it is, so a new selector or time never shortens the
+retention or ends the encryption. Raises CurveError and RefusedError. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from curve_py import clock
+from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
+from curve_py.proto import policy_pb2 as pb
+from curve_py.rules.labels import parse_conditions
+from curve_py.types import EVERY_SECONDS_MAX, NAME_CHARACTERS_MAX, POLICY_KEEP_DEFAULT
+from metaserver.domain.key_scope import is_revoked
+from metaserver.domain.state import MetaState
+from metaserver.features.policies.commands.policies import check_policy, need_policy, times_of
+from metaserver.features.policies.records import Policy, Runs, Selector
+from metaserver.features.policies.times import next_run_ms, parse_cron
+from metaserver.features.snapshots.commands.schedules import completed
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.transfers.records import Owner, Remote
+from metaserver.service.acting_key import acting_key, own_pool
+
+SELECTOR_CHARACTERS_MAX = 4096
+_PLAIN_FIELDS = ("every_seconds", "time_zone", "keep", "verify_every_seconds", "managed_by")
+
+
+def wanted_policy(state: MetaState, request: pb.SetPolicyRequest, target: Remote | None) -> Policy:
+    """`target` stands for the request's `backup`."""
+    caller = key.as_owner if (key := acting_key.get()) else Owner()
+    before = _starting_point(state, request, caller)
+    given = {name: getattr(request, name) for name in _PLAIN_FIELDS if request.HasField(name)}
+    policy = replace(before, **given)
+    if request.HasField("selector"):
+        policy = replace(policy, selector=_selector(state, request.selector, before))
+    if request.HasField("cron"):
+        cron, longest_seconds = parse_cron(request.cron)
+        policy = replace(policy, cron=cron, every_seconds=longest_seconds)
+    elif request.HasField("every_seconds"):
+        policy = replace(policy, cron="", time_zone="UTC")
+    if not policy.cron and request.time_zone not in ("", "UTC"):
+        raise InvalidError("An interval has no time zone.", "Give --at or --cron instead.")
+    policy = _with_backup(state, policy, request, target, caller)
+    if policy.verify_every_seconds > EVERY_SECONDS_MAX:
+        raise InvalidError("A policy verifies at least once a year.", "Write it like 7d.")
+    if len(policy.managed_by) > NAME_CHARACTERS_MAX:
+        raise InvalidError(f"`managed_by` has at most {NAME_CHARACTERS_MAX} characters.")
+    check_policy(state, policy)
+    if times_of(policy) == times_of(before):
+        return policy
+    return replace(policy, runs=Runs(next_run_ms(replace(policy, runs=Runs()), clock.now_ms())))
+
+
+def _starting_point(state: MetaState, request: pb.SetPolicyRequest, caller: Owner) -> Policy:
+    if request.name in state.policies and request.HasField("exists") and not request.exists:
+        raise ExistsError(
+            f"There is a policy '{request.name}' already.", "Change it with `curve policy update`."
+        )
+    if request.exists or request.name in state.policies:
+        return need_policy(state, request.name)
+    if not request.HasField("selector"):
+        remedy = "Give --pool, --namespace, --label or --all."
+        raise InvalidError("The policy does not say which volumes it protects.", remedy)
+    if not request.WhichOneof("times"):
+        remedy = "Give --at 02:00, --cron LINE or --every 1h."
+        raise InvalidError("The policy does not say when it runs.", remedy)
+    return Policy(request.name, Selector(), 0, POLICY_KEEP_DEFAULT, caller, Runs(), own_pool())
+
+
+def _selector(state: MetaState, given: pb.PolicySelector, before: Policy) -> Selector:
+    if given.ByteSize() > SELECTOR_CHARACTERS_MAX:
+        message = f"A selector has at most {SELECTOR_CHARACTERS_MAX} characters."
+        raise InvalidError(message, "Use several policies.")
+    for pool in given.pools:
+        if before.key_pool not in ("", pool):
+            raise InvalidError(
+                f"The policy of a key for pool '{before.key_pool}' reaches no other pool.",
+                "Create another policy with a key for all pools.",
+            )
+        if pool not in before.selector.pools and state.pool_of_name(pool) is None:
+            raise NotFoundError(f"There is no pool {pool!r:.80}.", "See: curve pool list")
+    for name in given.namespaces:
+        if not re.fullmatch("[a-z0-9][a-z0-9-]{0,62}", name):
+            remedy = "Give its whole name, as `kubectl get namespaces` shows it."
+            raise InvalidError(f"{name!r:.80} is not a Kubernetes namespace.", remedy)
+    labels = parse_conditions(given.labels)
+    if odd := [each for each in labels if re.match(r"!|[^=]*\s(not)?in\s*\(", each)]:
+        remedy = "Write KEY=VALUE, KEY!=VALUE or KEY."
+        raise InvalidError(f"{odd[0]!r:.80} is not a condition on a label.", remedy)
+    return Selector(*(tuple(sorted(set(each))) for each in (given.pools, given.namespaces, labels)))
+
+
+def _with_backup(
+    state: MetaState,
+    policy: Policy,
+    request: pb.SetPolicyRequest,
+    target: Remote | None,
+    caller: Owner,
+) -> Policy:
+    """The caller that says where the data goes becomes the owner."""
+    if target and request.no_backup:
+        raise InvalidError("--backup-to and --no-backup exclude each other.", "Give one.")
+    backup = None if request.no_backup else policy.backup
+    if target:
+        old = Schedule(policy.name, 0, policy.keep, backup=backup)
+        keep, rate = (backup.keep, backup.bytes_per_second) if backup else (policy.keep, 0)
+        new = replace(old, backup=replace(target, keep=keep, bytes_per_second=rate, owner=caller))
+        backup = completed(state, old, new, no_encryption=request.no_encryption).backup
+    elif request.no_encryption:
+        raise InvalidError("--no-encryption needs the repository.", "Add --backup-to.")
+    if backup is None:
+        if request.keep_backups or request.bytes_per_second or request.verify_every_seconds:
+            raise InvalidError(
+                "A rate, a number of backups and verification need a policy that backs up.",
+                "Add --backup-to REPOSITORY.",
+            )
+        return replace(policy, backup=None, verify_every_seconds=0, owner=caller)
+    if not target and is_revoked(state, policy.owner):
+        raise ConflictError(
+            f"The revoked key '{policy.owner.key}' has chosen the repository of '{policy.name}'.",
+            f"Give --backup-to, or run `curve backup adopt --key {policy.owner.key}` first.",
+        )
+    if request.HasField("bytes_per_second"):
+        backup = replace(backup, bytes_per_second=request.bytes_per_second)
+    backup = replace(backup, keep=request.keep_backups or backup.keep)
+    return replace(policy, backup=backup, owner=caller if target else policy.owner)

@@ -1,0 +1,153 @@
+"""Judges how well each volume is protected, from the state alone: it opens no repository.
+
+A page judges all volumes that its filters admit, and reads the snapshots only of those that it
+lists. Thread: the asyncio loop.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections import Counter
+from collections.abc import Container, Iterable, Iterator
+from dataclasses import dataclass, field
+
+from curve_py import clock
+from curve_py.errors import InvalidError, NotFoundError
+from curve_py.proto import policy_pb2 as pb
+from curve_py.records.policies import PROTECTION_STATES as STATES
+from curve_py.types import CLAIM_LABEL
+from metaserver.domain.snapshot_index import By
+from metaserver.domain.state import MetaState
+from metaserver.features.mirrors.sightings import Sightings, Verdict
+from metaserver.features.policies.commands.policies import need_policy
+from metaserver.features.policies.troubles import schedule_trouble, uncovered_trouble
+from metaserver.features.transfers.workers import Workers
+from metaserver.features.volumes.records import Volume, facts_of
+from metaserver.service.acting_key import own_pool
+from metaserver.service.passes import in_slices
+
+PAGE_MAX = 1000
+
+
+@dataclass
+class Protection:
+    """For one request."""
+
+    _state: MetaState
+    _workers: Workers
+    _sightings: Sightings
+    _damaged: Container[str]  # backups, as VOLUME@ID
+    _verdicts: dict[str, Verdict] = field(default_factory=dict)  # by mirror
+
+    async def page(self, request: pb.ListProtectionRequest) -> pb.ProtectionList:
+        """A cursor holds the id and the state of a page's last volume. Raises CurveError."""
+        if request.state not in ("", *STATES):
+            message = f"There is no state {request.state!r:.80}."
+            raise InvalidError(message, f"Give one of: {', '.join(STATES)}.")
+        after, limit = divmod(request.after, len(STATES))[::-1], request.limit or PAGE_MAX
+        counts: Counter[str] = Counter(dict.fromkeys(STATES, 0))
+        later = []
+        async for volume_id in in_slices(self._admitted(request)):
+            if volume := self._state.find_volume("", volume_id):
+                verdict, reason = self._judge(volume)
+                counts[verdict] += 1
+                place = STATES.index(verdict), volume_id
+                if place > after and request.state in ("", verdict):
+                    later.append((*place, reason))
+        answer = pb.ProtectionList(counts=counts, now_ms=clock.now_ms())
+        listed = heapq.nsmallest(min(limit, PAGE_MAX), later)
+        async for rank, volume_id, reason in in_slices(listed):
+            if volume := self._state.find_volume("", volume_id):
+                answer.volumes.append(self._row(volume, STATES[rank], reason))
+            if len(later) > len(listed):
+                answer.next = volume_id * len(STATES) + rank
+        return answer
+
+    def _admitted(self, request: pb.ListProtectionRequest) -> Iterator[int]:
+        state, search = self._state, request.search.lower()
+        if request.pool_name and state.pool_of_name(request.pool_name) is None:
+            message = f"There is no pool {request.pool_name!r:.80}."
+            raise NotFoundError(message, "See: curve pool list")
+        pool = request.pool_name or own_pool()
+        selected = state.snapshots.find(By.POLICY, request.policy)
+        volumes: Iterable[Volume]
+        if request.volume_name:
+            volumes = [state.need_plain_volume(request.volume_name, 0, "protected")]
+        elif request.policy:
+            need_policy(state, request.policy)
+            volumes = map(state.volumes.__getitem__, selected)
+        else:
+            volumes = state.volumes_after(0, state.plain_volume_count)
+        for each in volumes:
+            is_found = not search or search in f"{each.name}\n{_claim(each)}".lower()
+            is_selected = not request.policy or each.volume_id in selected
+            if is_found and is_selected and pool in ("", state.pools[each.pool_id].name):
+                yield each.volume_id
+
+    def _judge(self, volume: Volume) -> tuple[str, str]:
+        problem = next(self._problems(volume), "")
+        if not (volume.schedules or volume.mirror):
+            return "unprotected", problem
+        if problem:
+            return "failing", problem
+        backs_up = not volume.is_standby and any(each.backup for each in volume.schedules)
+        if not (backs_up or volume.mirror):
+            return "snapshots_only", ""
+        if self._sightings.standby_at_ms(volume) or (
+            backs_up and self._has_scheduled_backup(volume)
+        ):
+            return "protected", ""
+        return "pending", ""
+
+    def _problems(self, volume: Volume) -> Iterator[str]:
+        state = self._state
+        for policy in filter(None, map(state.policies.get, volume.uncovered)):
+            if trouble := uncovered_trouble(state, policy, volume):
+                yield f"Policy '{policy.name}': {trouble.reason}"
+        for each in () if volume.is_standby else volume.schedules:
+            if trouble := schedule_trouble(state, self._workers, volume, each):
+                subject = f"Policy '{each.policy}'" if each.policy else f"Schedule '{each.name}'"
+                yield f"{subject}: {trouble.reason}"
+        if volume.last_backup and volume.last_backup.backup in self._damaged:
+            yield "The newest backup is damaged."
+        if volume.mirror:
+            if (name := volume.mirror.name) not in self._verdicts:
+                self._verdicts[name] = self._sightings.verdict(state.mirrors[name])
+            verdict = self._verdicts[name]
+            if verdict.state != "ok" or verdict.problem:
+                yield f"Mirror '{name}': {verdict.problem or f'Its state is {verdict.state}.'}"
+
+    def _has_scheduled_backup(self, volume: Volume) -> bool:
+        return any(e.backed_up_at_ms for e in volume.schedules) and self._backup_at_ms(volume) > 0
+
+    def _backup_at_ms(self, volume: Volume) -> int:
+        """Before version 11 of the log, only the schedules remember their backups."""
+        if last := volume.last_backup:
+            return 0 if last.backup in self._damaged else last.taken_at_ms
+        bases = filter(None, (self._state.volumes.get(e.backed_up_id) for e in volume.schedules))
+        return max((each.created_at_ms for each in bases), default=0)
+
+    def _row(self, volume: Volume, verdict: str, reason: str) -> pb.VolumeProtection:
+        state = self._state
+        taken = (state.volumes[i] for i in state.snapshots.find(By.VOLUME_ID, volume.volume_id))
+        intact = (each.created_at_ms for each in taken if not facts_of(each).damaged)
+        return pb.VolumeProtection(
+            volume_id=volume.volume_id,
+            name=volume.name,
+            pool=state.pools[volume.pool_id].name,
+            claim=_claim(volume),
+            state=verdict,
+            reason=reason,
+            snapshot_at_ms=max(intact, default=0),
+            backup_at_ms=self._backup_at_ms(volume),
+            verified_at_ms=max((each.verified_at_ms for each in volume.schedules), default=0),
+            standby_at_ms=self._sightings.standby_at_ms(volume),
+            policies=[each.policy for each in volume.schedules if each.policy],
+            schedules=[each.name for each in volume.schedules if not each.policy],
+            mirror=volume.mirror.name if volume.mirror else "",
+            is_standby=volume.is_standby,
+        )
+
+
+def _claim(volume: Volume) -> str:
+    return dict(volume.labels).get(CLAIM_LABEL, "")

@@ -1,0 +1,111 @@
+"""The RPCs about policies and the protection of volumes."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from curve_py import clock
+from curve_py.proto import policy_pb2 as pb
+from curve_py.proto.common_pb2 import Empty
+from metaserver.api.conditions import safe_remotes
+from metaserver.api.convert import request_id_of, target_message
+from metaserver.api.rpc import PROVISIONERS, VIEWERS, Calls, rpc, to
+from metaserver.domain.key_scope import is_revoked
+from metaserver.domain.touches import POLICY, Touches
+from metaserver.features.backups.notes import BackupNotes
+from metaserver.features.mirrors.sightings import Sightings
+from metaserver.features.policies.changes import wanted_policy
+from metaserver.features.policies.commands.policies import (
+    DeletePolicy,
+    RunPolicy,
+    SetPolicy,
+    need_policy,
+)
+from metaserver.features.policies.duties import PolicyKeeper
+from metaserver.features.policies.protection import Protection
+from metaserver.features.policies.records import Policy
+from metaserver.features.policies.times import zone_name
+from metaserver.features.policies.troubles import survey
+from metaserver.features.transfers.workers import Workers
+from metaserver.service.acting_key import own_pool
+
+
+@dataclass
+class PolicyCalls(Calls):
+    _keeper: PolicyKeeper
+    _workers: Workers
+    _sightings: Sightings
+    _backup_notes: BackupNotes
+
+    @rpc(to(*PROVISIONERS, when=safe_remotes), POLICY)
+    async def SetPolicy(self, request: pb.SetPolicyRequest, _: Any) -> pb.Policy:
+        request_id = request_id_of(request.header)
+        if request.HasField("time_zone"):
+            request.time_zone = await asyncio.to_thread(zone_name, request.time_zone)
+        state = await self._replicator.read_barrier()
+        if request_id in state.remembered:
+            request.ClearField("exists")
+        target = self._remote_of(request.backup) if request.HasField("backup") else None
+        policy = wanted_policy(state, request, target)
+        if policy != state.policies.get(policy.name):
+            await self._meta.features.require_guards()
+            await self._meta.change(SetPolicy(request_id, policy))
+        await self._keeper.cover()
+        return await self._message(need_policy(self._state, request.name))
+
+    @rpc(PROVISIONERS, POLICY)
+    async def DeletePolicy(self, request: pb.PolicyRequest, _: Any) -> Empty:
+        await self._meta.change(DeletePolicy(await self._checked_id(request), request.name))
+        await self._keeper.cover()
+        return Empty()
+
+    @rpc(PROVISIONERS, POLICY)
+    async def RunPolicy(self, request: pb.PolicyRequest, _: Any) -> pb.Policy:
+        request_id = await self._checked_id(request)
+        await self._keeper.cover()
+        await self._meta.change(RunPolicy(request_id, clock.now_ms(), request.name))
+        return await self._message(need_policy(self._state, request.name))
+
+    async def _checked_id(self, request: pb.PolicyRequest) -> bytes:
+        """A mistyped name must not raise the version of the log."""
+        request_id, state = request_id_of(request.header), await self._replicator.read_barrier()
+        if request_id not in state.remembered:
+            need_policy(state, request.name)
+        return request_id
+
+    @rpc(VIEWERS, POLICY)
+    async def ListPolicies(self, request: pb.ListPoliciesRequest, _: Any) -> pb.PolicyList:
+        state = await self._replicator.read_barrier()
+        names = [request.name] if request.name else sorted(state.policies)
+        found = [need_policy(state, name) for name in names]
+        own = (each for each in found if own_pool() in ("", each.key_pool))
+        return pb.PolicyList(policies=[await self._message(each) for each in own])
+
+    @rpc(VIEWERS, Touches(names=("volume_name",), pool="pool_name"))
+    async def ListProtection(self, request: pb.ListProtectionRequest, _: Any) -> pb.ProtectionList:
+        state, damaged = await self._replicator.read_barrier(), self._backup_notes.damaged()
+        return await Protection(state, self._workers, self._sightings, damaged).page(request)
+
+    async def _message(self, policy: Policy) -> pb.Policy:
+        state = self._state
+        volume_count, troubles = await survey(state, self._workers, policy)
+        return pb.Policy(
+            name=policy.name,
+            selector=asdict(policy.selector),
+            cron=policy.cron,
+            time_zone=policy.time_zone,
+            every_seconds=policy.every_seconds,
+            keep=policy.keep,
+            backup=target_message(state, policy.backup) if policy.backup else None,
+            verify_every_seconds=policy.verify_every_seconds,
+            owner=policy.owner.key,
+            key_pool=policy.key_pool,
+            paused=is_revoked(state, policy.owner),
+            managed_by=policy.managed_by,
+            next_at_ms=policy.runs.next_at_ms,
+            ran_at_ms=policy.runs.began_at_ms,
+            volume_count=volume_count,
+            troubles=troubles,
+        )

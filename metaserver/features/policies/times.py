@@ -1,0 +1,90 @@
+"""The times at which a policy runs. Only the leader computes them, so metaservers with different
+time zone databases still agree (R16).
+
+Daylight saving follows Debian's cron: a fixed time that is skipped runs when the gap ends, and one
+that occurs twice runs the first time. The functions raise InvalidError. Any thread.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import zoneinfo
+from datetime import UTC, datetime
+from functools import cache
+from itertools import pairwise, takewhile
+
+from cronsim import CronSim, CronSimError
+
+from curve_py.errors import InvalidError
+from curve_py.types import EVERY_SECONDS_MAX
+from metaserver.features.policies.records import Policy
+
+CRON_CHARACTERS_MAX = 256
+_DAY_SECONDS = 86400
+_EXAMPLE = "Give minute, hour, day, month and weekday, like '30 2 * * MON-FRI'."
+_SHORTHANDS = {
+    "@hourly": "0 * * * *",
+    "@daily": "0 0 * * *",
+    "@midnight": "0 0 * * *",
+    "@weekly": "0 0 * * 0",
+    "@monthly": "0 0 1 * *",
+    "@yearly": "0 0 1 1 *",
+    "@annually": "0 0 1 1 *",
+}
+
+
+def parse_cron(given: str) -> tuple[str, int]:
+    """Returns the line in its plain form, and the most seconds between two of its runs."""
+    fields = _SHORTHANDS.get(given.strip().lower(), given).replace("?", "*").split()
+    if len(fields) != 5 or len(given) > CRON_CHARACTERS_MAX:
+        remedy = "Give the zone with --time-zone." if "TZ=" in given else _EXAMPLE
+        raise InvalidError(f"{given!r:.80} is not a cron line of five fields.", remedy)
+    try:
+        within_day = _gaps([*fields[:2], "*", "*", "*"], 2)
+        between_days = _gaps(["0", "0", *fields[2:]], 5 * 366)
+    except CronSimError as error:
+        message = f"{given!r:.80} is not a cron line: {str(error).lower()}."
+        raise InvalidError(message, _EXAMPLE) from None
+    if not between_days or max(between_days) > EVERY_SECONDS_MAX:
+        raise InvalidError(f"{given!r:.80} does not run every year.", "Choose other days.")
+    overnight = within_day[len(within_day) // 2]
+    return " ".join(fields), max(*within_day, overnight + max(between_days) - _DAY_SECONDS)
+
+
+def _gaps(fields: list[str], day_count: int) -> list[int]:
+    start = datetime(2023, 12, 31, 23, 59, 59, tzinfo=UTC)
+    runs = takewhile(lambda at: (at - start).days < day_count, CronSim(" ".join(fields), start))
+    return [int((later - earlier).total_seconds()) for earlier, later in pairwise(runs)]
+
+
+@cache
+def _zone_names() -> dict[str, str]:
+    """`localtime` would differ between the metaservers."""
+    return {name.lower(): name for name in zoneinfo.available_timezones() - {"localtime"}}
+
+
+def zone_name(given: str) -> str:
+    """The spelling of the database. The first call reads its directory, and may block."""
+    wanted = given.strip().lower().replace(" ", "_") or "utc"
+    if wanted in _zone_names():
+        return _zone_names()[wanted]
+    like = (name for key, name in _zone_names().items() if key.endswith(f"/{wanted}"))
+    remedy = f"Give an IANA name, like {min(like, default='Europe/Berlin')}."
+    raise InvalidError(f"There is no time zone {given!r:.80}.", remedy)
+
+
+def zone_of(policy: Policy) -> zoneinfo.ZoneInfo | None:
+    """None if this metaserver's database is too old to have it."""
+    with contextlib.suppress(zoneinfo.ZoneInfoNotFoundError, ValueError, OSError):
+        return zoneinfo.ZoneInfo(policy.time_zone)
+    return None
+
+
+def next_run_ms(policy: Policy, now_ms: int) -> int:
+    """The first run after now. With an unknown zone, the policy runs in UTC and health says so."""
+    if not policy.cron:
+        every_ms = 1000 * policy.every_seconds
+        return now_ms + every_ms - (now_ms - (policy.runs.next_at_ms or now_ms)) % every_ms
+    now = datetime.fromtimestamp(now_ms // 1000, zone_of(policy) or UTC)
+    times = (1000 * int(each.timestamp()) for each in CronSim(policy.cron, now))
+    return next(each for each in times if each > now_ms)  # a repeated hour yields past ones

@@ -1,0 +1,296 @@
+"""Policies on a leader with virtual time. tests/cluster/test_protection.py has real backups."""
+
+import asyncio
+import zoneinfo
+from dataclasses import replace
+
+import pytest
+from harness.commands.core import snapshot as saved
+from harness.models.snapshot_leader import SnapshotLeader
+from harness.virtual.clock import advance
+
+from curve_py import clock
+from curve_py.access.key import Role
+from curve_py.client.policies.options import request_of
+from curve_py.errors import ConflictError, CurveError, ForbiddenError, InvalidError
+from curve_py.proto.policy_pb2 import ListProtectionRequest
+from curve_py.rules.health.policies import policy_findings
+from metaserver.domain.machine import apply, execute
+from metaserver.domain.state import MetaState
+from metaserver.domain.state_file import restore
+from metaserver.features.access.commands import CreateKey, RevokeKey
+from metaserver.features.access.records import KeyRecord
+from metaserver.features.backups.commands.owners import AdoptBackups
+from metaserver.features.mirrors.sightings import Sightings
+from metaserver.features.policies.changes import wanted_policy
+from metaserver.features.policies.commands.policies import DeletePolicy, RunPolicy, SetPolicy
+from metaserver.features.policies.duties import PolicyKeeper
+from metaserver.features.policies.protection import Protection
+from metaserver.features.policies.troubles import all_troubles
+from metaserver.features.pools.commands import UpdatePool
+from metaserver.features.pools.records import PoolSettings
+from metaserver.features.repositories.commands import DeleteRepository, PutRepository
+from metaserver.features.restore.reconciling.transfers import delay_schedules
+from metaserver.features.snapshots.commands.schedules import UpdateSchedules
+from metaserver.features.snapshots.commands.snapshots import (
+    BeginSnapshots,
+    FinishSnapshots,
+    NewSnapshot,
+)
+from metaserver.features.snapshots.records import Schedule
+from metaserver.features.status.rpc import _transfer_summary
+from metaserver.features.transfers.commands import ReportTransfer
+from metaserver.features.transfers.records import Owner, Progress, Remote
+from metaserver.features.transfers.workers import Workers
+from metaserver.features.trash.commands import RestoreVolume
+from metaserver.features.volumes.commands.labelling import LabelVolume
+from metaserver.features.volumes.commands.lifecycle import CreateVolume, DeleteVolume
+from metaserver.service.acting_key import acting_key
+
+DAY = 86400
+REMOTE = Remote("s3://bucket", "sealed", recipient="age1" + 58 * "q")
+NIGHTLY = {"at": "02:00", "time_zone": "Asia/Tokyo"}
+TENANT = KeyRecord("tenant", Role.ADMIN, (bytes(32),), 1, pool="a")
+
+
+class PolicyLeader(SnapshotLeader):
+    def __init__(self, group):
+        super().__init__(group)
+        self.replicator.duties.append(PolicyKeeper(self.replicator).run)
+
+    async def do(self, kind, *fields, **named):
+        await self.meta.change(kind(self.request(), *fields, **named))
+        await asyncio.sleep(3)
+
+    async def put(self, name="p", to=None, key=None, **options):
+        token = acting_key.set(key)
+        try:
+            await self.do(SetPolicy, wanted_policy(self.state, request_of(name, options, None), to))
+        finally:
+            acting_key.reset(token)
+
+    async def night(self, count=1):
+        advance(count * DAY - 3)
+        await asyncio.sleep(3)
+
+    async def end_backups(self, **progress):
+        """Returns whether each of them was to be verified."""
+        tasks = [each for each in self.state.transfers.open.values() if each.is_active]
+        for task in tasks:
+            report = task.transfer_id, task.run, Progress(**progress), True
+            await self.meta.change(ReportTransfer(clock.now_ms(), *report))
+        return [task.verify for task in tasks]
+
+    def taken(self):
+        """The name of each snapshot's volume."""
+        names = (self.state.volumes[i].name for i in self.state.snapshots.listed_ids)
+        return "".join(sorted(name.partition("@")[0] for name in names))
+
+    def workers(self):
+        return Workers(self.replicator, self.health, None)
+
+    async def findings(self):
+        assert not _transfer_summary(self.state, self.workers()).troubled
+        found = list(policy_findings(await all_troubles(self.state, self.workers())))
+        self.said = " ".join(each.message for each in found)
+        return [each.code for each in found]
+
+    def page(self, **fields):
+        sightings = Sightings(self.replicator, self.workers(), lambda: 0)
+        judge = Protection(self.state, self.workers(), sightings, ())
+        return judge.page(ListProtectionRequest(**fields))
+
+
+@pytest.fixture
+async def leader(group):
+    made = PolicyLeader(group)
+    await made.start()
+    for name in "ab":
+        await made.pool(name)
+        await made.volume(name, name)
+    advance(DAY - clock.now() % DAY)
+    yield made
+    assert saved(restore([saved(made.state)])) == saved(made.state)
+    await made.close()
+
+
+async def test_it_runs_at_its_time_and_makes_up_missed_runs_once(leader, group, monkeypatch):
+    await leader.put(pools="a", keep=3, **NIGHTLY)
+    advance(17 * 3600 - 10)
+    await asyncio.sleep(3)
+    assert leader.taken() == ""
+    await asyncio.sleep(9)
+    await leader.lead_anew()
+    await leader.volume("c", "a")
+    await asyncio.sleep(3)
+    assert leader.taken() == "a"
+    await leader.night(5)
+    assert leader.taken() == "aac"
+    await leader.night()
+    await leader.night()
+    assert (leader.taken(), await leader.findings()) == ("aaaccc", [])
+
+    monkeypatch.delattr(zoneinfo, "ZoneInfo")  # a follower needs no time zones
+    follower = MetaState()
+    for entry in filter(None, (entry for _, entry in group.log)):
+        apply(follower, entry)
+    assert saved(follower) == saved(leader.state)
+
+
+async def test_leaving_a_policy_deletes_nothing(leader):
+    claim = (("kubernetes.claim", "production/db"),)
+    await leader.do(CreateVolume, 1, "c", "a", 1 << 30, 1 << 24, 1, labels=claim)
+    await leader.put(to=REMOTE, namespaces="production", keep=1, keep_backups=30, **NIGHTLY)
+    await leader.night()
+    before = leader.state.policies["p"]
+    await leader.put(labels="tier=gold")
+    assert leader.state.policies["p"].backup == before.backup
+    assert await leader.findings() == ["policy_empty"]
+    await leader.do(LabelVolume, "b", 0, (("tier", "gold"),))
+    await leader.night()
+    await leader.do(DeletePolicy, "p")
+    await leader.night()
+    assert leader.taken() == "bc"
+    assert not leader.state.snapshots.scheduled
+    assert not leader.state.transfers.open
+
+
+async def test_a_schedule_that_lags_behind_its_policy_sends_and_deletes_nothing(leader):
+    await leader.put(to=REMOTE, pools="a", keep=1, **NIGHTLY)
+    await leader.night()
+    await leader.end_backups(error="No.")
+    state = restore([saved(leader.state)])
+    execute(state, BeginSnapshots(7, 1, (NewSnapshot("a", 0, "s"),), schedule="policy:p"))
+    execute(state, SetPolicy(b"", replace(state.policies["p"], keep=9)))
+    execute(state, FinishSnapshots(b"", 7))
+    assert len(state.snapshots.listed_ids) == 2
+    assert state.transfers.open == leader.state.transfers.open
+
+
+@pytest.mark.parametrize("to", [None, REMOTE])
+async def test_a_keys_policy_never_leaves_its_pool(leader, to):
+    await leader.do(CreateKey, TENANT)
+    await leader.put("root", pools="b", every="300d")
+    with pytest.raises(ForbiddenError):
+        await leader.put("root", to=REMOTE, key=TENANT)
+    await leader.put(to=to, key=TENANT, all_volumes=True, **NIGHTLY)
+    await leader.night()
+    await leader.do(RevokeKey, 5, "tenant", forget=True)
+    await leader.do(CreateKey, replace(TENANT, pool="", created_at_ms=9))
+    await leader.night()
+    assert (leader.taken(), await leader.end_backups()) == ("a", [])
+    assert await leader.findings() == ["policy_paused"]
+    with pytest.raises(ConflictError):
+        await leader.do(RunPolicy, 1, "p")
+    await leader.do(AdoptBackups, Owner(), key="tenant")
+    assert (leader.taken(), len(await leader.end_backups())) == ("aa", bool(to))
+    with pytest.raises(InvalidError, match="no other pool"):
+        await leader.put(pools="b")
+
+
+async def test_what_returns_from_the_trash_or_a_restore_waits_for_the_next_run(leader):
+    await leader.do(UpdatePool, "a", PoolSettings(trash_seconds=9 * DAY), ("trash_seconds",))
+    await leader.put(to=REMOTE, pools="a", **NIGHTLY)
+    await leader.do(DeleteVolume, "a", 0, False, trash_at_ms=clock.now_ms())
+    await leader.night()
+    await leader.night()
+    await leader.do(RestoreVolume, "a", 0, "", clock.now_ms())
+    assert (leader.taken(), await leader.findings()) == ("", [])
+    list(delay_schedules(leader.state, clock.now_ms()))
+    await leader.night()
+    assert leader.taken() == ""
+    await leader.night()
+    assert leader.taken() == "a"
+
+
+async def test_policies_and_own_schedules_share_a_volumes_limits(leader):
+    full = (Schedule("own", 300 * DAY, 250),)
+    await leader.put(all_volumes=True, **NIGHTLY)
+    await leader.do(UpdateSchedules, clock.now_ms(), "a", 0, full)
+    await leader.night()
+    assert (leader.taken(), await leader.findings()) == ("b", ["policy_uncovered"])
+    for change in ({"put": full}, {"remove": ("policy:p",)}):
+        with pytest.raises(CurveError, match="polic"):
+            await leader.do(UpdateSchedules, 1, "b", 0, **change)
+    await leader.do(UpdateSchedules, 1, "a", 0, remove=("own",))
+    await leader.put("greedy", all_volumes=True, every="1d", keep=250)
+    await leader.do(RunPolicy, 1, "p")
+    assert leader.taken() == "abb"
+
+
+async def test_a_pools_repository_gets_no_other_volume(leader):
+    await leader.do(PutRepository, at_ms=1, name="r", url="s3://bucket", pool="a", create=True)
+    await leader.put(to=Remote("r", repository="r"), all_volumes=True, **NIGHTLY)
+    with pytest.raises(ConflictError, match="policy 'p'"):
+        await leader.do(DeleteRepository, "r")
+    await leader.night()
+    assert (leader.taken(), await leader.findings()) == ("a", ["policy_uncovered"])
+
+
+async def test_many_volumes_give_one_finding(leader):
+    for number in range(30):
+        await leader.volume(f"v{number}", "a")
+    await leader.put(to=REMOTE, all_volumes=True, **NIGHTLY)
+    await leader.night()
+    assert await leader.findings() == []
+    await leader.night()
+    assert await leader.findings() == ["policy_late"]
+    await leader.end_backups(error="The bucket is gone.")
+    assert await leader.findings() == ["policy_failing"]
+    assert "and 29 more. The bucket is gone." in leader.said
+    await leader.do(RunPolicy, 1, "p")
+    await leader.end_backups()
+    assert await leader.findings() == []
+
+
+async def test_a_verification_is_periodic_and_repeated_until_it_passes(leader):
+    await leader.put(to=REMOTE, pools="a", verify_every="2d", **NIGHTLY)
+    failed = ["policy_verify_failed"]
+    for report, is_asked, findings in [
+        ({"verdict": "intact"}, True, []),
+        ({}, False, []),
+        ({}, True, failed),  # an old worker ignores the order
+        ({"verdict": "damaged", "error": "Corrupt."}, True, failed),
+        ({"verdict": "intact"}, True, []),
+    ]:
+        await leader.night()
+        assert await leader.end_backups(**report) == [is_asked]
+        assert await leader.findings() == findings
+
+
+async def test_the_list_pages_with_unprotected_volumes_first(leader):
+    await leader.put(to=REMOTE, pools="a", **NIGHTLY)
+    await leader.do(UpdateSchedules, clock.now_ms(), "b", 0, (Schedule("own", DAY, 1),))
+    await leader.night()
+    await leader.end_backups()
+    await leader.volume("c", "a")
+    await leader.volume("d", "b")
+    await asyncio.sleep(3)
+    first = await leader.page(limit=2)
+    last = await leader.page(limit=2, after=first.next)
+    assert [(each.name, each.state) for each in (*first.volumes, *last.volumes)] == [
+        ("d", "unprotected"),
+        ("b", "snapshots_only"),
+        ("c", "pending"),
+        ("a", "protected"),
+    ]
+    assert last.volumes[1].backup_at_ms == last.volumes[1].snapshot_at_ms > last.next == 0
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"at": "2:00"},
+        {"all_volumes": True},
+        {"pools": "typo", "at": "2:00"},
+        {"pools": "a", "namespaces": [""], "at": "2:00"},
+        {"namespaces": "prod-*", "at": "2:00"},
+        {"labels": "env in (a,b)", "at": "2:00"},
+        {"pools": "a", "every": "1d", "time_zone": "Asia/Tokyo"},
+        {"pools": "a", "every": "1d", "verify_every": "7d"},
+    ],
+)
+async def test_a_mistake_is_refused_with_a_remedy(leader, options):
+    with pytest.raises(CurveError) as refused:
+        await leader.put(**options)
+    assert refused.value.remedy
