@@ -6,9 +6,11 @@ import os
 import random
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from cluster.seams.stories import launch, plots
+from cluster.seams.stories.mirrors import story as mirror_story
 
 pytestmark = pytest.mark.timeout(0)  # each story has its own limit, and then names its seed
 
@@ -35,3 +37,16 @@ def random_seeds() -> Iterator[str]:
     deadline = time.monotonic() + float(os.environ.get("STORY_SECONDS", "1800"))
     while time.monotonic() < deadline:
         yield str(random.randrange(10**6))
+
+
+@pytest.mark.timeout(launch.STORY_SECONDS_MAX)
+@pytest.mark.parametrize("name", mirror_story.FIXED)
+def test_a_fixed_story_of_a_mirror(name: str, tmp_path: Path) -> None:
+    mirror_story.tell(name, tmp_path)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(launch.STORY_SECONDS_MAX)
+@pytest.mark.parametrize("seed", os.environ.get("MIRROR_SEEDS", "1 2 3 4").split())
+def test_a_seeded_story_of_a_mirror(seed: str, tmp_path: Path) -> None:
+    mirror_story.tell(seed, tmp_path)

@@ -43,21 +43,16 @@ def members(world):
     return [world.ever[each.volume_id] for each in world.client.mirrors().get(name).volumes]
 
 
-def copy_of(volume):
-    return f"copy-{volume.id}"
-
-
 def read_there(world, name):
     with world.part(Mirroring).site.volumes.open(name, "read_only") as handle:
         return Content.read(handle.read, handle.size)
 
 
 def write_there(world, volume):
-    world.scribble(volume, world.part(Mirroring).site.volumes.open(copy_of(volume)))
+    world.scribble(volume, world.part(Mirroring).site.volumes.open(volume.name))
 
 
 def send_round(world):
-    """The standby's volumes get names of their own, because the first cluster reuses its names."""
     site, name = world.part(Mirroring).site, world.part(Mirroring).name
     eventually(
         lambda: world.client.mirrors().sync(name), seconds=STEP_SECONDS_MAX, retry_on=ConflictError
@@ -65,10 +60,6 @@ def send_round(world):
     site.mirrors.sync(name)
     for info in [each for each in site.volumes.list() if not each.mirror]:
         site.volumes.delete(info.name)
-    by_name = {volume.name: volume for volume in members(world)}
-    for each in site.mirrors.get(name).volumes:
-        if volume := by_name.get(each.name):
-            site.volumes.rename(each.name, copy_of(volume))
 
 
 @verb("mirror enable", "mirror follow", weight=2)
@@ -91,9 +82,9 @@ def compare_standby(world):
     world.scribble(world.pick(members(world)))
     send_round(world)
     shown = {each.name: each.snapshot for each in there.get(name).volumes if each.snapshot}
-    assert shown.keys() == set(map(copy_of, members(world)))
+    assert shown.keys() == {each.name for each in members(world)}
     for volume in members(world):
-        read_there(world, shown[copy_of(volume)]).assert_is(volume.content, copy_of(volume))
+        read_there(world, shown[volume.name]).assert_is(volume.content, volume.name)
 
 
 @verb("mirror drill")
@@ -102,7 +93,7 @@ def drill(world):
     send_round(world)
     there.drill(name)
     for volume in members(world):
-        read_there(world, f"{copy_of(volume)}-drill").assert_is(volume.content, "the drill")
+        read_there(world, f"{volume.name}-drill").assert_is(volume.content, "the drill")
 
 
 def switch_back(world):
@@ -137,7 +128,7 @@ def split(world):
     write_there(world, theirs)
     world.scribble(volume)
     if world.chance(0.5):
-        kept = f"{copy_of(volume)}@{there.resync(name).kept_as}"
+        kept = f"{volume.name}@{there.resync(name).kept_as}"
         read_there(world, kept).assert_is(theirs.content, kept)
         compare_standby(world)
         return
