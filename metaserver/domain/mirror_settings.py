@@ -12,7 +12,6 @@ import contextlib
 from collections.abc import Iterator
 from dataclasses import replace
 
-from curve_py.types import POLICY_MARK
 from metaserver.domain import repositories, schedules
 from metaserver.domain.results import RefusedError
 from metaserver.domain.state import MetaState
@@ -70,7 +69,7 @@ def _owed(volume: Volume) -> Iterator[MemberSchedule]:
 
 def missing_schedules(volume: Volume) -> list[MemberSchedule]:
     """A policy of this cluster that backs the volume up stands in for all of them."""
-    is_covered = any(each.name.startswith(POLICY_MARK) and each.backup for each in volume.schedules)
+    is_covered = any(each.policy and each.backup for each in volume.schedules)
     return [] if is_covered else list(_owed(volume))
 
 

@@ -167,6 +167,24 @@ def test_settings_follow_and_backups_need_this_cluster_s_own_credentials(sites, 
     assert not sync("m", a, b).missing
 
 
+def test_a_policy_needs_its_like_in_the_other_cluster(sites, url):
+    a, b = sites
+    set_up(a, b, url, {"v": "1MiB"})
+    options = {"labels": ["tier=gold"], "every": "1d", "backup_to": f"{url}-backups"}
+    a.client.policies().create("gold", **options)
+    a.curve("volume", "label", "v", "tier=gold")
+    eventually(lambda: a.snapshots.schedules("v"))
+    [missing] = sync("m", a, b).missing
+    assert "policy 'gold' would stop" in missing
+    assert not b.snapshots.schedules("v")
+    b.client.policies().create("gold", **options)
+    for site in (b, a):
+        wake(site)
+        reaches(site, "ok")
+    for site in sites:
+        site.client.policies().delete("gold")
+
+
 @pytest.mark.long
 def test_a_forced_promotion_takes_the_newest_round_that_is_intact(sites, url):
     a, b = sites
