@@ -16,11 +16,12 @@ from dataclasses import dataclass
 from typing import Any
 
 import httpx2
-from lightkube.resources.core_v1 import PersistentVolumeClaim, Pod
+from lightkube.resources.core_v1 import PersistentVolumeClaim, Pod, Secret
 from prometheus_client import CollectorRegistry
 
 from csi_driver.operator import auto_stores, host_directories, managed_nodes, pruning
 from csi_driver.operator.claim_growth import ClaimGrowth
+from csi_driver.operator.declarations import Declarations, Entry
 from csi_driver.operator.drains import Drains
 from csi_driver.operator.failover import Failover
 from csi_driver.operator.fitness import Plan
@@ -36,7 +37,7 @@ from csi_driver.operator.replacing.guards import Guards
 from csi_driver.operator.replacing.heirs import Heirs
 from csi_driver.operator.replacing.successors import Successors
 from csi_driver.operator.rollout import next_to_restart
-from csi_driver.operator.security import Security
+from csi_driver.operator.security import Security, secret_items
 from csi_driver.operator.unused_keys import delete_unused_keys
 from curve_py.access.credential import Credential
 from curve_py.client import Cluster
@@ -67,6 +68,8 @@ class Settings:
     replace_after_seconds: float | None  # None: only a person replaces nodes
     metaserver_ids: Sequence[str]
     auto_stores: Sequence[Mapping[str, Any]]  # the fields of AutoSet
+    repositories: Sequence[Entry]
+    policies: Sequence[Entry]
 
 
 class Operator:
@@ -90,6 +93,7 @@ class Operator:
         self._checks = NodeChecks(release, plan, settings.pod_name) if plan else None
         self._client: MetaClient | None = None
         self._replacements: Replacements | None = None
+        self._declarations: Declarations | None = None
         self._replacing = Outcome()
         self._sweep_due = 0.0
         self._is_complete = False
@@ -139,6 +143,9 @@ class Operator:
             successors = Successors(self._release, cluster, self._founding.record_name, ids)
             guards = Guards(self._release, self._settings.budget)
             self._replacements = Replacements(successors, self._drains, guards, after_seconds)
+            declared = self._settings.repositories, self._settings.policies
+            apart = Cluster(self._metaservers, client.credential)
+            self._declarations = Declarations(apart, self._read_secret, *declared)
             if self._settings.node_failover:
                 api, driver_name = self._release.api, self._founding.driver_name
                 own = MetaClient(self._metaservers, client.credential)
@@ -220,13 +227,18 @@ class Operator:
             )
             for auto in (auto_stores.AutoSet(**fields) for fields in settings.auto_stores)
         ]
-        if is_formed(record) and self._replacements:
+        if is_formed(record) and self._replacements and self._declarations:
             heirs = Heirs(release, sets, nodes, settings.budget)
             in_use = [place for place in places if not place.is_vacant]
             expects_node = bool(self._checks and self._checks.has_newcomer)
             self._replacing = self._replacements.tend(in_use, pods, heirs, expects_node)
-            report_findings(client, [*self._replacing.findings, *self._node_findings(places)])
+            findings = [*self._replacing.findings, *self._node_findings(places)]
+            report_findings(client, findings + self._declarations.tend())
         return all(have_returned)
+
+    def _read_secret(self, name: str) -> dict[str, str] | None:
+        found = self._release.find(Secret, name)
+        return secret_items(found) if found else None
 
     def _check_disks(self, places: Sequence[Place]) -> None:
         if not self._settings.accept_local_disks:

@@ -77,6 +77,8 @@ def _parser() -> argparse.ArgumentParser:
     run.add_argument("--pod-name", required=True)
     run.add_argument("--budget", required=True)
     run.add_argument("--auto-stores", type=json.loads, action="append", default=[])
+    for flag, field in (("--repository", "repositories"), ("--policy", "policies")):
+        run.add_argument(flag, dest=field, type=json.loads, action="append", default=[])
     run.add_argument("--node-failover", action="store_true")
 
     _add_checks(verbs, run)

@@ -63,7 +63,7 @@ class Security:
         trusted = keyring.trusted
         public = {TRUSTED_ITEM: trusted} if trusted else {SECRET_ITEM: keyring.secret.hex()}
         found = self.release.find(Secret, self.clients_secret)
-        if found is None or _items(found) != public:
+        if found is None or secret_items(found) != public:
             self._write(self.clients_secret, public, found)
         else:
             self._refresh_pods(keyring)  # The kubelets have had a pass to learn of the change.
@@ -90,7 +90,7 @@ class Security:
 
     def _read(self) -> tuple[Kept, Secret]:
         secret = self.release.find(Secret, self.keyring_secret) or self._create()
-        items = _items(secret)
+        items = secret_items(secret)
         with contextlib.suppress(ValueError, KeyError, ConfigError):
             keyring = decode(items["keyring"], "The Secret")
             if isinstance(keyring, Keyring) and keyring.managed:
@@ -128,7 +128,7 @@ class Security:
         if not (name := self.wanted.ca_secret):
             return None
         secret = self.release.find(Secret, name)
-        items = _items(secret) if secret else {}
+        items = secret_items(secret) if secret else {}
         if not {"tls.crt", "tls.key"} <= items.keys():
             raise ConfigError(
                 f"The Secret {name} of security.caSecret is missing, or lacks tls.crt or tls.key.",
@@ -180,6 +180,6 @@ def _annotation(source: ConfigMap | Pod, key: str) -> str | None:
     return (source.metadata.annotations or {}).get(key)
 
 
-def _items(secret: Secret) -> dict[str, str]:
+def secret_items(secret: Secret) -> dict[str, str]:
     data = secret.data or {}
     return {key: base64.b64decode(data[key]).decode(errors="replace") for key in data}

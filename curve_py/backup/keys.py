@@ -1,6 +1,6 @@
 """The keys that encrypt backups. They are age keys (https://age-encryption.org/v1).
 
-A user's key never reaches the cluster. Each chain of backups has a *data key* of its own, which is
+A user's key need not reach the cluster. Each chain of backups has its own *data key*, which is
 stored in the repository, encrypted for the user's public key. Backing up needs only public keys. A
 restore decrypts the data key on the user's machine, and gives the cluster only that. Any thread.
 """

@@ -6,6 +6,7 @@ import pytest
 from harness.keyed_cluster import keyed_cluster
 from harness.wait import eventually
 
+from csi_driver.operator.declarations import Declarations
 from curve_py.backup import metadata
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.keys import create_key_file, read_key
@@ -165,6 +166,15 @@ def test_a_limited_key_has_only_the_repositories_of_its_pool(cluster, s3, key_fi
             refused()
     assert mine.unwrap(read_key(key_file).encrypt(b"no key")) == ""
 
+    root.policies().create("wide", labels=["wide"], every="1d", backup_to="mine")
+    cluster.curve("volume", "label", "theirs", "wide=yes")
+    root.policies().run("wide")
+    eventually(
+        lambda: "takes only volumes" in str(root.policies().get("wide").troubles), seconds=30
+    )
+    root.policies().delete("wide")
+    assert BackupCatalog("mine", tenant).list("theirs") == []
+
     tenant.backups().restore("ours@a", "again", "mine")
     check_loaded(tenant, "again")
     catalog = BackupCatalog("mine", tenant)
@@ -182,6 +192,45 @@ def test_a_path_stays_a_path_beside_a_name(cluster, tmp_path, monkeypatch):
     assert BackupCatalog("here", cluster.root).list() == []
     with pytest.raises(InvalidError, match="running cluster"):
         BackupCatalog("here")
+
+
+def test_the_operator_applies_the_chart_and_spares_what_users_have_made(cluster, s3, key_file):
+    def problems(declarations):
+        return " ".join(each.message for each in declarations.apply())
+
+    root, secrets = cluster.root, {}
+    entry = {"name": "charted", "url": s3.url(s3.new_bucket()), "secret": "aws"}
+    policy = {"name": "nightly", "labels": {"tier": "gold"}, "at": "02:00", "backupTo": "charted"}
+    declared = Declarations(root, secrets.get, [entry], [policy])
+    assert "no Secret aws" in problems(declared)
+    secrets["aws"] = s3.environment | {"privateKey": key_file.read_text()}
+    assert not problems(declared)
+    applied = root.repositories().get("charted")
+    assert not problems(Declarations(root, secrets.get, [entry], [policy]))
+    secrets["aws"] = s3.environment | {"AWS_SECRET_ACCESS_KEY": "mistyped"}
+    assert "credentials" in problems(declared)
+    assert root.repositories().get("charted") == applied
+
+    s3.change_secret()
+    secrets["aws"] = {key: f"{value}\n" for key, value in s3.environment.items()}
+    root.policies().update("nightly", at="05:00")
+    assert not problems(declared)
+    assert root.policies().get("nightly").at == "02:00"
+    root.volumes().create("golden", MIB)
+    cluster.curve("volume", "label", "golden", "tier=gold")
+    root.policies().run("nightly")
+    catalog = BackupCatalog("charted", root)
+    eventually(lambda: [(e.state, e.encrypted) for e in catalog.list()] == [("complete", True)])
+    assert "in use by" in problems(Declarations(root, secrets.get, [], [policy]))
+
+    url = create(cluster, s3, "manual")
+    root.policies().create("manual", labels=["none"], every="1d")
+    clashing = Declarations(root, secrets.get, *([e | {"name": "manual"}] for e in (entry, policy)))
+    assert problems(clashing).count("A user has created it") == 2
+    eventually(lambda: not problems(Declarations(root, secrets.get, [], [])))
+    assert [each.name for each in root.policies().list()] == ["manual"]
+    assert not any(each.managed_by for each in root.repositories().list())
+    assert root.repositories().get("manual").url == url
 
 
 @pytest.mark.long

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from pathlib import Path
 
@@ -88,6 +89,8 @@ def put(
     from curve_py.backup.objects import InBucket, check_abilities
     from curve_py.backup.repository import Repository
 
+    if not re.fullmatch("[ -~]*", request.secrets.access_key_id):  # an error would quote it
+        raise InvalidError("An access key id is one line of ASCII.", "Correct the credentials.")
     known = _known(call, request)
     if request.url or stores_credentials is not None:
         url = request.url or known.url

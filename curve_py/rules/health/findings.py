@@ -143,6 +143,7 @@ CODES: dict[str, tuple[Severity, str]] = {
         _WARN,
         "Servers keep their data on the disks of Kubernetes nodes that a program replaces.",
     ),
+    "declaration_not_applied": (_WARN, "A repository or a policy differs from the chart's values."),
     "node_unfit": (_WARN, "A Kubernetes node lacks something that Curve needs to run there."),
     "store_copy_on_write": (_WARN, "A store's data file is on Btrfs with copy-on-write."),
     "store_full": (_WARN, "A store refuses writes that need new space."),

@@ -275,8 +275,16 @@ snapshots:
     # The certificate, in PEM, of the authority that has signed that Secret's certificate.
     caCert: ""
 
+# Named repositories. Each has `name` and `url`, and optionally `secret`, `publicKey`, `noEncryption` and `pool`.
+# The Secret has `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, `privateKey`, or all three.
+repositories: []
+
+# Policies. Each has `name`; `all: true` or some of `pools`, `namespaces` and `labels`; one of `at`, `cron` and `every`;
+# and optionally `timeZone`, `keep`, `backupTo` (the name of a repository), `keepBackups`, `rate` and `verifyEvery`.
+policies: []
+
 backups:
-  # A repository such as `s3://bucket/prefix`. The chart then creates a VolumeSnapshotClass whose
+  # The name of a repository, or a URL such as `s3://bucket/prefix`. The chart then creates a VolumeSnapshotClass whose
   # snapshots are also backed up there, under the conditions of `snapshots.createClasses`.
   url: ""
   # The public age key (`age1...`) with which these backups are encrypted. Empty: no encryption.

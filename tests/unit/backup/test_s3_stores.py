@@ -14,6 +14,7 @@ from curve_py.backup import patience, s3
 from curve_py.backup.catalog import BackupCatalog
 from curve_py.backup.documents import SEGMENT_BYTES
 from curve_py.backup.location import parse_location
+from curve_py.backup.named import bind
 from curve_py.backup.patience import PROOFS
 from curve_py.backup.repository import MARKER, Repository
 from curve_py.backup.requests import backup_target
@@ -25,6 +26,7 @@ from curve_py.errors import (
     UnsupportedError,
 )
 from curve_py.proto import transfer_pb2 as pb
+from curve_py.proto.repository_pb2 import NamedRepository, SignedRequest
 from curve_py.sources.backup import BackupSource
 from curve_py.sources.images import inspect_image, open_image
 
@@ -114,6 +116,22 @@ def test_an_object_is_written_once_and_listings_have_pages(server):
     for key in (keys := [f"many/{number}/x" for number in range(5)]):
         objects.put(key, b"")
     assert sorted(objects.keys("many/")) == keys
+
+
+def test_requests_that_another_process_has_signed(server, monkeypatch):
+    def leader(method, request):
+        if method == "GetRepository":
+            return NamedRepository(url=direct.url, has_credentials=True)
+        return SignedRequest(url=direct.objects.signed_url(request.action, request.key))
+
+    direct = Repository(server.url(f"{new_bucket(server, 'locked')}/a prefix"), create=True)
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "wrong")
+    objects = Repository(bind("name", leader)).objects
+    objects.put("metadata/a@b", b"probe")
+    assert objects.get("metadata/a@b", 1, 3) == b"rob"
+    assert list(objects.keys("metadata/")) == ["metadata/a@b"]
+    objects.delete("metadata/a@b")
+    assert not list(objects.keys("metadata/"))
 
 
 def test_a_private_authority_must_be_named(seaweed, monkeypatch):

@@ -4,6 +4,15 @@
 {{- if has .Values.existingSecret (list (print $name "-keyring") (print $name "-clients")) }}
 {{- fail (printf "The operator writes the Secret %s. Copy yours to another name, and give that as existingSecret." .Values.existingSecret) }}
 {{- end -}}
+{{- $secrets := list .Values.existingSecret $security.caSecret }}
+{{- range .Values.repositories }}{{ $secrets = append $secrets .secret }}{{ end }}
+{{- range .Values.policies }}
+{{- if ne 1 (list .at .cron .every | compact | len) }}
+{{- fail (printf "The policy %s needs exactly one of at, cron and every." .name) }}
+{{- else if eq (empty .all) (list .pools .namespaces .labels | compact | empty) }}
+{{- fail (printf "The policy %s needs either `all: true`, or some of pools, namespaces and labels." .name) }}
+{{- end }}
+{{- end }}
 {{- $failover := include "curve.isOn" (dict "root" . "value" (default dict .Values.operator).nodeFailover) }}
 # Keeps the keyring, provisions host directories, lets the cluster form once, restarts the servers
 # after an upgrade, guards drains and releases the Pods of dead nodes (csi_driver/operator).
@@ -84,6 +93,14 @@ spec:
             {{- $operator := default dict .Values.operator }}
             {{- if and (dig "replaceNodes" true $operator) (not (include "curve.recovery" .)) }}
             - --replace-after-seconds={{ dig "replaceAfterSeconds" 300 $operator | int }}
+            {{- end }}
+            {{- range $flag, $entries := dict "repository" .Values.repositories "policy" .Values.policies }}
+            {{- $seen := dict }}
+            {{- range $entries }}
+            {{- if hasKey $seen .name }}{{ fail (printf "The values declare the %s %s twice." $flag .name) }}{{ end }}
+            {{- $_ := set $seen .name true }}
+            - {{ printf "--%s=%s" $flag (toJson .) | replace "$" "$$" | quote }}
+            {{- end }}
             {{- end }}
             - --metaserver-ids=$(OPERATOR_METASERVER_IDS)
             {{- include "curve.checkFlags" . | nindent 12 }}
@@ -170,7 +187,7 @@ rules:
   - { apiGroups: [""], resources: [configmaps, secrets], verbs: [create] }
   # Kubernetes may ask for `delete` from a client that adds owners to an object.
   - { apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-founding], verbs: [get, patch, delete] }
-  - { apiGroups: [""], resources: [secrets], resourceNames: {{ list .Values.existingSecret $security.caSecret | compact | toJson }}, verbs: [get] }
+  - { apiGroups: [""], resources: [secrets], resourceNames: {{ $secrets | compact | uniq | toJson }}, verbs: [get] }
   - { apiGroups: [""], resources: [secrets], resourceNames: [{{ $name }}-keyring, {{ $name }}-clients], verbs: [get, update, patch] }
   {{- if .Values.createSecret }}
   - { apiGroups: [""], resources: [secrets], resourceNames: [{{ quote .Values.existingSecret }}], verbs: [patch] }   # for annotations

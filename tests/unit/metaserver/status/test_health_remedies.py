@@ -75,7 +75,12 @@ def troubled_servers():
     status.recovery.notes.extend(["There is no other chunkserver: add one.", "Nobody leads."])
     status.copies.add(name="c", refusal="It is a copy.", remedy="Stop it.")
     status.operator_report.is_overdue = True
-    for code in ("node_replacement_waits", "data_on_managed_nodes", "node_unfit"):
+    for code in (
+        "node_replacement_waits",
+        "data_on_managed_nodes",
+        "node_unfit",
+        "declaration_not_applied",
+    ):
         status.operator_report.findings.append(finding_message(finding(code, "n", "", do(wait()))))
     for suspect in pb.StallSuspect.values():
         status.stalls.add(
