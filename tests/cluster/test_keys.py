@@ -77,12 +77,13 @@ CHUNKSERVER_RPCS = """SetPeers FormCopysets FenceVolume DeleteVolume GetStoreSta
     GetSnapshotSpace DescribeCopyset TakeIoCounters GetKeyringState InstallKeyring"""
 ROUTES = {
     "AaPpVv": """get_status get_health get_activity list_pools list_chunkservers list_volumes
-        list_repositories get_repository
+        list_repositories get_repository list_policies get_policy list_protection
         get_family get_volume get_volume_usage list_snapshots get_snapshot list_backups get_task
         list_tasks list_shares get_share list_trash list_mirrors get_mirror get_session
         get_conditions list_metaservers""",
     "APV": "list_events",
     "AaPp": """create_volume delete_volume rename_volume resize_volume set_volume_qos clone_volume
+        create_policy update_policy run_policy delete_policy label_volume
         create_snapshot delete_snapshot clone_snapshot roll_back create_backup restore_backup
         cancel_task create_share update_share resize_share delete_share restore_volume
         purge_volume set_sector_size demote_mirror promote_mirror resync_mirror drill_mirror

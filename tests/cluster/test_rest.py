@@ -320,7 +320,7 @@ def test_generated_requests_get_documented_answers(api, tmp_path, monkeypatch, e
     ]
     url = (tmp_path / "backups").as_uri()
     # No generated value may name a place that a server would contact, write to or listen on.
-    pinned = {"url": url, "floating_address": ""}
+    pinned = {"url": url, "backup_to": url, "floating_address": ""}
 
     def send(case):
         hypothesis.assume(not isinstance(case.body, bytes | str))  # raw text cannot be pinned

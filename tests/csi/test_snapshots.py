@@ -296,6 +296,11 @@ def test_a_class_gives_schedules_whose_snapshots_go_with_the_volume(node, librar
     assert sorted((each.every_seconds, each.keep) for each in schedules) == [(10, 2), (86400, 7)]
     eventually(lambda: all(node.snapshots(source_volume_id=each) for each in (deleted, kept)))
     asked_for = node.snapshot("asked-for", deleted)
+    library.policies().create("p", labels="csi.name=scheduled", every="1d")
+    library.policies().run("p")
+    eventually(lambda: any(e.schedule == "policy:p" for e in library.snapshots().list("scheduled")))
+    assert node.create("scheduled", BLOCK, MIB, **every) == deleted
+    library.policies().delete("p")
 
     remove(node, deleted, kept)
     assert [each.snapshot_id for each in node.snapshots(source_volume_id=deleted)] == [asked_for]

@@ -8,9 +8,9 @@ from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import LabelFilter, PoolFilter, selected
 from curve_py.cli.snapshot.fields import time_text
-from curve_py.cli.volume.fields import CLAIM_LABEL
 from curve_py.client import Cluster
 from curve_py.sizes import format_size
+from curve_py.types import CLAIM_LABEL
 
 
 def run(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from curve_py.cli.output import Output
-from curve_py.cli.volume.fields import CLAIM_LABEL
+from curve_py.types import CLAIM_LABEL
 
 
 def confirm_deletion(output: Output, name: str, labels: Mapping[str, str], *, yes: bool) -> None:

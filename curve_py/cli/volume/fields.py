@@ -11,8 +11,7 @@ from curve_py.client import AttachmentInfo, Cluster, QosLimits, VolumeCondition,
 from curve_py.errors import ForbiddenError, UnsupportedError
 from curve_py.proto import agent_pb2 as pb
 from curve_py.sizes import format_size
-
-CLAIM_LABEL = "kubernetes.claim"
+from curve_py.types import CLAIM_LABEL
 
 
 def conditions_of(cluster: Cluster, volumes: Sequence[VolumeInfo]) -> dict[int, VolumeCondition]:

@@ -6,7 +6,6 @@ from curve_py.cli.options import DirOption, JsonOption, WideOption
 from curve_py.cli.output import Output
 from curve_py.cli.selection import LabelFilter, PoolFilter, labels_text, selected
 from curve_py.cli.volume.fields import (
-    CLAIM_LABEL,
     condition_fields,
     conditions_of,
     used_text,
@@ -16,6 +15,7 @@ from curve_py.client import Cluster
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.local.exports import Exports, export_fields
 from curve_py.sizes import format_size
+from curve_py.types import CLAIM_LABEL
 
 
 def run(

@@ -11,7 +11,6 @@ from curve_py.cli.selection import labels_text
 from curve_py.cli.snapshot.fields import schedule_text
 from curve_py.cli.tables import PROPERTIES
 from curve_py.cli.volume.fields import (
-    CLAIM_LABEL,
     condition_fields,
     conditions_of,
     qos_text,
@@ -23,6 +22,7 @@ from curve_py.discovery.directory import ClusterDirectory
 from curve_py.errors import ForbiddenError
 from curve_py.local.exports import Exports, export_fields
 from curve_py.sizes import format_size
+from curve_py.types import CLAIM_LABEL
 
 
 def run(name: str, dir: DirOption = None, json: JsonOption = False) -> None:  # noqa: A002

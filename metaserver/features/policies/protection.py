@@ -27,6 +27,7 @@ from metaserver.service.acting_key import own_pool
 from metaserver.service.passes import in_slices
 
 PAGE_MAX = 1000
+_ID_END = 2**50  # ids are larger after a restore, and a cursor must fit a JavaScript number
 
 
 @dataclass
@@ -51,16 +52,16 @@ class Protection:
             if volume := self._state.find_volume("", volume_id):
                 verdict, reason = self._judge(volume)
                 counts[verdict] += 1
-                place = STATES.index(verdict), volume_id
+                place = STATES.index(verdict), volume_id % _ID_END
                 if place > after and request.state in ("", verdict):
-                    later.append((*place, reason))
+                    later.append((*place, volume_id, reason))
         answer = pb.ProtectionList(counts=counts, now_ms=clock.now_ms())
         listed = heapq.nsmallest(min(limit, PAGE_MAX), later)
-        async for rank, volume_id, reason in in_slices(listed):
+        async for rank, short_id, volume_id, reason in in_slices(listed):
             if volume := self._state.find_volume("", volume_id):
                 answer.volumes.append(self._row(volume, STATES[rank], reason))
             if len(later) > len(listed):
-                answer.next = volume_id * len(STATES) + rank
+                answer.next = short_id * len(STATES) + rank
         return answer
 
     def _admitted(self, request: pb.ListProtectionRequest) -> Iterator[int]:

@@ -263,10 +263,12 @@ async def test_the_list_pages_with_unprotected_volumes_first(leader):
     await leader.do(UpdateSchedules, clock.now_ms(), "b", 0, (Schedule("own", DAY, 1),))
     await leader.night()
     await leader.end_backups()
+    leader.state.counters.next_volume_id = 2 * 10**15  # as after a restore
     await leader.volume("c", "a")
     await leader.volume("d", "b")
     await asyncio.sleep(3)
-    first = await leader.page(limit=2)
+    first = await leader.page(limit=3)
+    assert first.next < 2**53
     last = await leader.page(limit=2, after=first.next)
     assert [(each.name, each.state) for each in (*first.volumes, *last.volumes)] == [
         ("d", "unprotected"),
@@ -274,7 +276,7 @@ async def test_the_list_pages_with_unprotected_volumes_first(leader):
         ("c", "pending"),
         ("a", "protected"),
     ]
-    assert last.volumes[1].backup_at_ms == last.volumes[1].snapshot_at_ms > last.next == 0
+    assert last.volumes[0].backup_at_ms == last.volumes[0].snapshot_at_ms > last.next == 0
 
 
 @pytest.mark.parametrize(
