@@ -1527,12 +1527,14 @@ class VolumeUsage(_message.Message):
     def __init__(self, volume_id: _Optional[int] = ..., size_bytes: _Optional[int] = ..., allocated_bytes: _Optional[int] = ..., stores: _Optional[_Iterable[_Union[StoreSpace, _Mapping]]] = ...) -> None: ...
 
 class GetVolumeConditionsRequest(_message.Message):
-    __slots__ = ("header", "volume_ids")
+    __slots__ = ("header", "volume_ids", "without_space")
     HEADER_FIELD_NUMBER: _ClassVar[int]
     VOLUME_IDS_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_SPACE_FIELD_NUMBER: _ClassVar[int]
     header: _common_pb2.RequestHeader
     volume_ids: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_ids: _Optional[_Iterable[int]] = ...) -> None: ...
+    without_space: bool
+    def __init__(self, header: _Optional[_Union[_common_pb2.RequestHeader, _Mapping]] = ..., volume_ids: _Optional[_Iterable[int]] = ..., without_space: _Optional[bool] = ...) -> None: ...
 
 class VolumeCondition(_message.Message):
     __slots__ = ("volume_id", "health", "problem", "used_bytes", "is_estimate")

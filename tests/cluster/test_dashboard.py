@@ -27,6 +27,7 @@ from playwright.sync_api import expect
 
 from curve_py.discovery.directory import ClusterDirectory
 from curve_py.proto import meta_pb2 as pb
+from curve_py.proto.share_pb2 import CreateShareRequest
 
 pytestmark = needs_chromium
 MIB, GIB = 2**20, 2**30
@@ -125,7 +126,7 @@ def test_the_trash_and_a_maintenance_are_shown(page, client):
     follow(page, "Volumes")
     follow(page, "kept")
     button(page, "Delete").click()
-    expect(page.get_by_role("dialog")).to_contain_text("stays in the trash for 7 days")
+    expect(page.get_by_role("dialog")).to_contain_text("stays in the trash for 7d")
     submit(page, "kept")
     expect(page.get_by_role("status")).to_have_text("Deleted kept.")
     client.update_pool(trash_time=0)
@@ -229,6 +230,7 @@ def test_the_theme_follows_the_system_until_one_is_chosen(page):
     expect(card(page, "Health")).to_have_css(*white)
     page.emulate_media(color_scheme="dark")
     expect(card(page, "Health")).not_to_have_css(*white)
+    button(page, "Account").click()
     page.get_by_label("Theme").select_option("Light")
     page.reload()
     expect(card(page, "Health")).to_have_css(*white)
@@ -240,6 +242,7 @@ def test_without_a_valid_token_the_page_says_how_to_sign_in(page, cluster, link)
     expect(page.get_by_role("heading", name="Sign in")).to_be_visible()
     expect(page.get_by_role("alert")).to_contain_text("expired")
     page.goto(link)
+    button(page, "Account").click()
     button(page, "Sign out").click()
     expect(page.get_by_role("main")).to_contain_text("curve dashboard")
 
@@ -260,6 +263,20 @@ def test_many_volumes_are_searched_and_paged(page, client, count):
     for turn, first in (("Next", 50), ("Next", 100), ("Previous", 50)):
         button(page, turn).click()
         expect(shown).to_have_text(names[first : first + 50])
+    page.get_by_label("Select this page").check()
+    button(page, "Previous").click()
+    page.get_by_label(f"Select {names[0]}").check()
+    expect(page.get_by_label("Selected volumes")).to_contain_text("51 selected")
+
+    # No server serves this share, and it is on none of the first three pages.
+    client.client.call("CreateShare", CreateShareRequest(name=f"{prefix}ill", size_bytes=GIB))
+    page.get_by_label("Health").select_option("not healthy")
+    expect(shown).to_have_text([f"{prefix}ill"])
+    page.get_by_label("Health").select_option("healthy")
+    expect(page.get_by_label("Pages")).to_contain_text(f"{count:,} volumes")
+    button(page, "Next").click()
+    expect(shown).to_have_text(names[50:100])
+    client.shares().delete(f"{prefix}ill")
     for name in (names[0], names[-1]):
         page.get_by_role("searchbox").fill(name)
         expect(shown).to_have_text([name])
@@ -285,6 +302,15 @@ def test_the_open_page_follows_failures_and_recovery(page, cluster, client):
     expect(figure(page, "Health", "Disks up")).to_have_text("3 of 4")
     [down] = [each for each in client.health().findings if each.code == "chunkserver_down"]
     expect(card(page, "Health")).to_contain_text(down.remedy.replace("`", ""))
+    expect(page.get_by_role("banner")).to_contain_text("Needs attention")
+    page.locator(".signed-in").first.evaluate("name => name.prepend('long-name'.repeat(9))")
+    page.set_viewport_size({"width": 1366 - 17, "height": 768})  # less a scroll bar
+    assert page.get_by_role("banner").bounding_box()["height"] < 60
+    follow(page, "Volumes")
+    page.get_by_label("Health").select_option("at risk")
+    page.get_by_role("searchbox").fill("spread")
+    expect(page).to_have_url(re.compile(r"health=at\+risk&search=spread"))
+    expect(page.locator("tbody a")).to_have_text(["spread"])
     follow(page, "Topology")
     host = card(page, f"Zone {lost.zone}").locator(".host", has_text=lost.server)
     expect(host.locator("li", has_text="No heartbeat")).to_contain_text(lost.data_address)

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import time
 
@@ -17,10 +18,12 @@ from harness.clients.browser import (
     signed_in,
     submit,
 )
+from harness.image_server import ImageServer, write_raw
 from harness.keyed_cluster import keyed_cluster
 from harness.mirror_sites import Site, sync
 from playwright.sync_api import expect
 
+from curve_py.backup.catalog import BackupCatalog
 from curve_py.errors import CorruptError
 from curve_py.proto.share_pb2 import CreateShareRequest
 from curve_py.service.tokens import issue_token
@@ -72,6 +75,26 @@ def confirm(page, action, verb):
     expect(page.locator("dialog")).to_have_count(0)
 
 
+def send(page, fields):
+    """Fills the open form's fields by their labels, and sends it."""
+    dialog = page.get_by_role("dialog")
+    for label, value in fields.items():
+        field = dialog.get_by_label(label, exact=True)
+        is_choice = field.evaluate("field => field.tagName") == "SELECT"
+        (field.select_option if is_choice else field.fill)(value)
+    dialog.locator("footer button").last.click()
+
+
+def save(page, action, fields):
+    button(page, action).click()
+    send(page, fields)
+    expect(page.locator("dialog")).to_have_text([])
+
+
+def refusal(page):
+    return page.get_by_role("dialog").get_by_role("alert")
+
+
 def open_volume(page, name):
     follow(page, "Volumes")
     follow(page, name)
@@ -90,13 +113,18 @@ def test_a_volume_is_limited_scheduled_backed_up_restored_and_rolled_back(page, 
 
     act(page, "I/O limits", "9000", "50 MiB/s")
     expect(figure(page, "Details", "I/O limits")).to_have_text("9,000 IOPS, 50 MiB/s")
-    act(page, "Add schedule", "12 hrs", "3", tmp_path.as_uri(), "5")
-    act(page, "Change 12h", "12h", "4")
+    target = {"Repository": "Enter a URL…", "URL": tmp_path.as_uri()}
+    kept = {"Snapshots to keep": "3", "Backups to keep (optional)": "5"}
+    save(page, "Add schedule", {"Interval": "24 hrs", **target, **kept})
+    button(page, "Change 1d").click()
+    expect(page.get_by_label("Interval")).to_have_value("1d")
+    send(page, {"Snapshots to keep": "4"})
+    expect(row(page, "Every 1d 4")).to_be_visible()
     (schedule,) = root.volumes().get("db").schedules
-    assert (schedule.every_seconds, schedule.keep, schedule.backup.keep) == (43200, 4, 5)
+    assert (schedule.every_seconds, schedule.keep, schedule.backup.keep) == (86400, 4, 5)
     confirm(page, "Back up db@good", "Back up")
     expect(row(page, "db@good complete")).to_be_visible()
-    confirm(page, "Remove 12h", "Remove")
+    confirm(page, "Remove 1d", "Remove")
     assert root.volumes().get("db").schedules == ()
     act(page, "Roll back db@good", "db")
     assert read(root, "db") == b"a" * 4096
@@ -107,6 +135,135 @@ def test_a_volume_is_limited_scheduled_backed_up_restored_and_rolled_back(page, 
     assert read(root, "again") == b"a" * 4096
     follow(page, "Tasks")
     expect(row(page, "load again").get_by_text("done")).to_be_visible()
+    follow(page, "Backups")
+    act(page, "Delete backup db@good", "db")
+    expect(row(page, "db@good")).to_have_count(0)
+    assert "db@good" not in [each.name for each in BackupCatalog(tmp_path.as_uri()).list()]
+
+
+def test_an_action_on_several_volumes_names_and_retries_its_failures(page, cluster, tmp_path):
+    volumes, names = cluster.root.volumes(), ["many-a", "many-b", "many-c"]
+    for name in names:
+        volumes.create(name, 2 * MIB)
+    cluster.root.snapshots().create("many-b@s")
+    follow(page, "Volumes")
+    page.get_by_role("searchbox").fill("many-")
+    expect(page.locator("tbody a")).to_have_text(names)
+    page.get_by_label("Select this page").check()
+    act(page, "Label", "tier", "gold")
+    assert [volumes.get(name).labels for name in names] == [{"tier": "gold"}] * 3
+    page.get_by_label("Select this page").check()
+    button(page, "Back up").click()
+    send(page, {"Name of the snapshot": "s", "Repository": "Enter a URL…", "URL": "ftp://"})
+    expect(refusal(page)).to_contain_text("0 of 3 volumes")
+    send(page, {"URL": tmp_path.as_uri()})
+    expect(refusal(page).locator("li strong")).to_have_text(["many-b"])
+    send(page, {"Name of the snapshot": "t"})
+    expect(page.get_by_role("status")).to_have_text("Started the backup of 3 volumes.")
+    for task in cluster.root.tasks().transfers[-3:]:
+        cluster.root.transfers().wait(task.task_id)
+    saved = [each.name for each in BackupCatalog(tmp_path.as_uri()).list()]
+    assert saved == ["many-a@s", "many-b@t", "many-c@s"]
+
+    page.get_by_label("Select this page").check()
+    button(page, "Delete").click()
+    expect(page.get_by_role("dialog")).to_contain_text("many-a will be deleted for good")
+    volumes.rename("many-c", "many-d")
+    volumes.create("many-c", 2 * MIB)
+    with volumes.open("many-a"):
+        submit(page, "3 volumes")
+        expect(refusal(page).locator("li")).to_contain_text(["attached", "has taken this name"])
+    button(page, "Close").click()
+    expect(page.get_by_label("Selected volumes")).to_contain_text("2 selected")
+    expect(page.locator("tbody a")).to_have_text(["many-a", "many-d", "many-c"])
+
+
+def test_an_image_is_imported_only_from_a_server(page, cluster, tmp_path):
+    content = write_raw(tmp_path / "disk.raw", 4)
+    follow(page, "Volumes")
+    button(page, "Import an image").click()
+    with ImageServer(tmp_path) as server:
+        for url, cause in (
+            (str(tmp_path / "disk.raw"), "curve volume import NAME FILE"),
+            (f"s3://images/disk.raw?endpoint={server.url}", "needs credentials"),
+            (f"{server.url}/{'x' * 9000}", "Correct that, and try again."),
+        ):
+            submit(page, "image", url)
+            expect(refusal(page)).to_contain_text(cause)
+        assert server.requests == []
+        submit(page, "image", f"{server.url}/disk.raw")
+        expect(figure(page, "Details", "Size")).to_have_text("4 MiB")
+        if task_id := cluster.root.volumes().get("image").load_id:
+            cluster.root.transfers().wait(task_id)
+    with cluster.root.volumes().open("image") as volume:
+        assert volume.read(0, len(content)) == content
+
+
+def test_a_policy_backs_up_a_namespace_to_a_named_repository(page, cluster, tmp_path):
+    root = cluster.root
+    for name, namespace in (("app-live", "production"), ("app-test", "staging")):
+        root.volumes().create(name, 2 * MIB, labels={"kubernetes.claim": f"{namespace}/app"})
+    write(root, "app-live", b"p" * 4096)
+    follow(page, "Backups")
+    act(page, "Add repository", "offsite", (tmp_path / "mistyped").as_uri())
+    act(page, "Change offsite", (tmp_path / "offsite").as_uri())
+    follow(page, "Protection")
+    page.get_by_role("searchbox").fill("app-")
+    expect(button(page, "2 unprotected")).to_be_visible()
+    button(page, "Create policy").click()
+    send(page, {"Name": "nightly", "Volumes": "some", "Repository": "offsite"})
+    expect(refusal(page)).to_contain_text("No pool, namespace or label")
+    send(page, {"Namespaces": "production", "Time zone": "Nowhere"})
+    expect(refusal(page)).to_contain_text("Nowhere")
+    send(page, {"Time zone": "Europe/Berlin", "Verify every (optional)": "1 week"})
+    expect(card(page, "Policies")).to_contain_text("Daily at 02:00 Europe/Berlin")
+    confirm(page, "Run now nightly", "Run")
+    expect(button(page, "1 protected")).to_be_visible()
+    expect(card(page, "Volumes").locator("tbody a")).to_have_text(["app-test", "app-live"])
+    button(page, "1 protected").click()
+    expect(card(page, "Volumes").locator("tbody a")).to_have_text(["app-live"])
+    expect(row(page, "app-live")).to_contain_text(re.compile(r"policy nightly(\w+ ago){2}"))
+    expect(button(page, "1 unprotected")).to_be_visible()
+
+    save(
+        page,
+        "Change nightly",
+        {"Runs": "cron", "Cron line": "0 2 * * 1-5", "Backups to keep": "30"},
+    )
+    policy = root.policies().get("nightly")
+    assert (policy.cron, policy.time_zone) == ("0 2 * * 1-5", "Europe/Berlin")
+    assert (policy.backup.url, policy.backup.keep, *policy.namespaces) == (
+        "offsite",
+        30,
+        "production",
+    )
+    assert policy.verify_every_seconds == 7 * 86400
+    follow(page, "app-live")
+    expect(row(page, "By policy nightly")).to_be_visible()
+    expect(row(page, "By policy nightly").get_by_role("button")).to_have_count(0)
+    follow(page, "Backups")
+    button(page, "Remove offsite").click()
+    submit(page, "offsite")
+    expect(refusal(page)).to_contain_text("nightly")
+    button(page, "Cancel").click()
+    follow(page, "Protection")
+    save(page, "Change nightly", {"Runs": "every", "Repository": "None: only snapshots"})
+    expect(card(page, "Policies")).to_contain_text(re.compile("Every 1h.*no backups"))
+    act(page, "Delete nightly", "nightly")
+
+    follow(page, "Backups")
+    follow(page, "offsite")
+    catalog = BackupCatalog((tmp_path / "offsite").as_uri())
+    backup = catalog.list()[0].name
+    act(page, f"Restore {backup}", "restored")
+    assert read(root, "restored") == b"p" * 4096
+    page.go_back()
+    act(page, f"Delete backup {backup}", "app-live")
+    assert backup not in [each.name for each in catalog.list()]
+    assert cluster.curve("protection", "app-live")["volumes"][0]["backup_at_ms"] == 0
+    follow(page, "Backups")
+    act(page, "Remove offsite", "offsite")
+    assert not root.repositories().list()
 
 
 def test_a_failed_load_says_so_and_is_retried(page, cluster, tmp_path):
@@ -125,6 +282,10 @@ def test_a_failed_load_says_so_and_is_retried(page, cluster, tmp_path):
     follow(page, "Volumes")
     expect(row(page, "stuck")).to_contain_text("load failed")
     expect(row(page, "stuck")).not_to_contain_text("loading")
+    refused = cluster.api(cluster.client("keeper", "admin"))(
+        f"DELETE /backups/source@1?url={(tmp_path / 'broken').as_uri()}"
+    )
+    assert (refused.status_code, "stuck" in refused.text) == (409, True)
     shutil.copytree(tmp_path / "whole", tmp_path / "broken", dirs_exist_ok=True)
     follow(page, "Tasks")
     confirm(page, f"Retry task {task_id}", "Retry")
@@ -139,7 +300,7 @@ def test_pools_shares_and_the_trash(page, cluster):
     root = cluster.root
     follow(page, "Pools")
     act(page, "Limits default", "1TiB", "", "2 days")
-    expect(row(page, "default")).to_contain_text("1 TiB2 days")
+    expect(row(page, "default")).to_contain_text("1 TiB2d")
     act(page, "Create pool", "spare")
     button(page, "Sort by Name").click()
     button(page, "Sort by Name").click()
@@ -207,6 +368,9 @@ def test_a_key_is_offered_only_what_it_may_do(browser, cluster):
     viewer = cluster.client("watcher", "viewer")
     with signed_in(browser, link_of(cluster, viewer)) as page:
         expect(page.get_by_role("banner")).to_contain_text("key watcher, viewer")
+        follow(page, "Volumes")
+        expect(row(page, "seen")).to_be_visible()
+        expect(page.get_by_role("checkbox")).to_have_count(0)
         open_volume(page, "seen")
         expect(card(page, "Backups")).to_be_visible()
         expect(page.locator("main button:not(th *)")).to_have_text(["Refresh"])
@@ -227,16 +391,29 @@ def test_a_mirror_is_drilled_and_switched(browser, tmp_path):
         url = (tmp_path / "repository").as_uri()
         a.volumes.create("v", 16 * MIB)
         a.mirrors.enable(["v"], url, name="m", every="10s")
-        b.mirrors.follow("m", url)
-        sync("m", a, b)
         with signed_in(browser, a.curve("dashboard")["url"]) as page:
             follow(page, "Mirrors")
+            lag = row(page, "m primary").get_by_role("cell").nth(6)
+            expect(lag).to_have_text("unknown")
+            b.mirrors.follow("m", url)
+            sync("m", a, b)
+            expect(lag).to_have_text(re.compile(r"^\d"))
             act(page, "Demote m", "m")
             expect(row(page, "m standby")).to_be_visible()
-        b.mirrors.sync("m")
+        final = b.mirrors.sync("m")
         with signed_in(browser, b.curve("dashboard")["url"]) as page:
             follow(page, "Mirrors")
             confirm(page, "Drill m", "Clone")
             act(page, "Promote m", "m")
             expect(row(page, "m primary")).to_be_visible()
+            expect(page.get_by_role("status")).to_contain_text(f"took round {final.round}, with")
+            b.curve("repository", "create", "moved", (tmp_path / "moved").as_uri())
+            button(page, "Move m").click()
+            send(page, {"Repository": "moved"})
+            expect(refusal(page)).to_contain_text("has no mirror")
+            shutil.rmtree(tmp_path / "moved")
+            (tmp_path / "repository").rename(tmp_path / "moved")
+            expect(page.locator("tbody .badge")).to_have_text(re.compile("failing|stopped"))
+            send(page, {})
+            expect(page.get_by_role("status")).to_have_text("m uses moved.")
         assert sorted(each.name for each in b.volumes.list()) == ["v", "v-drill"]

@@ -21,11 +21,13 @@ class VolumeCondition:
     is_estimate: bool = False  # some of its stores did not answer
 
 
-def get_conditions(volume_ids: Sequence[int]) -> Operation[list[VolumeCondition]]:
+def get_conditions(
+    volume_ids: Sequence[int], *, without_space: bool = False
+) -> Operation[list[VolumeCondition]]:
     found: list[VolumeCondition] = []
     for start in range(0, len(volume_ids), CONDITION_VOLUMES_MAX):
         part = volume_ids[start : start + CONDITION_VOLUMES_MAX]
-        request = pb.GetVolumeConditionsRequest(volume_ids=part)
+        request = pb.GetVolumeConditionsRequest(volume_ids=part, without_space=without_space)
         answer = yield from feature_call("health of volumes", "GetVolumeConditions", request)
         found += (
             VolumeCondition(

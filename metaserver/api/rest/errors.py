@@ -19,12 +19,12 @@ from curve_py.errors import FAULTS, CurveError, ErrorKind, InternalError, Invali
 from curve_py.service.callers import caller
 from metaserver.api.gatekeeper import DeniedError
 
-_SEE_SCHEMA = "/openapi.json describes the routes and their fields."
-_TRY_AGAIN = "Try again. /api/v1/health says what is wrong with the cluster."
+_NO_ROUTE = "Check the method and the path. After an upgrade, reload the dashboard."
+_TRY_AGAIN = "Try again. `curve health` says what is wrong with the cluster."
 _SEE_LOG = "The metaserver's log may have details."
 # The status, and the remedy for an error that brings none.
 _ANSWERS = {
-    ErrorKind.INVALID: (400, f"Correct the request. {_SEE_SCHEMA}"),
+    ErrorKind.INVALID: (400, "Correct that, and try again."),
     ErrorKind.UNAUTHENTICATED: (403, "Check the credentials."),
     ErrorKind.FORBIDDEN: (403, "Use a token of a key that permits it."),
     ErrorKind.HOST_DENIED: (403, "Check the permissions on the metaserver's host."),
@@ -83,7 +83,7 @@ async def handle_error(request: Request, error: Exception) -> Response:
     if isinstance(error, HTTPException):
         kind = ErrorKind.NOT_FOUND if error.status_code == 404 else ErrorKind.INVALID
         message = f"{request.method} {request.scope['path']}: {error.detail}."
-        refusal = CurveError(message, _SEE_SCHEMA, kind=kind)
+        refusal = CurveError(message, _NO_ROUTE, kind=kind)
         return error_response(refusal, error.status_code, error.headers)
     return error_response(InternalError("The metaserver failed to handle the request."))
 

@@ -16,18 +16,20 @@ export function Actions({ session, children }) {
   const [doneCount, setDoneCount] = useState(0);
   const [notice, setNotice] = useState(null);
   useEffect(() => {
+    if (notice?.isLasting) return;
     const timer = setTimeout(setNotice, NOTICE_MS, null);
     return () => clearTimeout(timer);
   }, [doneCount]);
   function onDone(message) {
-    setNotice(message);
+    setNotice({ message, isLasting: form.isLasting });
     setDoneCount((count) => count + 1);
   }
+  const dismiss = html`<button class="small" onClick=${() => setNotice(null)}>Dismiss</button>`;
   return html`
     <${Context.Provider} value=${{ open, doneCount, session }}>
       ${children}
       ${form && html`<${FormDialog} key=${form} form=${form} onDone=${onDone} onClose=${() => open(null)} />`}
-      <p class="notice ok" role="status">${notice}</p>
+      <p class="notice ok" role="status">${notice?.message}${notice?.isLasting && dismiss}</p>
     <//>`;
 }
 

@@ -90,8 +90,8 @@ export const tasks = () => get("tasks");
 export const events = (search, kind, after) =>
   get("events", { search, kind, after, limit: EVENTS_PER_PAGE });
 
-export const volumes = (search, after, { sort = "id", descending = false }) =>
-  get("volumes", { search, sort, descending, after, limit: VOLUMES_PER_PAGE });
+export const volumes = (search, health, after, { sort = "id", descending = false }) =>
+  get("volumes", { search, health, sort, descending, after, limit: VOLUMES_PER_PAGE });
 export const volume = (name) => get(`volumes/${encodeURIComponent(name)}`);
 export const family = (name) => get(`${pathOf(name)}/family`, { limit: LIST_MAX });
 export const usage = (name) => get(`${pathOf(name)}/usage`);
@@ -114,11 +114,13 @@ export async function ratesOf(volumeIds) {
 }
 
 export const createVolume = (name, size, pool) => post("volumes", { name, size, pool });
+export const importVolume = (body, s3) => post("volumes/import", body, s3);
 export const resize = (name, size) => post(`${pathOf(name)}/resize`, { size });
 export const createSnapshot = (name) => post("snapshots", { name });
 export const clone = (source, name) => post(`${pathOf(source)}/clone`, { name });
 export const remove = (name) => request("DELETE", pathOf(name));
 export const rollBack = (name) => post(`${pathOf(name)}/rollback`);
+export const setLabels = (name, labels) => request("PATCH", `${pathOf(name)}/labels`, { labels });
 export const setLimits = (name, limits) => request("PATCH", `${pathOf(name)}/qos`, limits);
 export const schedule = (name, body, s3) => post(`${pathOf(name)}/schedules`, body, s3);
 export const unschedule = (name, schedule) =>
@@ -127,10 +129,29 @@ export const unschedule = (name, schedule) =>
 export const backUp = (snapshot, url, s3) => post("backups", { snapshot, url }, s3);
 export const restore = (backup, url, name, s3) =>
   post("backups/restore", { backup, url, name }, s3);
+export function deleteBackup(name, url, s3) {
+  const path = `backups/${encodeURIComponent(name)}?${new URLSearchParams({ url })}`;
+  return request("DELETE", path, undefined, { s3 });
+}
 export const cancelTask = (id) => post(`tasks/${id}/cancel`);
 export const retryTask = (id, s3) => post(`tasks/${id}/retry`, undefined, s3);
 export const undelete = (id, name) => post(`trash/${id}/restore`, { name });
 export const purge = (id) => request("DELETE", `trash/${id}`);
+
+const repositoryPath = (name) => `repositories/${encodeURIComponent(name)}`;
+export const repositories = () => all("repositories", "repositories");
+export const createRepository = (body, s3) => post("repositories", body, s3);
+export const updateRepository = (name, body, s3) =>
+  request("PATCH", repositoryPath(name), body, { s3 });
+export const deleteRepository = (name) => request("DELETE", repositoryPath(name));
+
+const policyPath = (name) => `policies/${encodeURIComponent(name)}`;
+export const policies = () => all("policies", "policies");
+export const createPolicy = (body, s3) => post("policies", body, s3);
+export const updatePolicy = (name, body, s3) => request("PATCH", policyPath(name), body, { s3 });
+export const runPolicy = (name) => post(`${policyPath(name)}/run`);
+export const deletePolicy = (name) => request("DELETE", policyPath(name));
+export const protection = (filters) => get("protection", { ...filters, limit: VOLUMES_PER_PAGE });
 
 export const createPool = (body) => post("pools", body);
 export const updatePool = (name, body) =>
@@ -143,7 +164,7 @@ export const updateShare = (name, body) => request("PATCH", sharePath(name), bod
 export const resizeShare = (name, size) => post(`${sharePath(name)}/resize`, { size });
 export const deleteShare = (name) => request("DELETE", sharePath(name));
 
-/** @param {"demote" | "promote" | "resync" | "drill"} verb */
+/** @param {"demote" | "promote" | "resync" | "drill" | "move"} verb */
 export const mirror = (name, verb, body) =>
   post(`mirrors/${encodeURIComponent(name)}/${verb}`, body);
 

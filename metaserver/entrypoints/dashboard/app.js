@@ -12,6 +12,7 @@ import { Verdict } from "./overview/health.js";
 import { Overview } from "./overview/view.js";
 import { usePoll } from "./poll.js";
 import { Pools } from "./pools/view.js";
+import { Protection } from "./protection/view.js";
 import { useHistory } from "./rates.js";
 import { useRoute } from "./route.js";
 import { currentToken, signOut } from "./session.js";
@@ -37,6 +38,7 @@ const VIEWS = [
   { path: "overview", title: "Overview", View: Overview },
   { path: "volumes", title: "Volumes", View: Volumes },
   { path: "shares", title: "Shares", View: Shares },
+  { path: "protection", title: "Protection", View: Protection },
   { path: "backups", title: "Backups", View: BackupsView },
   { path: "mirrors", title: "Mirrors", View: Mirrors },
   { path: "trash", title: "Trash", View: Trash },
@@ -96,15 +98,17 @@ function Dashboard({ view, query }) {
 function TopBar({ views, shown, session, report }) {
   const link = ({ path, title }) => html`
     <a href="#/${path}" aria-current=${path === shown ? "page" : null}>${title}</a>`;
+  const signedIn = session && html`<${SignedIn} ...${session} />`;
   return html`
     <header class="top">
       <div class="row"><img src="assets/logo.svg" alt="" width="26" /><strong>Curve</strong></div>
       <nav aria-label="Views">${views.map(link)}</nav>
       <div class="row">
         <span aria-live="polite"><${Verdict} report=${report} /></span>
-        ${session && html`<${SignedIn} ...${session} />`}
-        <${ThemeChoice} />
-        <button onClick=${signOut}>Sign out</button>
+        <button class="account" popovertarget="account" aria-label="Account">${signedIn ?? "Account"}</button>
+        <div id="account" popover="auto">
+          <div class="card">${signedIn}<${ThemeChoice} /><button onClick=${signOut}>Sign out</button></div>
+        </div>
       </div>
     </header>`;
 }
@@ -113,9 +117,9 @@ function TopBar({ views, shown, session, report }) {
 function SignedIn({ user, key_name, role, pool }) {
   const rights = `${role}${pool && ` in pool ${pool}`}`;
   return html`
-    <p class="signed-in" title="Signed in">
+    <span class="signed-in">
       ${user}<br /><span class="muted">${key_name ? `key ${key_name}` : "cluster secret"}, ${rights}</span>
-    </p>`;
+    </span>`;
 }
 
 /** @param {{reason?: string}} props */

@@ -1,6 +1,7 @@
 // Numbers as people read them, in the units of the command line. Pure functions.
 
 const SIZE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+const TIME_UNITS = { d: 86400, h: 3600, m: 60, s: 1 };
 const WHOLE = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 
 /** @param {number} value */
@@ -27,11 +28,20 @@ export function latency(microseconds) {
   return microseconds < 1e6 ? `${short(microseconds / 1e3)} ms` : `${short(microseconds / 1e6)} s`;
 }
 
-/** @param {number} seconds */
+/** @param {number} seconds A setting, exactly and as the command line reads it: 5400 is "1h30m". */
+export function interval(seconds) {
+  let [text, rest] = ["", seconds];
+  for (const [unit, length] of Object.entries(TIME_UNITS)) {
+    if (rest >= length) text += `${Math.floor(rest / length)}${unit}`;
+    rest %= length;
+  }
+  return text || "0s";
+}
+
+/** @param {number} seconds A measured time, in at most two units. */
 export function duration(seconds) {
-  if (seconds < 120) return `${Math.round(seconds)} s`;
-  if (seconds >= 2 * 86400) return `${short(seconds / 86400)} days`;
-  return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${short(seconds / 3600)} h`;
+  const step = seconds >= TIME_UNITS.d ? TIME_UNITS.h : seconds >= 120 ? TIME_UNITS.m : 1;
+  return interval(Math.round(seconds / step) * step);
 }
 
 /** @type {(part: number, whole: number) => string} */

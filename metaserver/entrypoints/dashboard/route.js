@@ -17,8 +17,9 @@ export function useRoute() {
 /** @param {string} name */
 export const volumeLink = (name) => `#/volumes?${new URLSearchParams({ name })}`;
 
-/** @param {string} search */
-export const searchLink = (search) => `#/volumes?${new URLSearchParams({ search })}`;
+/** @type {(view: string, filters: Record<string, string>) => string} Empty filters are left out. */
+export const listLink = (view, filters) =>
+  `#/${view}?${new URLSearchParams(Object.entries(filters).filter(([, text]) => text))}`;
 
 /** @type {(search: string, kind: string) => string} */
 export const eventsLink = (search, kind) => `#/events?${new URLSearchParams({ search, kind })}`;

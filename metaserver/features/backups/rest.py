@@ -1,4 +1,4 @@
-"""The routes that list, create and restore backups.
+"""The routes that list, create, restore and delete backups, and that import images.
 
 The metaserver that answers opens the repository itself, as `curve backup` does on its user's
 machine. repositories.py chooses the credentials, and no answer holds any. Thread: the asyncio loop.
@@ -18,13 +18,15 @@ from pydantic import Field
 from curve_py.backup.catalog import BackupCatalog, BackupInfo
 from curve_py.backup.keys import parse_key
 from curve_py.backup.location import is_name
+from curve_py.backup.named import Call
+from curve_py.backup.notes import ClusterNotes
 from curve_py.backup.parallel import in_order
 from curve_py.backup.repository import Repository
 from curve_py.backup.requests import backup_target, restore_request
 from curve_py.client import ScheduleInfo
 from curve_py.client.backups import operations as backup_operations
 from curve_py.client.core.attachment import FENCE_SECONDS
-from curve_py.client.core.calls import feature_call
+from curve_py.client.core.calls import blocking_call, feature_call
 from curve_py.client.snapshots import operations as snapshot_operations
 from curve_py.client.transfers import operations as transfer_operations
 from curve_py.durations import parse_duration
@@ -34,6 +36,7 @@ from curve_py.proto.snapshot_pb2 import SnapshotSchedule, UpdateSchedulesRequest
 from curve_py.proto.transfer_pb2 import ChangeTransferRequest, CreateBackupRequest, TransferSecrets
 from curve_py.records.transfers import BackupOrders, TransferInfo, transfer_info
 from curve_py.sizes import parse_rate
+from curve_py.sources.images import inspect_image
 from curve_py.types import URL_CHARACTERS_MAX
 from metaserver.adapters.repository_calls import off_loop
 from metaserver.api.rest import shapes
@@ -49,6 +52,7 @@ router = APIRouter(tags=["backups"])
 
 _LISTED_OBJECTS_MAX = 50_000  # two for each backup
 _REPOSITORIES_MAX = 8  # in one list
+_DELETION_SECONDS = 20.0  # a longer deletion goes on after the answer
 
 Url = Annotated[str, Field(min_length=1, max_length=URL_CHARACTERS_MAX)]
 Rate = Annotated[shapes.Size, Field(description="Bytes per second; 0: no limit.")]
@@ -106,6 +110,19 @@ class Schedules:
     schedules: Sequence[ScheduleInfo]
 
 
+class Import(NewClone):
+    url: Url
+    format: shapes.Text = Field("", description="By default, it is detected.")
+    sector_size: shapes.Size | None = None
+    rate: Rate = 0
+
+
+@dataclass(frozen=True)
+class BackupDeletion:
+    deleted_bytes: int | None  # that no other backup used; None: the deletion is still running
+    keeps_versions: bool  # the bucket is versioned, so the deleted objects keep their space
+
+
 class Adoption(shapes.Body):
     volume: shapes.Text = ""
     key: shapes.Text = Field("", description="The name of a revoked key.")
@@ -116,9 +133,10 @@ class Adoption(shapes.Body):
 class _Catalog(BackupCatalog):
     """A catalog that has its own credentials, and reads only the manifests of one page."""
 
-    def __init__(self, access: Access) -> None:
+    def __init__(self, access: Access, call: Call | None = None) -> None:
         self._repository = Repository(access.url, access.secrets)
         self._repository.listed_objects_max = _LISTED_OBJECTS_MAX
+        self._notes = ClusterNotes(self._repository, call)
 
     def readers(self, volume: str) -> Sequence[Callable[[], Backup]]:
         """Returns for each backup a call that describes it."""
@@ -139,7 +157,7 @@ async def _credentials(
         return None
     if not (s3_access_key_id and s3_secret_access_key):
         raise InvalidError(
-            "The S3 credentials are incomplete.", "Send S3-Access-Key-Id and S3-Secret-Access-Key."
+            "The S3 credentials are incomplete.", "Give both the access key and the secret key."
         )
     return TransferSecrets(
         access_key_id=s3_access_key_id,
@@ -216,6 +234,46 @@ async def restore_backup(cluster: Cluster, credentials: Credentials, body: Resto
     request = transfer_operations.load_options(body.name, body.size, body.pool, body.rate)
     access = await access_to(cluster, await cluster.current_state(), body.url, credentials)
     request.MergeFrom(await off_loop(lambda: _look_up(access, body.backup)))
+    return volume_of(await cluster.run(transfer_operations.load(request)))
+
+
+@router.delete("/backups/{name}")
+@needs("AdoptBackups")  # only admins, since the cluster's credentials reach every key's backups
+async def delete_backup(
+    cluster: Cluster,
+    credentials: Credentials,
+    name: shapes.PathName,
+    url: Annotated[str, Query(min_length=1, max_length=URL_CHARACTERS_MAX)],
+) -> BackupDeletion:
+    """Deletes VOLUME@SNAPSHOT or VOLUME@ID, unless a volume is being loaded from it."""
+    access = await access_to(cluster, await cluster.current_state(), url, credentials)
+    call = blocking_call(cluster.client)
+    catalog = await off_loop(lambda: _Catalog(access, call))
+    try:
+        async with asyncio.timeout(_DELETION_SECONDS):
+            deleted_bytes = await off_loop(lambda: catalog.delete(name))
+    except TimeoutError:
+        deleted_bytes = None
+    return BackupDeletion(deleted_bytes, catalog.keeps_versions)
+
+
+@router.post("/volumes/import", status_code=201)
+@needs("LoadVolume")
+async def import_volume(cluster: Cluster, credentials: Credentials, body: Import) -> Volume:
+    """Creates a volume from a disk image, which the task `load_id` loads while it can be used."""
+    # A caller must reach neither the files nor the AWS credentials of the metaserver's host.
+    if not body.url.lower().startswith(("http://", "https://", "s3://")):
+        raise InvalidError(
+            "The image needs an http://, https:// or s3:// URL.",
+            "Import a file with `curve volume import NAME FILE` on the host that has it.",
+        )
+    if body.url.lower().startswith("s3://") and credentials is None:
+        raise InvalidError("An image in S3 needs credentials.", "Give an S3 access key and secret.")
+    request = transfer_operations.load_options(
+        body.name, body.size, body.pool, body.rate, body.sector_size
+    )
+    source = await off_loop(lambda: inspect_image(body.url, body.format, credentials))
+    request.source.MergeFrom(source)
     return volume_of(await cluster.run(transfer_operations.load(request)))
 
 

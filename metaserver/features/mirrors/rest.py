@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from fastapi import APIRouter
 
 from curve_py.client.mirrors import operations
+from curve_py.client.repositories import operations as repository_operations
+from curve_py.errors import BusyError
 from curve_py.records.mirrors import MirrorClones, MirrorInfo
 from metaserver.api.rest import shapes
 from metaserver.api.rest.backend import Cluster
@@ -15,6 +18,9 @@ from metaserver.api.rest.permissions import needs
 from metaserver.api.rest.shapes import PAGE_DEFAULT, After, Limit, PathName
 
 router = APIRouter(prefix="/mirrors", tags=["mirrors"])
+
+# A repository that hangs holds a thread of asyncio's pool, which the metaserver itself needs.
+_moves = asyncio.Semaphore(2)
 
 
 @dataclass(frozen=True)
@@ -33,6 +39,10 @@ class Promotion(shapes.Body):
 
 class Drill(shapes.Body):
     suffix: shapes.Name = operations.DRILL_SUFFIX
+
+
+class Destination(shapes.Body):
+    repository: shapes.Name
 
 
 @router.get("")
@@ -80,3 +90,16 @@ async def resync_mirror(cluster: Cluster, name: PathName) -> MirrorInfo:
 async def drill_mirror(cluster: Cluster, name: PathName, body: Drill | None = None) -> MirrorClones:
     """Clones all volumes as of the newest complete round."""
     return await cluster.run(operations.drill(name, (body or Drill()).suffix))
+
+
+@router.post("/{name}/move")
+@needs("CreateMirror")
+async def move_mirror(cluster: Cluster, name: PathName, body: Destination) -> MirrorInfo:
+    """Goes on in a named repository, to which the content of the present one has been copied."""
+    await cluster.run(operations.get(name))  # `follow` would create a mirror
+    # With a URL, `follow` would use the credentials of the metaserver's host.
+    target = await cluster.run(repository_operations.get(body.repository))
+    if _moves.locked():
+        raise BusyError("Other mirrors are being moved.", "Try again.")
+    async with _moves:
+        return await cluster.run(operations.follow(name, target.name, "", None, None, False))

@@ -55,19 +55,21 @@ class ConditionCalls(Calls):
         heard = self._meta.health.heard()
         full = {i for i, heartbeat in heard.heartbeats.items() if heartbeat.report.usage.full}
         unheard = {i for i in state.chunkservers if heard.state_of(i) is StoreState.UNKNOWN}
+        asked = set() if request.without_space else set().union(*stores_of.values())
         degraded, space = await asyncio.gather(
             asyncio.to_thread(degraded_copysets, Tables.of(state), heard),
-            self._space(set().union(*stores_of.values()), [each.volume_id for each in volumes]),
+            self._space(asked, [each.volume_id for each in volumes]),
         )
         troubled_pools = {copyset_id >> 32 for copyset_id in degraded}
         troubled_pools |= {pool_id for pool_id, stores in stores_of.items() if stores & full}
         stalled = {volume_id for volume_id, _ in self._meta.health.stalls.current()}
+        known = state.chunkservers.keys() - unheard if request.without_space else set(space)
         answer = pb.VolumeConditions()
         for volume_id in (each.volume_id for each in volumes):
             await asyncio.sleep(0)
             if (volume := (state := self._state).volumes.get(volume_id)) is None:
                 continue
-            is_whole = stores_of[volume.pool_id] <= space.keys()
+            is_whole = stores_of[volume.pool_id] <= known
             is_sound = is_whole and volume.pool_id not in troubled_pools
             reach = [] if is_sound else reached_copysets(state, volume)
             counts = sum(
@@ -80,6 +82,8 @@ class ConditionCalls(Calls):
             if unheard and any(unheard.intersection(each.replicas) for each in reach):
                 health, problem = "unknown", "A new leader has not heard all its chunkservers yet."
             condition = answer.volumes.add(volume_id=volume_id, health=health, problem=problem)
+            if request.without_space:
+                continue
             copies: float = state.pools[volume.pool_id].replica_count
             if not is_whole:
                 condition.is_estimate = any(s not in space for c in reach for s in c.replicas)

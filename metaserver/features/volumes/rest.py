@@ -10,7 +10,7 @@ from typing import Literal
 from fastapi import APIRouter
 
 from curve_py.client.core import requests
-from curve_py.client.volumes import operations
+from curve_py.client.volumes import conditions, operations
 from curve_py.records.volumes import VolumeInfo, VolumeUsage, volume_info
 from curve_py.types import CHUNK_BYTES, CLAIM_LABEL
 from metaserver.api.convert import volume_message
@@ -24,6 +24,12 @@ from metaserver.service.acting_key import is_visible, own_pool
 from metaserver.service.passes import in_slices
 
 router = APIRouter(prefix="/volumes", tags=["volumes"])
+
+
+Health = Literal[
+    "", "not healthy", "healthy", "degraded", "at risk", "stalled", "full", "not served",
+    "load waits", "load failed", "damaged", "unavailable", "unknown",
+]  # fmt: skip
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -104,6 +110,17 @@ def _matches(volume: records.Volume, wanted: str) -> bool:
     return wanted in "\n".join(texts).casefold()
 
 
+async def _with_health(
+    cluster: Cluster, volumes: Sequence[records.Volume], wanted: Health
+) -> list[records.Volume]:
+    by_id = {each.volume_id: each for each in volumes}
+    return [
+        by_id[each.volume_id]
+        for each in await cluster.run(conditions.get_conditions(list(by_id), without_space=True))
+        if each.health == wanted or (wanted == "not healthy" and each.health != "healthy")
+    ]
+
+
 def _rank(state: MetaState, volume: records.Volume, sort: str) -> int | str:
     if sort == "claim":
         return _claim(dict(volume.labels))
@@ -119,6 +136,7 @@ def _rank(state: MetaState, volume: records.Volume, sort: str) -> int | str:
 async def list_volumes(
     cluster: Cluster,
     search: Filter = "",
+    health: Health = "",
     sort: Literal["id", "name", "claim", "pool", "size"] = "id",
     descending: bool = False,
     after: After = 0,
@@ -133,6 +151,8 @@ async def list_volumes(
         found = [each async for each in in_slices(found) if is_visible(state, each.volume_id)]
     if wanted := search.strip().casefold():
         found = [volume async for volume in in_slices(found) if _matches(volume, wanted)]
+    if health:
+        found = await _with_health(cluster, found, health)
     if sort == "id" and not descending:
         page, following = shapes.page_by_id(found, lambda each: each.volume_id, after, limit)
     else:

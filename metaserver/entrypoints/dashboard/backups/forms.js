@@ -1,27 +1,23 @@
 // The forms that name a repository: backups, restores and schedules.
 
 import * as api from "../api.js";
-import { counted, duration } from "../format.js";
+import { interval, size } from "../format.js";
 import { html } from "../libraries.js";
+import { RepositoryField, s3Fields, URL_HINT, usualRepository } from "../repositories/field.js";
 import { volumeLink } from "../route.js";
-import { Choice, Field, Optional } from "../widgets/dialog.js";
+import { Field, Optional } from "../widgets/dialog.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
-const URL_HINT = "s3://BUCKET/PREFIX or file:///DIRECTORY";
-const KEYS_NOTE = "S3 needs an access key, unless a schedule already backs up there.";
-
-export const s3Fields = () => html`
-  <div class="pairs">
-    <${Optional} label="S3 access key" name="accessKey" />
-    <${Optional} label="S3 secret key" name="secretKey" type="password" />
-  </div>`;
+/** @param {api.Answer} backup Several backups can have one name, but each has its own id. */
+const exactName = ({ name, backup_id }) => `${name.split("@")[0]}@${backup_id}`;
 
 /** @type {(onOpen: (repository: Record<string, string>) => void) => Form} */
 export const open = (onOpen) => ({
   needs: "restore_backup",
   title: "Open a repository",
-  explanation: KEYS_NOTE,
+  explanation:
+    "This lists the backups at a URL that has no name here, such as those of another cluster.",
   fields: html`<${Field} label="Repository" name="url" placeholder=${URL_HINT} />${s3Fields()}`,
   verb: "Open",
   async submit(repository) {
@@ -32,14 +28,12 @@ export const open = (onOpen) => ({
 });
 
 /** @type {(snapshot: string, volume: api.Answer) => Form} */
-export const backUp = (snapshot, { schedules }) => ({
+export const backUp = (snapshot, volume) => ({
   needs: "create_backup",
   title: `Back up ${snapshot}`,
-  explanation: `It is encrypted only if the volume's earlier backups there are. ${KEYS_NOTE}`,
-  fields: html`
-    <${Field} label="Repository" name="url" placeholder=${URL_HINT}
-        defaultValue=${schedules.find(({ backup }) => backup)?.backup.url} />
-    ${s3Fields()}`,
+  explanation:
+    "It is encrypted if the repository has a key, or if the volume's earlier backups there are.",
+  fields: html`<${RepositoryField} initial=${usualRepository(volume)} />`,
   verb: "Back up",
   async submit({ url, ...s3 }) {
     const task = await api.backUp(snapshot, url, s3);
@@ -55,9 +49,31 @@ export const restore = (backup, repository) => ({
   fields: html`<${Field} label="Name of the new volume" name="name" />`,
   verb: "Restore",
   async submit({ name }) {
-    await api.restore(backup.name, backup.url, name, repository);
+    await api.restore(exactName(backup), backup.url, name, repository);
     location.assign(volumeLink(name));
     return `Restored ${backup.name} as ${name}.`;
+  },
+});
+
+/** @type {(backup: api.Answer, repository?: Record<string, string>) => Form} */
+export const remove = (backup, repository) => ({
+  needs: "delete_backup",
+  title: `Delete the backup ${backup.name}`,
+  explanation: `This deletes it from ${backup.url} and cannot be undone. The other backups stay whole.`,
+  confirmation: backup.name.split("@")[0],
+  verb: "Delete",
+  async submit() {
+    const { deleted_bytes, keeps_versions } = await api.deleteBackup(
+      exactName(backup),
+      backup.url,
+      repository,
+    );
+    if (deleted_bytes === null)
+      return `The deletion of ${backup.name} is still running. Refresh the list later.`;
+    const space = keeps_versions
+      ? "The bucket keeps old versions, so no space is freed yet."
+      : `That freed ${size(deleted_bytes)}.`;
+    return `Deleted the backup ${backup.name}. ${space}`;
   },
 });
 
@@ -65,32 +81,30 @@ export const restore = (backup, repository) => ({
 export const schedule = (volume, old) => ({
   needs: "set_schedule",
   title: old ? `Change the schedule ${old.name}` : `Schedule snapshots of ${volume}`,
-  explanation: old?.backup
-    ? `Its backups go on to ${old.backup.url}, unless you name another repository.`
-    : `With a repository, each snapshot is backed up too. ${KEYS_NOTE}`,
+  explanation:
+    "A schedule is for this volume alone. For a time of day, or for many volumes, create a policy under Protection.",
   fields: html`
     <div class="pairs">
       <${Field} label="Interval" name="every" placeholder="such as 1h"
-          defaultValue=${old && `${old.every_seconds}s`} />
+          defaultValue=${old && interval(old.every_seconds)} />
       <${Field} label="Snapshots to keep" name="keep" pattern="[0-9]+" defaultValue=${old?.keep} />
     </div>
-    <${Optional} label="Repository" name="url" placeholder=${URL_HINT} />
-    <${Optional} label="Backups to keep" name="keepBackups" pattern="[0-9]+" />
-    ${s3Fields()}
-    ${old?.backup && html`<${Choice} name="noBackup" label="Take no more backups" />`}`,
+    <${RepositoryField} initial=${old?.backup?.url ?? ""} none="None: only snapshots">
+      <${Optional} label="Backups to keep" name="keepBackups" pattern="[0-9]+" defaultValue=${old?.backup?.keep} />
+    <//>`,
   verb: "Save",
-  async submit({ every, keep, url, keepBackups, noBackup, ...s3 }) {
-    const body = {
-      name: old?.name,
-      every,
-      keep: Number(keep),
-      backup_to: url,
-      keep_backups: keepBackups ? Number(keepBackups) : null,
-      no_backup: Boolean(noBackup),
-    };
-    const { schedules } = await api.schedule(volume, body, s3);
-    const intervals = schedules.map((each) => duration(each.every_seconds)).join(", ");
-    return `${volume} has ${counted(schedules.length, "schedule")}: every ${intervals}.`;
+  async submit({ every, keep, url, keepBackups, ...s3 }) {
+    const body = { name: old?.name, every, keep: Number(keep), no_backup: !url };
+    // An unchanged target is not sent, so that it keeps its credentials and its rate.
+    const isSame =
+      url === old?.backup?.url && Number(keepBackups) === old.backup.keep && !s3.accessKey;
+    if (url && !isSame)
+      Object.assign(body, {
+        backup_to: url,
+        keep_backups: keepBackups ? Number(keepBackups) : null,
+      });
+    await api.schedule(volume, body, s3);
+    return `Saved the schedule of ${volume}.`;
   },
 });
 

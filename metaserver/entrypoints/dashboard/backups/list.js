@@ -17,6 +17,7 @@ import {
 } from "../widgets/layout.js";
 import * as forms from "./forms.js";
 
+const TASKS_MAX = 5;
 const TONES = { complete: "ok", incomplete: "warn", damaged: "error" };
 
 const COLUMNS = [
@@ -31,27 +32,34 @@ const COLUMNS = [
   sizeColumn("Stored", "stored_bytes"),
 ];
 
-/** @param {{name?: string, repository?: Record<string, string>}} props */
-export function Backups({ name = "", repository }) {
+/** @param {{name?: string, repository?: Record<string, string>, children?: unknown}} props */
+export function Backups({ name = "", repository, children }) {
   const transfers = usePoll(api.transfers).data ?? [];
   const tasks = transfers.filter(
     (task) => task.kind === "backup" && task.name.startsWith(name && `${name}@`),
   );
   const restore = (backup) =>
-    backup.state === "complete" &&
     html`<${Action} of=${backup.name} form=${forms.restore(backup, repository)}>Restore<//>`;
-  const endedAtMs = Math.max(0, ...tasks.map((task) => task.ended_at_ms));
+  const buttons = (backup) => html`
+    ${backup.state === "complete" && restore(backup)}
+    <${Action} of="backup ${backup.name}" form=${forms.remove(backup, repository)}>Delete<//>`;
+  const open = tasks.filter(({ state }) => state !== "done" && state !== "cancelled");
+  // While a policy works through many volumes, the list waits until the queue is short.
+  const endedAtMs =
+    open.length > TASKS_MAX ? 0 : Math.max(0, ...tasks.map((task) => task.ended_at_ms));
   const [click, setClick] = useState(null);
   const load = () => api.backups(name, repository);
-  const { data, error } = usePoll(load, [endedAtMs, click, repository], { once: true });
+  const { data, error } = usePoll(load, [endedAtMs, click, name], { once: true });
 
   const rows = data?.backups.map((backup) => ({ ...backup, id: backup.url + backup.backup_id }));
   const table = html`
-    <${Table} columns=${[...COLUMNS, actionColumn(restore)]} rows=${rows} id="id"
-        empty=${repository ? "It has no backup." : "The repositories that the cluster knows have no backup."} />`;
+    <${Table} columns=${[...COLUMNS, actionColumn(buttons)]} rows=${rows} id="id"
+        empty="${repository ? "It has" : "The repositories that the cluster knows have"} no backup${name && ` of ${name}`}." />`;
   return html`
     <${Card} title="Backups" aside=${html`<button class="small" onClick=${setClick}>Refresh</button>`}>
-      ${tasks.filter(({ state }) => state !== "done" && state !== "cancelled").map(unfinished)}
+      ${children}
+      ${open.slice(0, TASKS_MAX).map(unfinished)}
+      ${open.length > TASKS_MAX && html`<a href="#/tasks">${open.length} backups are unfinished.</a>`}
       ${data?.repositories.map((searched) => html`<${Problem} error=${searched.error} />`)}
       ${error ? html`<${Problem} error=${error} />` : table}
       ${data?.next && html`<p class="muted"><code>curve backup list</code> shows the rest.</p>`}

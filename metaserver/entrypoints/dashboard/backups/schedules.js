@@ -1,21 +1,21 @@
 // The schedules of one volume.
 
 import { Action } from "../actions.js";
-import { duration } from "../format.js";
+import { interval } from "../format.js";
 import { html } from "../libraries.js";
+import { listLink } from "../route.js";
 import { State } from "../widgets/indicators.js";
-import {
-  actionColumn,
-  Card,
-  countColumn,
-  dateColumn,
-  Table,
-  textColumn,
-} from "../widgets/layout.js";
+import { actionColumn, Card, countColumn, dateColumn, Table } from "../widgets/layout.js";
 import * as forms from "./forms.js";
 
 const COLUMNS = [
-  { ...textColumn("Every", "every_seconds"), cell: (each) => duration(each.every_seconds) },
+  {
+    title: "Runs",
+    cell: ({ policy, every_seconds }) =>
+      policy
+        ? html`By policy <a href=${listLink("protection", { policy })}>${policy}</a>`
+        : `Every ${interval(every_seconds)}`,
+  },
   countColumn("Keeps", "keep"),
   dateColumn("Next", "next_at_ms"),
   {
@@ -29,13 +29,15 @@ const COLUMNS = [
 
 /** @param {{volume: import("../api.js").Answer}} props */
 export function Schedules({ volume: { name, schedules } }) {
-  const buttons = (each) => html`
+  const buttons = (each) =>
+    !each.policy &&
+    html`
     <${Action} of=${each.name} form=${forms.schedule(name, each)}>Change<//>
     <${Action} of=${each.name} form=${forms.unschedule(name, each.name)}>Remove<//>`;
   const add = html`<${Action} of="schedule" form=${forms.schedule(name)}>Add<//>`;
   return html`
     <${Card} title="Schedules" aside=${add}>
       <${Table} columns=${[...COLUMNS, actionColumn(buttons)]} rows=${schedules} id="name"
-          empty="This volume has no schedule." />
+          empty="This volume has no schedule, and no policy selects it." />
     <//>`;
 }

@@ -1,17 +1,33 @@
-// The view Backups: those in the repositories that the cluster knows, or in another one.
+// The view Backups: the named repositories, and the backups in all known repositories or in one.
 
 import { Action } from "../actions.js";
 import { html, useState } from "../libraries.js";
+import { Repositories } from "../repositories/list.js";
+import { listLink } from "../route.js";
+import { Search } from "../widgets/search.js";
 import * as forms from "./forms.js";
 import { Backups } from "./list.js";
 
-export function BackupsView() {
+/** @param {import("../app.js").ViewProps} props */
+export function BackupsView({ pools, query }) {
   // Its credentials stay in this page's memory, until the user leaves the view.
-  const [repository, setRepository] = useState();
+  const [opened, setOpened] = useState();
+  const { repository: url = "", volume = "" } = Object.fromEntries(query);
+  function onOpen(repository) {
+    setOpened(repository);
+    location.assign(listLink("backups", { repository: repository.url }));
+  }
+  // A link can name a repository, but only the form makes the metaserver open a new URL.
+  const named = /^\w[\w.-]*$/.test(url) ? { url } : undefined;
+  const repository = opened?.url === url ? opened : named;
   return html`
     <header>
-      <h1>Backups${repository && ` in ${repository.url}`}</h1>
-      <${Action} form=${forms.open(setRepository)}>Open a repository<//>
+      <h1>${repository ? html`<a href="#/backups">Backups</a> / ${url}` : "Backups"}</h1>
+      <${Action} form=${forms.open(onOpen)}>Open a repository<//>
     </header>
-    <${Backups} repository=${repository} />`;
+    ${!repository && html`<${Repositories} pools=${pools} />`}
+    <${Backups} key=${repository?.url} name=${volume} repository=${repository}>
+      <${Search} search=${volume} linkOf=${(volume) => listLink("backups", { repository: url, volume })}
+          label="Backups of a volume" hint="The whole name of a volume" />
+    <//>`;
 }

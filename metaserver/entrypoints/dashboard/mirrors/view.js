@@ -2,16 +2,19 @@
 
 import { Action } from "../actions.js";
 import * as api from "../api.js";
-import { date, duration } from "../format.js";
+import { duration, interval, moment } from "../format.js";
 import { html } from "../libraries.js";
+import { RepositoryField } from "../repositories/field.js";
 import { Choice } from "../widgets/dialog.js";
-import { State } from "../widgets/indicators.js";
+import { Remedy, State } from "../widgets/indicators.js";
 import { actionColumn, countColumn, nameColumn, textColumn } from "../widgets/layout.js";
 import { Listing } from "../widgets/listing.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
-const TONES = { ok: "ok", lagging: "warn" };
+const TONES = { ok: "ok", lagging: "warn", incomplete: "warn", unknown: "warn" };
+
+const sentences = (texts) => texts.map((text) => html`<${Remedy} text=${text} />`);
 
 /** @type {(mirror: api.Answer) => Form} */
 const drill = ({ name }) => ({
@@ -36,18 +39,22 @@ const demote = ({ name }) => ({
 });
 
 /** @type {(mirror: api.Answer) => Form} */
-const promote = ({ name, round_at_ms }) => ({
+const promote = ({ name, round_at_ms, missing }) => ({
   needs: "promote_mirror",
   title: `Promote ${name}`,
   explanation: "This makes its volumes writable, once the other cluster has been demoted.",
   fields: html`
+    ${missing.length > 0 && html`<div class="problem warn">${sentences(missing)}</div>`}
     <${Choice} name="force"
-        label="The other cluster is lost. Go on without what it wrote after ${date(round_at_ms)}." />`,
+        label="The other cluster is lost. Take the newest complete round within reach, and go on without later writes. ${round_at_ms ? `This cluster has the data of ${moment(round_at_ms)}.` : ""}" />`,
   confirmation: name,
   verb: "Promote",
+  isLasting: true,
   async submit({ force }) {
-    const { role } = await api.mirror(name, "promote", { force: Boolean(force) });
-    if (role === "primary") return `${name} is the primary.`;
+    const took = await api.mirror(name, "promote", { force: Boolean(force) });
+    if (took.role === "primary") {
+      return `${name} is the primary. It took round ${took.round}, with the data of ${moment(took.round_at_ms)}.`;
+    }
     throw new api.ApiError(0, {
       message: "The final round is still being applied.",
       remedy: "Promote again in a moment.",
@@ -68,15 +75,27 @@ const resync = ({ name }) => ({
   },
 });
 
+/** @type {(mirror: api.Answer) => Form} */
+const move = ({ name, url }) => ({
+  needs: "move_mirror",
+  title: `Move ${name} to another repository`,
+  explanation: `Copy the content of ${url} there first, and move the other cluster too. The view Backups adds repositories, and changes the address of a named one.`,
+  fields: html`<${RepositoryField} namedOnly />`,
+  verb: "Move",
+  submit: async ({ url }) =>
+    `${name} uses ${(await api.mirror(name, "move", { repository: url })).url}.`,
+});
+
 /** @param {api.Answer} mirror */
 function buttons(mirror) {
   const { name, role, state, round_at_ms } = mirror;
   const hasRound = role === "standby" && round_at_ms > 0;
   return html`
     ${hasRound && html`<${Action} of=${name} form=${drill(mirror)}>Drill<//>`}
-    ${hasRound && html`<${Action} of=${name} form=${promote(mirror)}>Promote<//>`}
+    ${["standby", "resyncing"].includes(role) && html`<${Action} of=${name} form=${promote(mirror)}>Promote<//>`}
     ${role === "primary" && html`<${Action} of=${name} form=${demote(mirror)}>Demote<//>`}
-    ${state === "split" && html`<${Action} of=${name} form=${resync(mirror)}>Resync<//>`}`;
+    ${state === "split" && html`<${Action} of=${name} form=${resync(mirror)}>Resync<//>`}
+    <${Action} of=${name} form=${move(mirror)}>Move<//>`;
 }
 
 const COLUMNS = [
@@ -84,17 +103,23 @@ const COLUMNS = [
   textColumn("Role", "role"),
   {
     ...nameColumn("State", "state"),
-    cell: ({ state, problem, remedy }) => html`
-      <${State} tone=${TONES[state] ?? "error"} state=${state} why=${`${problem} ${remedy}`.trim()} />`,
+    cell: ({ state, problem, remedy, missing }) => html`
+      <${State} tone=${TONES[state] ?? "error"} state=${state} why=${`${problem} ${remedy}`.trim()} />
+      ${sentences(missing)}`,
   },
   nameColumn("Repository", "url"),
   countColumn("Volumes", "volume_count"),
-  { ...countColumn("Every", "every_seconds"), cell: (mirror) => duration(mirror.every_seconds) },
+  { ...countColumn("Every", "every_seconds"), cell: (mirror) => interval(mirror.every_seconds) },
   {
     title: "Lag",
     kind: "number",
-    value: ({ lag_seconds }) => lag_seconds ?? Number.MAX_VALUE,
-    cell: ({ lag_seconds }) => (lag_seconds === null ? "–" : duration(lag_seconds)),
+    value: ({ lag_known, lag_seconds }) => (lag_known ? lag_seconds : Number.MAX_VALUE),
+    cell: ({ lag_known, lag_seconds }) => (lag_known ? duration(lag_seconds) : "unknown"),
+  },
+  {
+    ...countColumn("Last round", "round_at_ms"),
+    cell: ({ round, round_at_ms }) =>
+      round_at_ms ? html`${round}<p class="muted">${moment(round_at_ms)}</p>` : "None",
   },
   actionColumn(buttons),
 ];

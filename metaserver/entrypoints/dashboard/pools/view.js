@@ -2,7 +2,7 @@
 
 import { Action } from "../actions.js";
 import * as api from "../api.js";
-import { duration, size } from "../format.js";
+import { interval, size } from "../format.js";
 import { html } from "../libraries.js";
 import { Field, Optional } from "../widgets/dialog.js";
 import { Fill, State } from "../widgets/indicators.js";
@@ -21,7 +21,7 @@ import { Listing } from "../widgets/listing.js";
 const limitsOf = ({ quota_bytes, overcommit_percent, trash_seconds }) => ({
   quota: quota_bytes ? size(quota_bytes) : "none",
   overcommit: overcommit_percent ? `${overcommit_percent}%` : "none",
-  trash_time: trash_seconds ? duration(trash_seconds) : "none",
+  trash_time: trash_seconds ? interval(trash_seconds) : "none",
 });
 
 /** @param {Record<string, string>} hints */

@@ -2,9 +2,9 @@
 
 import { Action } from "../actions.js";
 import * as api from "../api.js";
-import { s3Fields } from "../backups/forms.js";
 import { size } from "../format.js";
 import { html } from "../libraries.js";
+import { s3Fields } from "../repositories/field.js";
 import { Recovery } from "../topology/recovery.js";
 import { State } from "../widgets/indicators.js";
 import { actionColumn, dateColumn, nameColumn, textColumn } from "../widgets/layout.js";

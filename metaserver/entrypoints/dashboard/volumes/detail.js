@@ -11,6 +11,7 @@ import { useHistory } from "../rates.js";
 import { Problem, Remedy } from "../widgets/indicators.js";
 import { IoPlots } from "../widgets/io.js";
 import { Card, Facts } from "../widgets/layout.js";
+import * as bulk from "./bulk.js";
 import { Disks } from "./disks.js";
 import { Family } from "./family.js";
 import * as forms from "./forms.js";
@@ -30,7 +31,9 @@ export function VolumeDetail({ name, status }) {
       <div class="row">
         <${Action} form=${forms.resize(volume)}>Resize<//>
         <${Action} form=${forms.limits(volume)}>I/O limits<//>
-        <${Action} form=${forms.snapshot(name)}>Snapshot<//>
+        <${Action} form=${bulk.label([volume])}>Label<//>
+        <${Action} form=${bulk.snapshot([volume])}>Snapshot<//>
+        <${Action} form=${bulk.backUp([volume])}>Back up<//>
         <${Action} form=${forms.clone(name)}>Clone<//>
         <${Action} form=${forms.deleteVolume(volume)}>Delete<//>
       </div>
@@ -40,10 +43,10 @@ export function VolumeDetail({ name, status }) {
     <${VolumePlots} key=${volume.volume_id} volumeId=${volume.volume_id} />
     <div class="columns">
       <${Details} volume=${volume} condition=${condition} />
-      <${Family} volume=${volume} />
       <${Disks} name=${name} status=${status} />
-      <${Schedules} volume=${volume} />
     </div>
+    <${Schedules} volume=${volume} />
+    <${Family} volume=${volume} />
     <${Backups} name=${name} />`;
 }
 

@@ -5,8 +5,9 @@ import * as api from "../api.js";
 import * as format from "../format.js";
 import { html } from "../libraries.js";
 import { usePoll } from "../poll.js";
+import { s3Fields } from "../repositories/field.js";
 import { volumeLink } from "../route.js";
-import { Field, PoolField } from "../widgets/dialog.js";
+import { Field, Optional, PoolField } from "../widgets/dialog.js";
 
 /** @typedef {import("../widgets/dialog.js").Form} Form */
 
@@ -27,6 +28,27 @@ export const create = (pools) => ({
   },
 });
 
+/** @type {(pools: string[]) => Form} */
+export const importImage = (pools) => ({
+  needs: "import_volume",
+  title: "Import a disk image",
+  explanation: html`The new volume can be used at once, while it loads. For a local or compressed file, use <code>curve volume import</code>.`,
+  fields: html`
+    <${Field} label="Name of the new volume" name="name" />
+    <${Field} label="URL of the image" name="url" placeholder="https://HOST/disk.qcow2 or s3://BUCKET/KEY" />
+    <div class="pairs">
+      <${Optional} label="Size" name="size" placeholder="that of the image" />
+      <${PoolField} pools=${pools} />
+    </div>
+    ${s3Fields()}`,
+  verb: "Import",
+  async submit({ name, url, size, pool, ...s3 }) {
+    const created = await api.importVolume({ name, url, size: size || null, pool }, s3);
+    location.assign(volumeLink(name));
+    return `Created ${name} with ${format.size(created.size_bytes)}.`;
+  },
+});
+
 /** @type {(volume: api.Answer) => Form} */
 export const resize = ({ name, size_bytes }) => ({
   needs: "resize_volume",
@@ -37,19 +59,6 @@ export const resize = ({ name, size_bytes }) => ({
   async submit({ size }) {
     const resized = await api.resize(name, size);
     return `Resized ${name} to ${format.size(resized.size_bytes)}.`;
-  },
-});
-
-/** @type {(volume: string) => Form} */
-export const snapshot = (volume) => ({
-  needs: "create_snapshot",
-  title: `Take a snapshot of ${volume}`,
-  explanation: "A snapshot keeps the present content. The volume may be in use.",
-  fields: html`<${Field} label="Name of the snapshot" name="name" />`,
-  verb: "Take snapshot",
-  async submit({ name }) {
-    await api.createSnapshot(`${volume}@${name}`);
-    return `Took the snapshot ${volume}@${name}.`;
   },
 });
 
@@ -72,7 +81,7 @@ export function Consequence({ pool }) {
   const seconds = pools?.find(({ name }) => name === pool)?.trash_seconds;
   if (seconds === undefined) return "Unless its pool has a trash, this cannot be undone.";
   if (!seconds) return "This deletes the volume's data and cannot be undone.";
-  return `The volume stays in the trash for ${format.duration(seconds)}, from where it can be restored.`;
+  return `The volume stays in the trash for ${format.interval(seconds)}, from where it can be restored.`;
 }
 
 /** @param {string | undefined} claim */

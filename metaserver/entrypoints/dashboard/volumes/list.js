@@ -2,16 +2,19 @@
 
 import { Action } from "../actions.js";
 import * as api from "../api.js";
-import { count, counted } from "../format.js";
 import { html, useState } from "../libraries.js";
 import { usePoll } from "../poll.js";
-import { searchLink, volumeLink } from "../route.js";
+import { listLink, volumeLink } from "../route.js";
 import { Problem } from "../widgets/indicators.js";
 import { ioColumns } from "../widgets/io.js";
 import { countColumn, nameColumn, sizeColumn, Table, textColumn } from "../widgets/layout.js";
+import { usePages } from "../widgets/pager.js";
 import { Search } from "../widgets/search.js";
 import * as forms from "./forms.js";
-import { healthOf, stateOf, useConditions, usedText } from "./state.js";
+import { useSelection } from "./selection.js";
+import { HEALTH_WORDS, healthOf, stateOf, useConditions, usedText } from "./state.js";
+
+const FILTERED_INTERVAL_MS = 10_000; // With a health filter, the leader judges every volume.
 
 /** @param {(volume: api.Answer) => api.Answer | undefined} conditionOf */
 const columnsWith = (conditionOf) => [
@@ -31,55 +34,60 @@ const columnsWith = (conditionOf) => [
   countColumn("Snapshots", "snapshot_count"),
 ];
 
-/** @param {{search: string, pools: string[]}} props */
-export function VolumeList({ search, pools }) {
-  // `cursors` has the API's `after` of each page up to the one shown. A new search starts over.
-  const [paging, setPaging] = useState({});
+/** @param {{search: string, health: string, pools: string[]}} props */
+export function VolumeList({ search, health, pools }) {
   const [order, setOrder] = useState({});
-  const cursors = paging.search === search ? paging.cursors : [0];
-  const after = cursors.at(-1);
-  const load = async () => ({ ...(await api.volumes(search, after, order)), search, cursors });
-  const { data: page, error } = usePoll(load, [search, after, order]);
-  function onSort(chosen) {
-    setOrder(chosen);
-    setPaging({});
-  }
+  const load = async (after) => ({
+    ...(await api.volumes(search, health, after, order)),
+    empty: emptyText(search, health),
+  });
+  const { page, error, pager } = usePages(
+    load,
+    [search, health, order],
+    health ? { intervalMs: FILTERED_INTERVAL_MS } : {},
+  );
+  const selection = useSelection(page?.volumes);
   const ids = page?.volumes.map((volume) => volume.volume_id) ?? [];
   const rates = usePoll(() => api.ratesOf(ids), [ids.join()]).data;
   const conditions = useConditions(ids);
   const columns = [
+    ...selection.columns,
     ...columnsWith((volume) => conditions?.get(volume.volume_id)),
     ...ioColumns((volume) => rates?.get(volume.volume_id)),
   ];
-  const empty = page?.search ? `No volume matches "${page.search}".` : "There are no volumes here.";
+  const filter = ({ target }) =>
+    location.replace(listLink("volumes", { health: target.value, search }));
   return html`
     <header>
       <h1>Volumes</h1>
-      <${Action} primary form=${forms.create(pools)}>Create volume<//>
+      <div class="row">
+        <${Action} form=${forms.importImage(pools)}>Import an image<//>
+        <${Action} primary form=${forms.create(pools)}>Create volume<//>
+      </div>
     </header>
     <${Problem} error=${error} />
     <div class="card">
       <header>
-        <${Search} search=${search} linkOf=${searchLink}
-            label="Search volumes" hint="Search by name, claim or node" />
-        ${page && html`<${Pager} page=${page} onTurn=${setPaging} />`}
+        <div class="row">
+          <${Search} search=${search} linkOf=${(search) => listLink("volumes", { health, search })}
+              label="Search volumes" hint="Search by name, claim or node" />
+          <select aria-label="Health" value=${health} onChange=${filter}>
+            <option value="">Any health</option>
+            ${["not healthy", ...HEALTH_WORDS].map((word) => html`<option>${word}</option>`)}
+          </select>
+        </div>
+        ${pager}
       </header>
-      <${Table} columns=${columns} rows=${page?.volumes} id="volume_id" empty=${empty}
-          onSort=${onSort} />
+      <${Table} columns=${columns} rows=${page?.volumes} id="volume_id" empty=${page?.empty}
+          onSort=${setOrder} />
+      ${selection.bar}
     </div>`;
 }
 
-/** @param {{page: api.Answer, onTurn: (paging: object) => void}} props */
-function Pager({ page: { search, cursors, next, total }, onTurn }) {
-  const pageCount = Math.max(cursors.length, Math.ceil(total / api.VOLUMES_PER_PAGE));
-  const back = () => onTurn({ search, cursors: cursors.slice(0, -1) });
-  const forward = () => onTurn({ search, cursors: [...cursors, next] });
-  const turning = html`
-    <span class="muted">· Page ${cursors.length} of ${count(pageCount)}</span>
-    <button disabled=${cursors.length === 1} onClick=${back}>Previous</button>
-    <button disabled=${next === null} onClick=${forward}>Next</button>`;
-  return html`
-    <nav class="row" aria-label="Pages" aria-live="polite">
-      <span class="muted">${counted(total, "volume")}</span>${pageCount > 1 && turning}
-    </nav>`;
+/** @type {(search: string, health: string) => string} */
+function emptyText(search, health) {
+  const wanted = [search, health].filter(Boolean).map((text) => `"${text}"`);
+  return wanted.length
+    ? `No volume matches ${wanted.join(" and ")}.`
+    : "There are no volumes here.";
 }

@@ -13,7 +13,14 @@ const TONES = {
   "at risk": "warn",
   "load waits": "warn",
   unknown: "warn",
+  stalled: "error",
+  full: "error",
+  "not served": "error",
+  "load failed": "error",
+  damaged: "error",
+  unavailable: "error",
 };
+export const HEALTH_WORDS = Object.keys(TONES);
 
 /** @type {(volumeIds: number[]) => Map<number, api.Answer> | undefined} No old answer is kept. */
 export function useConditions(volumeIds) {

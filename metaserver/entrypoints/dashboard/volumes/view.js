@@ -9,5 +9,6 @@ export function Volumes({ status, pools, query }) {
   const name = query.get("name");
   return name
     ? html`<${VolumeDetail} key=${name} name=${name} status=${status} />`
-    : html`<${VolumeList} search=${query.get("search") ?? ""} pools=${pools} />`;
+    : html`<${VolumeList} search=${query.get("search") ?? ""} health=${query.get("health") ?? ""}
+        pools=${pools} />`;
 }

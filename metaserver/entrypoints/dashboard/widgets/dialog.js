@@ -12,6 +12,7 @@ import { Problem } from "./indicators.js";
  * @property {unknown} fields
  * @property {string} verb The text of the button.
  * @property {string} [confirmation] For a destructive request: what the user must type first.
+ * @property {boolean} [isLasting] Its result stays on the screen until the user dismisses it.
  * @property {(values: Record<string, string>) => Promise<string>} submit Says what it has done.
  */
 
@@ -21,6 +22,9 @@ export function FormDialog({ form, onDone, onClose }) {
   const [{ isBusy, error }, setRequest] = useState({});
   const [typed, setTyped] = useState("");
   useLayoutEffect(() => dialog.current.showModal(), []);
+  useLayoutEffect(() => {
+    if (error) dialog.current.querySelector("footer").scrollIntoView({ block: "nearest" });
+  }, [error]);
   const close = () => dialog.current?.close();
 
   async function submit(event) {
@@ -39,7 +43,7 @@ export function FormDialog({ form, onDone, onClose }) {
 
   const { confirmation = "" } = form;
   const confirm = html`
-    <${Field} label="Type ${confirmation} to confirm" onInput=${(e) => setTyped(e.target.value)} />`;
+    <${Field} label="Type “${confirmation}” to confirm" onInput=${(e) => setTyped(e.target.value)} />`;
   return html`
     <dialog ref=${dialog} aria-label=${form.title} onClose=${onClose}
         onCancel=${(event) => isBusy && event.preventDefault()}>
@@ -48,9 +52,9 @@ export function FormDialog({ form, onDone, onClose }) {
         <p class="muted">${form.explanation}</p>
         ${form.fields}
         ${confirmation && confirm}
-        <${Problem} error=${error} />
+        <${Problem} error=${error}>${error?.details}<//>
         <footer class="row">
-          <button type="button" disabled=${isBusy} onClick=${close}>Cancel</button>
+          <button type="button" disabled=${isBusy} onClick=${close}>${error?.details ? "Close" : "Cancel"}</button>
           <button class=${confirmation ? "danger" : "primary"}
               disabled=${isBusy || typed !== confirmation}>${isBusy ? "Working…" : form.verb}</button>
         </footer>
@@ -70,8 +74,8 @@ export function Optional({ label, ...input }) {
 }
 
 /** @param {{label: string, name: string}} props The form has a value for it only if it is ticked. */
-export function Choice({ label, name }) {
-  return html`<label class="choice"><input type="checkbox" name=${name} />${label}</label>`;
+export function Choice({ label, ...input }) {
+  return html`<label class="choice"><input type="checkbox" ...${input} />${label}</label>`;
 }
 
 /** @param {{pools: string[]}} props */
@@ -79,5 +83,16 @@ export function PoolField({ pools }) {
   return html`
     <label>Pool<select name="pool">
       ${pools.map((pool) => html`<option defaultSelected=${pool === "default"}>${pool}</option>`)}
+    </select></label>`;
+}
+
+/**
+ * @param {{label: string, options: string[][], onChoose: (value: string) => void}} props
+ * Each option is a value and its text. All other properties go to the element.
+ */
+export function Select({ label, options, onChoose, ...select }) {
+  return html`
+    <label>${label}<select aria-label=${label} onChange=${({ target }) => onChoose?.(target.value)} ...${select}>
+      ${options.map(([value, text]) => html`<option key=${value} value=${value}>${text}</option>`)}
     </select></label>`;
 }

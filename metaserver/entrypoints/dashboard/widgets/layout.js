@@ -14,9 +14,9 @@ export function Card({ title, aside, children }) {
 
 /**
  * @typedef {object} Column
- * @property {string} title
+ * @property {unknown} title
  * @property {(row: any) => unknown} cell
- * @property {"number" | "name" | "actions"} [kind]
+ * @property {"number" | "name" | "actions" | "tick"} [kind]
  * @property {(row: any) => string | number} [value] What the table sorts by.
  * @property {string} [sort] With `onSort`: the name by which the metaserver sorts.
  */

@@ -8,6 +8,8 @@ const TYPING_PAUSE_MS = 150;
 export function Search({ search, linkOf, label, hint }) {
   const input = useRef();
   const timer = useRef();
+  const newestLinkOf = useRef(); // Another filter may change during the pause.
+  newestLinkOf.current = linkOf;
   useLayoutEffect(() => {
     if (document.activeElement !== input.current) input.current.value = search;
   }, [search]);
@@ -27,8 +29,8 @@ export function Search({ search, linkOf, label, hint }) {
 
   function onInput({ target }) {
     clearTimeout(timer.current);
-    const link = linkOf(target.value.trim());
-    timer.current = setTimeout(() => location.replace(link), TYPING_PAUSE_MS);
+    const link = () => newestLinkOf.current(target.value.trim());
+    timer.current = setTimeout(() => location.replace(link()), TYPING_PAUSE_MS);
   }
 
   return html`

@@ -1,0 +1,155 @@
+// The forms that create, change, run and delete policies.
+
+import * as api from "../api.js";
+import { counted, date, interval } from "../format.js";
+import { html, useState } from "../libraries.js";
+import { RepositoryField } from "../repositories/field.js";
+import { managedWarning } from "../repositories/list.js";
+import { Field, Optional, Select } from "../widgets/dialog.js";
+
+/** @typedef {import("../widgets/dialog.js").Form} Form */
+
+const SCOPES = [
+  ["all", "All volumes"],
+  ["some", "By pool, namespace or label"],
+];
+const TIMINGS = [
+  ["at", "Daily"],
+  ["every", "At an interval"],
+  ["cron", "By a cron line"],
+];
+
+/** @param {{old?: api.Answer}} props */
+function Selector({ old }) {
+  const { name, pools = [], namespaces = [], labels = [] } = old ?? {};
+  const [scope, setScope] = useState([...pools, ...namespaces, ...labels].length ? "some" : "all");
+  const lists = html`
+    <div class="pairs three">
+      <${Field} label="Pools" name="pools" required=${false} placeholder="any" defaultValue=${pools.join(", ")} />
+      <${Field} label="Namespaces" name="namespaces" required=${false} placeholder="any" defaultValue=${namespaces.join(", ")} />
+      <${Field} label="Labels" name="labels" required=${false} placeholder="such as a=b, c!=d" defaultValue=${labels.join(", ")} />
+    </div>`;
+  return html`
+    <div class="pairs">
+      <${Field} label="Name" name="name" defaultValue=${name} disabled=${Boolean(old)} />
+      <${Select} label="Volumes" name="scope" options=${SCOPES} value=${scope} onChoose=${setScope} />
+    </div>
+    ${scope === "some" && lists}`;
+}
+
+/** @param {{old?: api.Answer}} props */
+function Timing({ old }) {
+  const [kind, setKind] = useState(!old || old.at ? "at" : old.cron ? "cron" : "every");
+  const fields = {
+    at: { label: "Time of day", defaultValue: old?.at || "02:00" },
+    every: { label: "Interval", defaultValue: interval(old?.every_seconds || 3600) },
+    cron: { label: "Cron line", defaultValue: old?.cron || "0 2 * * 1-5" },
+  };
+  const zone = html`
+    <${Field} label="Time zone" name="time_zone" list="zones"
+        defaultValue=${old?.cron ? old.time_zone : Intl.DateTimeFormat().resolvedOptions().timeZone} />
+    <datalist id="zones">${Intl.supportedValuesOf("timeZone").map((name) => html`<option value=${name} />`)}</datalist>`;
+  return html`
+    <div class="pairs three">
+      <${Select} label="Runs" options=${TIMINGS} value=${kind} onChoose=${setKind} />
+      <${Field} key=${kind} name=${kind} ...${fields[kind]} />
+      ${kind !== "every" && zone}
+    </div>`;
+}
+
+/** @type {(values: Record<string, string>, old?: api.Answer) => object} */
+function selectorOf(values, old) {
+  if (values.scope === "all") return { all_volumes: true };
+  // An untouched field is not split again, because a label's value may have a comma.
+  const listOf = (field) =>
+    values[field] === old?.[field].join(", ")
+      ? old[field]
+      : values[field].split(/\s*,\s*/).filter(Boolean);
+  const lists = {
+    pools: listOf("pools"),
+    namespaces: listOf("namespaces"),
+    labels: listOf("labels"),
+  };
+  if (Object.values(lists).flat().length) return lists;
+  throw new api.ApiError(0, {
+    message: "No pool, namespace or label is named.",
+    remedy: 'Name one, or choose "All volumes".',
+  });
+}
+
+/** @type {(values: Record<string, string>, old?: api.Answer) => object} */
+function backupOf({ url, accessKey, keepBackups, verify }, old) {
+  if (!url) return { no_backup: true, verify_every: 0 };
+  // An unchanged target is not sent, so that it keeps its credentials and its key.
+  const isSame = url === old?.backup?.url && !accessKey;
+  return {
+    backup_to: isSame ? undefined : url,
+    keep_backups: Number(keepBackups),
+    verify_every: verify || 0,
+  };
+}
+
+/** @type {(old?: api.Answer) => Form} */
+export const policy = (old) => ({
+  needs: old ? "update_policy" : "create_policy",
+  title: old ? `Change the policy ${old.name}` : "Create a policy",
+  explanation: old
+    ? "A volume that it no longer selects keeps its backups."
+    : "It also protects the volumes that are created later.",
+  fields: html`
+    ${managedWarning(old?.managed_by)}
+    <${Selector} old=${old} />
+    <${Timing} old=${old} />
+    <${Field} label="Snapshots to keep" name="keep" pattern="[0-9]+" defaultValue=${old?.keep ?? 7} />
+    <${RepositoryField} initial=${old && (old.backup?.url ?? "")} none="None: only snapshots">
+      <div class="pairs">
+        <${Field} label="Backups to keep" name="keepBackups" pattern="[0-9]+" defaultValue=${old?.backup?.keep ?? 7} />
+        <${Optional} label="Verify every" name="verify" placeholder="such as 7d"
+            defaultValue=${old?.verify_every_seconds ? interval(old.verify_every_seconds) : ""} />
+      </div>
+    <//>`,
+  verb: "Save",
+  async submit(values) {
+    const { name, at, every, cron, time_zone, keep } = values;
+    const body = {
+      at,
+      every,
+      cron,
+      time_zone,
+      keep: Number(keep),
+      ...selectorOf(values, old),
+      ...backupOf(values, old),
+    };
+    const saved = await (old
+      ? api.updatePolicy(old.name, body, values)
+      : api.createPolicy({ name, ...body }, values));
+    const next = saved.next_at_ms ? ` It runs next on ${date(saved.next_at_ms)} your time.` : "";
+    return `The policy ${saved.name} selects ${counted(saved.volume_count, "volume")}.${next}`;
+  },
+});
+
+/** @type {(policy: api.Answer) => Form} */
+export const run = ({ name, volume_count, backup }) => ({
+  needs: "run_policy",
+  title: `Run the policy ${name} now`,
+  explanation: `This takes a snapshot${backup ? " and a backup" : ""} of ${counted(volume_count, "volume")}. They count towards those that the policy keeps.`,
+  verb: "Run",
+  async submit() {
+    await api.runPolicy(name);
+    return `The policy ${name} is running.`;
+  },
+});
+
+/** @type {(policy: api.Answer) => Form} */
+export const remove = ({ name, volume_count, managed_by }) => ({
+  needs: "delete_policy",
+  title: `Delete the policy ${name}`,
+  explanation: `It stops protecting ${counted(volume_count, "volume")}. Its snapshots and backups stay until you delete them.`,
+  fields: managedWarning(managed_by),
+  confirmation: name,
+  verb: "Delete",
+  async submit() {
+    await api.deletePolicy(name);
+    return `Deleted the policy ${name}.`;
+  },
+});

@@ -1,0 +1,144 @@
+// The forms that act on several volumes, with requests of its own for each volume.
+// Invariants: a refusal stops no other volume, and a form that is sent again repeats no success.
+
+import * as api from "../api.js";
+import { count, counted, interval } from "../format.js";
+import { html, useState } from "../libraries.js";
+import { usePoll } from "../poll.js";
+import { RepositoryField, usualRepository } from "../repositories/field.js";
+import { Choice, Field, Optional } from "../widgets/dialog.js";
+import { Remedy } from "../widgets/indicators.js";
+
+/**
+ * @callback BulkForm
+ * @param {api.Answer[]} volumes
+ * @param {(volume: api.Answer) => void} [onDone]
+ * @returns {import("../widgets/dialog.js").Form}
+ */
+
+const PARALLEL_MAX = 4; // A browser has six connections to a host, and the polls need some.
+
+/** Returns a form's `submit`. `past` begins its message, and `act` gets a name and the values. */
+function forEach(volumes, onDone, past, act) {
+  const left = new Set(volumes);
+  return async (values) => {
+    const [queue, errors] = [[...left], new Map()];
+    let outage; // After it, each further volume would only wait for its own time limit.
+    async function work() {
+      while (queue.length && !outage) {
+        const volume = queue.shift();
+        try {
+          await checkIsSame(volume);
+          await act(volume.name, values);
+          left.delete(volume);
+          onDone?.(volume);
+        } catch (error) {
+          errors.set(volume, error);
+          if (!error.status) outage = error;
+        }
+      }
+    }
+    await Promise.all(Array.from({ length: PARALLEL_MAX }, work));
+    if (!left.size) return `${past} ${called(volumes)}.`;
+    if (volumes.length === 1) throw errors.get(volumes[0]);
+    const failure = new api.ApiError(0, {
+      message: `${past} ${count(volumes.length - left.size)} of ${called(volumes)}.`,
+      remedy: "The others stay selected. Send the form again to retry only them.",
+    });
+    const item = (volume) => {
+      const { message = "Not tried.", remedy = "" } = errors.get(volume) ?? {};
+      return html`<li><strong>${volume.name}</strong>: ${message}<${Remedy} text=${remedy} /></li>`;
+    };
+    failure.details = html`<ul class="scrolling">${[...left].map(item)}</ul>`;
+    throw failure;
+  };
+}
+
+/** @param {api.Answer} volume Routes take names, and the user may have selected it long ago. */
+async function checkIsSame({ name, volume_id }) {
+  if ((await api.volume(name)).volume_id === volume_id) return;
+  const message = "Another volume has taken this name since you selected it.";
+  throw new api.ApiError(409, { message, remedy: "Clear the selection, and select again." });
+}
+
+const called = (volumes) =>
+  volumes.length === 1 ? volumes[0].name : counted(volumes.length, "volume");
+const names = (volumes) =>
+  volumes.length > 1 &&
+  html`<p class="scrolling">${volumes.map(({ name }) => name).join(", ")}</p>`;
+
+function SnapshotName() {
+  const [now] = useState(() => new Date().toISOString().replace(/[-:]|\.\d+/g, ""));
+  return html`<${Field} label="Name of the snapshot" name="snapshot" defaultValue="manual-${now}" />`;
+}
+
+/** @type {BulkForm} */
+export const snapshot = (volumes, onDone) => ({
+  needs: "create_snapshot",
+  title: `Take a snapshot of ${called(volumes)}`,
+  explanation: `A snapshot keeps the present content, also of a volume in use.${volumes.length > 1 ? " These are not taken at the same instant." : ""}`,
+  fields: html`${names(volumes)}<${SnapshotName} />`,
+  verb: "Take snapshot",
+  submit: forEach(volumes, onDone, "Took a snapshot of", (name, { snapshot }) =>
+    api.createSnapshot(`${name}@${snapshot}`),
+  ),
+});
+
+/** @type {BulkForm} */
+export function backUp(volumes, onDone) {
+  const taken = new Set(); // A second attempt, with another repository, uses the same snapshot.
+  async function act(volume, { snapshot, url, ...s3 }) {
+    const name = `${volume}@${snapshot}`;
+    if (!taken.has(name)) await api.createSnapshot(name);
+    taken.add(name);
+    await api.backUp(name, url, s3);
+  }
+  return {
+    needs: "create_backup",
+    title: `Back up ${called(volumes)}`,
+    explanation: "This takes a snapshot and backs it up. Both stay until you delete them.",
+    fields: html`${names(volumes)}<${SnapshotName} /><${RepositoryField} initial=${volumes.map(usualRepository).find(Boolean)} />`,
+    verb: "Back up",
+    submit: forEach(volumes, onDone, "Started the backup of", act),
+  };
+}
+
+/** @type {BulkForm} */
+export const label = (volumes, onDone) => ({
+  needs: "label_volume",
+  title: `Label ${called(volumes)}`,
+  explanation: "Policies can select volumes by label, so this may begin or end their backups.",
+  fields: html`
+    ${names(volumes)}
+    <div class="pairs"><${Field} label="Key" name="key" /><${Optional} label="Value" name="value" /></div>
+    <${Choice} name="remove" label="Remove the label with this key" />`,
+  verb: "Save",
+  submit: forEach(volumes, onDone, "Changed the labels of", (name, { key, value, remove }) =>
+    api.setLabels(name, { [key]: remove ? null : value }),
+  ),
+});
+
+/** @param {{volumes: api.Answer[]}} props Promises the trash only where a pool is known to have one. */
+function Fates({ volumes }) {
+  const { data: pools } = usePoll(api.pools);
+  function item({ name, pool, claim }) {
+    const seconds = pools?.find((each) => each.name === pool)?.trash_seconds;
+    const fate = seconds
+      ? `will stay in the trash for ${interval(seconds)}`
+      : "will be deleted for good";
+    return html`<li><strong>${name}</strong>${claim && ` (claim ${claim})`} ${pools && fate}</li>`;
+  }
+  const warning = html`<p class="problem warn">Kubernetes does not learn of these deletions, so delete the claims instead if they exist.</p>`;
+  return html`<ul class="scrolling">${volumes.map(item)}</ul>${volumes.some(({ claim }) => claim) && warning}`;
+}
+
+/** @type {BulkForm} */
+export const remove = (volumes, onDone) => ({
+  needs: "delete_volume",
+  title: `Delete ${called(volumes)}`,
+  explanation: "Snapshots, clones and backups stay. A volume that is in use is not deleted.",
+  fields: html`<${Fates} volumes=${volumes} />`,
+  confirmation: called(volumes),
+  verb: "Delete",
+  submit: forEach(volumes, onDone, "Deleted", (name) => api.remove(name)),
+});
