@@ -5,13 +5,15 @@ from __future__ import annotations
 import re
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from curve_py.backup.location import is_name
-from curve_py.backup.named import BoundName, Call, bind
 from curve_py.client.core.calls import Calling, Operation, feature_call
 from curve_py.errors import ConflictError, ExistsError, InvalidError, NotFoundError
 from curve_py.proto import repository_pb2 as pb
 from curve_py.records.repositories import RepositoryInfo, repository_info
+
+if TYPE_CHECKING:
+    from curve_py.backup.named import Call
 
 _call = partial(feature_call, "named repositories")
 
@@ -21,6 +23,9 @@ Credentials = bool | tuple[str, str]
 
 def locate(url: str) -> Operation[str]:
     """Makes a name usable in the `Blocking` steps that follow. A URL stays as it is."""
+    from curve_py.backup.location import is_name
+    from curve_py.backup.named import bind
+
     found: str = (yield Calling(partial(bind, url))) if is_name(url.strip()) else url
     return found
 
@@ -112,6 +117,9 @@ def put(
 
 def _known(call: Call, request: pb.PutRepositoryRequest) -> pb.NamedRepository:
     """A mistyped name must not create a repository at the URL."""
+    from curve_py.backup.location import is_name
+    from curve_py.backup.named import BoundName, bind
+
     if not is_name(request.name):
         raise InvalidError(
             "A repository's name has up to 128 letters, digits, '.', '_' and '-'.",
