@@ -40,7 +40,9 @@ def random_seeds() -> Iterator[str]:
 
 
 @pytest.mark.timeout(launch.STORY_SECONDS_MAX)
-@pytest.mark.parametrize("name", mirror_story.FIXED)
+@pytest.mark.parametrize(
+    "name", ["names-and-settings", pytest.param("space-and-resync", marks=pytest.mark.long)]
+)
 def test_a_fixed_story_of_a_mirror(name: str, tmp_path: Path) -> None:
     mirror_story.tell(name, tmp_path)
 
