@@ -33,7 +33,10 @@ std::string completion_text(int32_t completion) {
 
 }  // namespace
 
-void prepare_command(io_uring_sqe* entry, int generic_fd, const NvmeCommand& command) {
+// The entries of these rings have twice the size of their type. If GCC 14 inlines this function,
+// it takes the write to the second half for an overflow.
+[[gnu::noinline]] void prepare_command(io_uring_sqe* entry, int generic_fd,
+                                       const NvmeCommand& command) {
   auto* bytes = reinterpret_cast<std::byte*>(entry);
   std::memset(bytes, 0, 2 * sizeof *entry);
   entry->opcode = IORING_OP_URING_CMD;
