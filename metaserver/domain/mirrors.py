@@ -157,8 +157,10 @@ def changed_since(state: MetaState, mirror: Mirror, earlier: Round) -> list[str]
 def note_renamed(state: MetaState, volume: Volume) -> Volume:
     """For a volume that a user renames. The caller stores the result, as for the next two."""
     if volume.mirror and follows_members(state):
-        store(state, state.mirrors[volume.mirror.name])
-        return replace(volume, mirror=replace(volume.mirror, wanted_name=""))
+        kept = store(state, state.mirrors[volume.mirror.name]).kept
+        parts = kept.parts if kept and volume.is_standby else ()
+        name = next((part.name for part in parts if part.key == volume.mirror.key), "")
+        return replace(volume, mirror=replace(volume.mirror, wanted_name="", renamed_from=name))
     return volume if volume.former and volume.former.returns else replace(volume, former=None)
 
 

@@ -27,13 +27,7 @@ def own_gaps(state: MetaState, mirror: Mirror) -> Iterator[MirrorGap]:
         yield from _of_standby(state, mirror, mirror.kept, present)
     for volume in present.values():
         if (name := place_of(volume).wanted_name) and not volume.is_standby:
-            yield MirrorGap(
-                kind="misnamed",
-                volume=volume.name,
-                problem=f"The other cluster's '{name}' is '{volume.name}' here, because another "
-                "volume had that name.",
-                remedy=f"Free that name, and run `curve volume rename {volume.name} {name}`.",
-            )
+            yield _misnamed(volume, name)
         yield from (_of_schedule(volume, each) for each in missing_schedules(volume))
     for volume in mirrors.former_members(state, mirror.name):
         if volume.former and volume.former.returns:
@@ -69,6 +63,17 @@ def _of_standby(
                 problem=f"The standby of '{name}' is '{volume.name}', because that name is taken.",
                 remedy=f"Rename or delete the volume '{name}' of this cluster.",
             )
+        elif name not in ("", volume.name) and name == place_of(volume).renamed_from:
+            yield _misnamed(volume, name)
+
+
+def _misnamed(volume: Volume, name: str) -> MirrorGap:
+    return MirrorGap(
+        kind="misnamed",
+        volume=volume.name,
+        problem=f"The other cluster's '{name}' is '{volume.name}' here.",
+        remedy=f"Once that name is free, run `curve volume rename {volume.name} {name}`.",
+    )
 
 
 def _of_schedule(volume: Volume, wanted: MemberSchedule) -> MirrorGap:

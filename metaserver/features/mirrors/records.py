@@ -70,6 +70,7 @@ class MirrorPlace:
     # Of a standby, those that it has followed last. Of a primary, the schedules that it lacks.
     settings: MemberSettings | None = None
     wanted_name: str = ""  # that another volume had when this one was promoted
+    renamed_from: str = ""  # of a standby that a user has renamed: its name in the last round
 
 
 @since(LOG_0_4, "name", "settings")

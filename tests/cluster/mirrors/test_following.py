@@ -72,6 +72,19 @@ def test_swapped_replaced_and_restored_volumes_keep_their_identity(sites, url):
         reaches(site, "ok")
 
 
+def test_a_renamed_standby_is_reported_until_the_primary_has_that_name(sites, url):
+    a, b = sites
+    set_up(a, b, url, {"v": "1MiB"})
+    b.volumes.rename("v", "w")
+    sync("m", a, b)
+    assert "curve volume rename w v" in "".join(reaches(b, "incomplete").missing)
+    for old, new in (("v", "w"), ("w", "v")):
+        a.volumes.rename(old, new)
+        sync("m", a, b)
+        reaches(b, "ok")
+        assert b.shown("m") == content(a)
+
+
 def test_a_name_that_the_standby_cluster_uses_stops_only_a_planned_switch(sites, url):
     a, b = sites
     for name in ("v", "w"):

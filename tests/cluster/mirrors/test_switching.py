@@ -22,7 +22,6 @@ def test_only_the_mirror_uses_a_standby(sites, url):
         lambda: b.volumes.open("v"),
         lambda: b.volumes.open("v", "read_only"),
         lambda: b.volumes.resize("v", "3MiB"),
-        lambda: b.volumes.rename("v", "w"),
         lambda: b.volumes.set_sector_size("v", 512),
         lambda: b.volumes.delete("v", force=True),
         lambda: b.snapshots.create("v@mine"),

@@ -53,7 +53,8 @@ def free(state: MetaState, volume: Volume, *, stays: bool) -> None:
         return
     if place.barred:
         volume = without_attachments(volume, ())
-    put_place(state, volume, replace(place, barred=False, share=None) if stays else None)
+    freed = replace(place, barred=False, share=None, renamed_from="")
+    put_place(state, volume, freed if stays else None)
     for share in (place.share, replace(place.share, floating_address="")) if place.share else ():
         with contextlib.suppress(RefusedError):
             reinstate(state, share)

@@ -2,7 +2,8 @@
 
 Invariants: all names change in one command, so they always belong to one round. A member has the
 name that this round gives it, or a spare one if a volume outside the mirror has that name. The
-mirror never renames such a volume. Settling never refuses, because a forced promotion includes it.
+mirror never renames such a volume. A name that a user gives a standby stays until the primary
+renames that volume. Settling never refuses, because a forced promotion includes it.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from metaserver.domain import fates, mirrors
 from metaserver.domain.command import Command, handles
 from metaserver.domain.event_texts import Text, joined
 from metaserver.domain.log_version import LOG_0_4, since
-from metaserver.domain.mirror_settings import followed
+from metaserver.domain.mirror_settings import followed, place_of
 from metaserver.domain.results import Done
 from metaserver.domain.state import MetaState
 from metaserver.domain.touches import MIRROR
@@ -40,7 +41,11 @@ def _leaving(state: MetaState, mirror: Mirror) -> list[Volume]:
 def _moves(state: MetaState, mirror: Mirror) -> Iterator[tuple[int, str, bool]]:
     """The members to rename: the id, the name in the round, and whether it can have that name."""
     present, parts = mirrors.members(state, mirror.name), _parts(mirror) or {}
-    wanted = {key: part.name for key, part in parts.items() if part.name and key in present}
+    wanted = {
+        key: part.name
+        for key, part in parts.items()
+        if key in present and part.name not in ("", place_of(present[key]).renamed_from)
+    }
     owners = {name: key for key, name in wanted.items()}
     movable = {present[key].volume_id for key in wanted}
     for key, name in wanted.items():
@@ -56,6 +61,8 @@ def _with_new_settings(state: MetaState, mirror: Mirror, at_ms: int) -> Iterator
     parts = _parts(mirror) or {}
     for key, volume in mirrors.members(state, mirror.name).items():
         changed = followed(state, volume, parts[key].settings if key in parts else None, at_ms)
+        if key in parts and place_of(changed).renamed_from not in ("", parts[key].name):
+            changed = replace(changed, mirror=replace(place_of(changed), renamed_from=""))
         if changed is not volume and changed != volume:
             yield changed
 

@@ -41,9 +41,6 @@ def rename_volume(state: MetaState, command: RenameVolume) -> Volume:
     volume = state.need_plain_volume(command.name, command.volume_id, "renamed")
     if command.new_name == volume.name:
         return volume
-    if volume.mirror and volume.is_standby and mirrors.follows_members(state):
-        remedy = "Rename it in the primary cluster. The standby follows with the next round."
-        _refuse(volume, f"a standby of mirror '{volume.mirror.name}'", remedy)
     is_own_name = volume.mirror and "" != command.new_name == volume.mirror.wanted_name
     if not (is_own_name or CSI_VOLUME_LABELS.isdisjoint(dict(volume.labels))):
         remedy = f"Clone it instead: curve volume clone {volume.name} NAME"
