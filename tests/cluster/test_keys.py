@@ -83,14 +83,14 @@ ROUTES = {
         get_conditions list_metaservers""",
     "APV": "list_events",
     "AaPp": """create_volume delete_volume rename_volume resize_volume set_volume_qos clone_volume
-        create_policy update_policy run_policy delete_policy label_volume import_volume move_mirror
+        create_policy update_policy run_policy delete_policy label_volume move_mirror
         create_snapshot delete_snapshot clone_snapshot roll_back create_backup restore_backup
         cancel_task create_share update_share resize_share delete_share restore_volume
         purge_volume set_sector_size demote_mirror promote_mirror resync_mirror drill_mirror
         set_schedule remove_schedule retry_task""",
     "A": """create_pool update_pool delete_pool drain_chunkserver undrain_chunkserver
         create_repository update_repository delete_repository
-        begin_maintenance end_maintenance adopt_backups delete_backup""",
+        begin_maintenance end_maintenance adopt_backups delete_backup import_volume""",
 }
 SERVICES = {
     name: service

@@ -258,7 +258,7 @@ async def delete_backup(
 
 
 @router.post("/volumes/import", status_code=201)
-@needs("LoadVolume")
+@needs("AdoptBackups")  # only admins, since the metaserver itself fetches and parses the image
 async def import_volume(cluster: Cluster, credentials: Credentials, body: Import) -> Volume:
     """Creates a volume from a disk image, which the task `load_id` loads while it can be used."""
     # A caller must reach neither the files nor the AWS credentials of the metaserver's host.
