@@ -273,7 +273,7 @@ def assemble(
         BackupCalls(*base, tasks, notes),
         CloneCalls(*base, clones, shares, notes),
         MirrorCalls(*base, sightings, taker, shares),
-        MirrorStepCalls(*base, sightings, taker),
+        MirrorStepCalls(*base, sightings, taker, health),
         ChunkserverCalls(*base, marks, foreign_stores, maintenance, inspections, hear),
         PoolCalls(*base, pools, Headroom(replicator, gateway, health)),
         ReplicaCalls(*base, journal, workers),

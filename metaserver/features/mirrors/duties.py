@@ -5,23 +5,26 @@ It settles a mirror that has changed, wakes its worker, and frees space. Thread:
 
 from __future__ import annotations
 
+import asyncio
 from functools import cache, partial
 
 from curve_py import clock
 from metaserver.domain import mirrors
 from metaserver.domain.schedules import is_due
+from metaserver.domain.state import MetaState
 from metaserver.features.mirrors.commands.roles import SyncMirror
 from metaserver.features.mirrors.commands.rounds import ReleaseRounds
 from metaserver.features.mirrors.commands.settling import SettleMirror, is_settled
-from metaserver.features.mirrors.records import Mirror
+from metaserver.features.mirrors.records import Mirror, MirrorRole
 from metaserver.features.mirrors.sightings import Sightings
-from metaserver.features.mirrors.space import relief
+from metaserver.features.mirrors.space import FILL_THIN, relief
 from metaserver.features.transfers.room import fill_of
 from metaserver.service.health import Health
 from metaserver.service.passes import Pace, in_slices, on_change, repeat
 from metaserver.service.replicator import Replicator
 
 _PASS_SECONDS = 1.0
+_RELIEF_PASSES = 4  # for a heartbeat, a release, its merges, and the next heartbeat
 
 
 async def settle(replicator: Replicator, name: str) -> bool:
@@ -31,6 +34,22 @@ async def settle(replicator: Replicator, name: str) -> bool:
         return False
     await replicator.submit(SettleMirror(clock.now_ms(), name))
     return True
+
+
+async def wait_for_relief(state: MetaState, health: Health, mirror: Mirror) -> None:
+    """Delays a primary's cut while rounds pile up. Each cut pins more data, so cuts must not follow
+    each other faster than `MirrorUpkeep` learns the fill and releases older rounds.
+    """
+    if mirror.role is not MirrorRole.PRIMARY or len(mirror.rounds) <= 2:
+        return
+    for _ in range(_RELIEF_PASSES):
+        await asyncio.sleep(_PASS_SECONDS)
+        if all(fill_of(state, health, each) < FILL_THIN for each in _pool_ids(state, mirror.name)):
+            return
+
+
+def _pool_ids(state: MetaState, name: str) -> set[int]:
+    return {state.volumes[each].pool_id for each in mirrors.member_ids(state, name)}
 
 
 class MirrorUpkeep:
@@ -56,8 +75,7 @@ class MirrorUpkeep:
         fill = cache(partial(fill_of, state, self._health))
         async for name in in_slices(state.mirrors, 20):
             if mirror := state.mirrors.get(name):
-                pool_ids = {state.volumes[i].pool_id for i in mirrors.member_ids(state, name)}
-                await self._free_space(mirror, max(map(fill, pool_ids), default=0.0))
+                await self._free_space(mirror, max(map(fill, _pool_ids(state, name)), default=0.0))
                 await self._notice_change(mirror)
         return Pace(_PASS_SECONDS)
 

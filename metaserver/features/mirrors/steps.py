@@ -19,12 +19,13 @@ from metaserver.domain.snapshot_index import By
 from metaserver.domain.touches import MIRROR
 from metaserver.features.mirrors import convert
 from metaserver.features.mirrors.commands import rounds
-from metaserver.features.mirrors.duties import settle
+from metaserver.features.mirrors.duties import settle, wait_for_relief
 from metaserver.features.mirrors.records import SNAPSHOT_MARK, Mirror
 from metaserver.features.mirrors.sightings import Sightings
 from metaserver.features.snapshots.commands.snapshots import BeginSnapshots, NewSnapshot
 from metaserver.features.snapshots.taking import VolumeSnapshots
 from metaserver.features.volumes.records import Volume
+from metaserver.service.health import Health
 
 _WAIT_SECONDS_MAX = 60.0
 _CUT_SECONDS_MAX = 20.0
@@ -54,6 +55,8 @@ class MirrorCallsBase(Calls):
 
 @dataclass
 class MirrorStepCalls(MirrorCallsBase):
+    _health: Health
+
     @rpc(to(Role.WORKER), MIRROR)
     async def StepMirror(self, request: pb.StepMirrorRequest, context: Any) -> pb.MirrorWork:
         name, step = request.name, request.WhichOneof("step")
@@ -68,6 +71,8 @@ class MirrorStepCalls(MirrorCallsBase):
             case "begin":
                 return await self._begin(mirror, request.begin)
             case "cut":
+                await wait_for_relief(state, self._health, mirror)
+                mirror = need_token(self._state, name, request.token)
                 await self._cut(mirror, request.cut, min(_CUT_SECONDS_MAX, seconds_left(context)))
                 await settle(self._replicator, name)
             case "cursor":
